@@ -1,10 +1,10 @@
-//! The traits for storages, roots, files, uploads and captured files (protocol sections 6 and 8).
+//! The traits for storages, root folders, open files, uploads and removed files (protocol sections 6 and 8).
 //!
 //! Paths are bytes relative to the root, with components joined by `/`. They are canonical: they contain no NUL and no
 //! empty, `.` or `..` component. The empty path is the root.
 //!
-//! Every method that reads or changes files takes a `Guard`, and checks it directly before **each** system call or
-//! request.
+//! Every method that reads or changes files takes a `Guard`, by which the caller can stop it. The method checks the
+//! guard directly before **each** system call or request.
 
 use std::sync::Arc;
 
@@ -51,20 +51,24 @@ pub struct OpenHow {
     pub read: bool,
     pub write: bool,
     pub append: bool,
-    /// Create the file, or fail with [`VfsError::Exists`]. It is written in place (protocol rule 8.4).
+    /// Create the file, or fail with [`VfsError::Exists`]. The file is written directly at its path, not as a temporary
+    /// file (protocol rule 8.4).
     pub exclusive: bool,
     /// Permission bits of a new file before the umask.
     pub mode: u32,
 }
 
-/// The kinds of upload that [`Root::stage_as`] can begin. The upload fails if the file that it refers to has changed.
+/// The initial content of an upload begun by [`Root::stage_as`]. An upload that starts from an existing file fails if
+/// that file changes meanwhile.
 #[derive(Clone, Copy)]
 pub enum UploadStart<'a> {
-    /// Starts empty and replaces nothing.
+    /// The upload starts empty, and fails if its destination exists.
     Exclusive,
-    /// Starts with the content of the file at its name, and replaces only that file.
+    /// The upload modifies the file at its destination. It starts with that file's content, and may replace only that
+    /// file.
     Version(&'a FileStat),
-    /// Starts with the content of another file, which [`StagedUpload::remove_source`] removes afterwards.
+    /// The upload is a rename by copying. It starts with the content of `from`, which [`StagedUpload::remove_source`]
+    /// removes afterwards.
     Move { from: &'a [u8], of: &'a FileStat, replaces: bool },
 }
 
@@ -76,12 +80,13 @@ pub struct Marker {
 }
 
 impl Marker {
-    /// The separator between an encrypted storage's id and its passphrase proof. Both are stored in `storage_id`, so
-    /// that no release mistakes the storage for an unencrypted one.
+    /// The separator in an encrypted storage's `storage_id`, between the id and an HMAC that identifies the passphrase.
+    /// The HMAC is part of the id so that no Flotilla release can mistake the storage for an unencrypted one.
     pub const ENCRYPTED: &str = "+encrypted:";
 }
 
-/// Maps a file's stored size to the size that a scan counts. With encryption, that is the plaintext size.
+/// A function from a file's stored size to the size that counts toward the quota. With encryption, that is the
+/// plaintext size.
 #[derive(Clone, Copy, Debug)]
 pub struct CountedSize(pub fn(u64) -> u64);
 
@@ -96,18 +101,19 @@ impl Default for CountedSize {
 pub trait Storage: Send + Sync + 'static {
     fn name(&self) -> &str;
     fn capability(&self) -> &Capability;
-    /// Reopens the storage if it failed to open, or if another folder or mount is now at its path. Called after a
-    /// refusal. Roots and files that are already open are not affected.
+    /// Returns a newly opened storage if this one failed to open, or if another folder or mount is now at its path.
+    /// Called after the storage was found unusable. Roots and files that are already open are not affected.
     fn reopen(&self) -> Option<Arc<dyn Storage>> {
         None
     }
-    /// Returns how long an unanswered request may still take effect, or a listing may lag. A scan waits this long
-    /// before its walk.
+    /// Returns how long an unanswered request may still take effect, and how long listings may be stale. A quota scan
+    /// waits this long before it counts files.
     fn max_lag(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
-    /// Returns a root's location without the server's address, which has many spellings. Roots that may be the same get
-    /// the same location. The result may contain a secret.
+    /// Returns the physical location of the root folder at `path`, for comparison with other roots. It omits the
+    /// server's address, which has many spellings, so roots that may be the same get the same location. The result may
+    /// contain a secret.
     async fn location_of(&self, path: &str) -> std::path::PathBuf {
         std::path::Path::new(self.name()).join(path)
     }
@@ -115,13 +121,13 @@ pub trait Storage: Send + Sync + 'static {
     fn parts(&self, _account: u64) -> Option<Box<dyn Parts>> {
         None
     }
-    /// Reads the marker. Returns `None` if it is missing, which the caller must interpret as a new folder or an
-    /// unmounted share.
+    /// Reads the marker file that identifies the storage. Returns `None` if it is missing. The caller must then decide
+    /// whether the folder is new or a share is not mounted.
     async fn read_marker(&self) -> VfsResult<Option<Marker>>;
-    /// Creates the marker durably. Fails with [`VfsError::Exists`] if there is one.
+    /// Durably creates the marker file that identifies the storage. Fails with [`VfsError::Exists`] if it exists.
     async fn write_marker(&self, marker: &Marker) -> VfsResult<()>;
-    /// Returns whether a file system can be mounted at the storage's path. If so, a missing marker may mean an
-    /// unmounted share.
+    /// Returns whether this kind of storage may be a mounted file system, unlike an object store. If so, a missing
+    /// marker file may mean that a share is not mounted.
     fn is_mounted(&self) -> bool {
         true
     }
@@ -140,52 +146,54 @@ pub trait Storage: Send + Sync + 'static {
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>>;
     /// Returns whether the root exists and is not empty.
     async fn is_root_used(&self, path: &str) -> VfsResult<bool>;
-    /// Permanently removes an epoch's staging folder and syncs its parent (protocol rule 8.5). Idempotent.
+    /// Durably removes the folder for the account's unfinished uploads under the ended node lease `epoch`, so that the
+    /// node can no longer publish them (protocol rule 8.5). Idempotent.
     ///
     /// A user's folder found there is moved to `.flotilla/kept/` and logged as an error.
     async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
-    /// Removes the account's empty staging folders of ended epochs. This is not synced, because a folder that reappears
-    /// is swept again.
+    /// Removes the account's empty staging folders that belong to ended epochs (node leases). The removal is not
+    /// synced, because the next call removes a folder that reappears.
     ///
-    /// Returns the ended epochs whose folders are not empty, for the caller to fence. A power cut may have restored
-    /// unlinked files there.
+    /// Returns the ended epochs whose folders still hold files, for example because a power cut undid their deletion.
+    /// The caller should pass these to [`Self::fence`].
     async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>>;
     /// Removes all staging folders of a deleted account.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
     /// Counts the usage of a root and the account's staging folders. Runs `syncfs`, then walks with bounded memory.
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage>;
-    /// Like [`Self::scan`], for an account in use. Walks staging, the tree and staging again. A file that is published
-    /// or captured concurrently counts once. A renamed file may be missed.
+    /// Counts usage like [`Self::scan`], while sessions may be changing files. Walks the staging folders both before
+    /// and after the root, so that a file that moves between them counts once. A file renamed within the root may be
+    /// missed.
     async fn scan_in_use(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse>;
 }
 
-/// The interrupted uploads of one account, keyed by their staging names (protocol section 11). No client path reaches
-/// them.
+/// One account's interrupted uploads ("parts"), retained so that clients can resume them (protocol section 11). They
+/// are keyed by their temporary file names, and no client path reaches them.
 #[async_trait]
 pub trait Parts: Send + Sync {
-    /// Durably moves a file from an epoch's staging folder to the parts.
+    /// Retains an interrupted upload for resuming, by durably moving it out of the staging folder of `epoch`.
     async fn set_aside(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
-    /// Opens a part for reading.
+    /// Opens an interrupted upload for reading.
     async fn open(&self, file: &str, guard: &GuardRef) -> VfsResult<Arc<dyn File>>;
-    /// Captures a part, like [`Root::remove`].
+    /// Removes an interrupted upload and returns it, so that the caller can measure it and free its quota.
     async fn remove(&self, file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Box<dyn CapturedFile>>;
     async fn list(&self, guard: &GuardRef) -> VfsResult<Vec<String>>;
-    /// Removes a part without a credit. Succeeds if it is already gone.
+    /// Deletes an interrupted upload without freeing its quota. Succeeds if it is already gone.
     async fn unlink(&self, file: &str, guard: &GuardRef) -> VfsResult<()>;
 }
 
-/// A predicate for whether an epoch has ended, so that it stages no more files.
+/// A predicate for whether an epoch (one lease of a node) has ended, so that no more uploads begin under it.
 pub type EpochEndedFn = Box<dyn Fn(u64) -> bool + Send>;
 
 /// An open root folder, which sessions may share. Path resolution never leaves it.
 #[async_trait]
 pub trait Root: Send + Sync + 'static {
-    /// Returns the operations of an object store, or `None` if this root renames files in one step.
+    /// Returns the extra operations that an object store needs, or `None` if this root is on a file system.
     fn objects(&self) -> Option<&dyn crate::ObjectOps> {
         None
     }
-    /// Returns whether stored files are changed through [`UploadStart::Version`] instead of in place (protocol rule
-    /// 13.6).
+    /// Returns whether an existing file is modified by replacing it with a changed copy ([`UploadStart::Version`]),
+    /// instead of in place (protocol rule 13.6).
     fn has_versions(&self) -> bool {
         self.objects().is_some()
     }
@@ -214,8 +222,8 @@ pub trait Root: Send + Sync + 'static {
     /// Follows a symlink at `path` for at most 8 hops. Fails early if the target is a directory or its parent is
     /// missing. Publishing copies the mode, owner and ACL of the replaced file.
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>>;
-    /// Like [`Self::stage`], for a root that has versions. Kinds other than [`UploadStart::Version`] require
-    /// [`Self::objects`].
+    /// Begins an upload with the given initial content. Requires [`Self::has_versions`]. Only object stores support
+    /// kinds other than [`UploadStart::Version`].
     async fn stage_as(
         &self,
         _path: &[u8],
@@ -225,7 +233,7 @@ pub trait Root: Send + Sync + 'static {
     ) -> VfsResult<Arc<dyn StagedUpload>> {
         Err(VfsError::Unsupported("versions of a file"))
     }
-    /// Like [`Self::stage`], but continues one of the account's [`Parts`].
+    /// Resumes one of the account's interrupted uploads ([`Parts`]), to be published at the given path.
     async fn resume(
         &self,
         _path: &[u8],
@@ -235,11 +243,11 @@ pub trait Root: Send + Sync + 'static {
     ) -> VfsResult<Arc<dyn StagedUpload>> {
         Err(VfsError::Unsupported("resuming an upload"))
     }
-    /// Captures a file or symlink by moving it into the epoch's staging folder. An error after the move is
-    /// [`VfsError::Taken`].
+    /// Removes a file or symlink by moving it into the hidden staging folder of `epoch`, where the caller measures it
+    /// to free its quota. An error after the move is [`VfsError::Taken`].
     ///
     /// With [`Durability::Close`] the parent folder is synced before this returns. Otherwise it is synced before the
-    /// file is measured, because every credit needs a sync.
+    /// file is measured, because only a durable removal may free quota.
     async fn remove(
         &self,
         path: &[u8],
@@ -252,8 +260,8 @@ pub trait Root: Send + Sync + 'static {
     async fn rename(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("renaming in one step"))
     }
-    /// Renames an entry and captures any file that it replaces (posix-rename, protocol rule 8.3). An error after the
-    /// capture is [`VfsError::Taken`].
+    /// Renames an entry, replacing any file at the target (posix-rename, protocol rule 8.3). Returns the replaced file,
+    /// so that the caller can free its quota. An error after the replacement is [`VfsError::Taken`].
     async fn rename_over(
         &self,
         _from: &[u8],
@@ -302,37 +310,41 @@ pub trait File: Send + Sync + 'static {
     }
 }
 
-/// An upload that is not visible yet. Call [`Self::publish`] or [`Self::discard`], because dropping it leaves the
-/// staged file until the fence.
+/// An upload that other sessions cannot see yet. Call [`Self::publish`] or [`Self::discard`]. If it is only dropped,
+/// its temporary file stays until the cleanup after this node's lease ends.
 #[async_trait]
 pub trait StagedUpload: File {
-    /// Returns the target's parent inode and its path below the root, after symlinks. A session finds its own uploads
-    /// by these.
+    /// Returns the upload's destination: the inode of the parent folder, and the file's path below the root with
+    /// symlinks resolved. A session looks up its own unfinished uploads by these.
     fn target(&self) -> (InodeName, Vec<u8>);
-    /// Returns the file's name in staging. It keeps this name if it becomes one of the [`Parts`].
+    /// Returns the name of the upload's temporary file. If the upload is interrupted, it has the same name in
+    /// [`Parts`].
     fn name(&self) -> &str;
     /// Stats the entry that is currently at the target, if any.
     async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
     /// Changes the target of an unpublished upload, when its own session renames it.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
-    /// Announces a hook's review. Call it before the first write, because a store needs the key before the first part.
+    /// Declares that a hook will inspect the upload before it is published. Call it before the first write, because an
+    /// object store must send the data to a hidden key from the start.
     async fn plan_review(&self) {}
     /// Makes the finished file readable for a hook but not for clients (protocol rule 12.4). Returns its path below the
     /// storage.
     async fn begin_review(&self, _guard: &GuardRef) -> VfsResult<Vec<u8>> {
         Err(VfsError::Unsupported("judging an upload before it is published"))
     }
-    /// Ends the review and returns the hook's effect. Call [`Self::publish`] or [`Self::discard`] next.
+    /// Ends a hook's inspection of the upload, and returns the changes that the hook made. Call [`Self::publish`] or
+    /// [`Self::discard`] next.
     async fn end_review(&self, _is_accepted: bool, _guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         Ok(ReviewOutcome::default())
     }
-    /// Publishes the upload and returns the replaced file, if any, as a capture (protocol rules 8.3 and 8.6).
-    /// Afterwards the handle works in place.
+    /// Moves the upload to its destination (protocol rules 8.3 and 8.6). Returns the replaced file, if any, so that the
+    /// caller can free its quota. Later writes through this handle change the published file directly.
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>>;
-    /// Returns whether the file has reached its name. If so, its charge stays even though [`Self::publish`] failed.
+    /// Returns whether the upload has reached its destination. If so, the caller must not refund its quota, even if
+    /// [`Self::publish`] failed.
     ///
-    /// For example, CLOSE fails if the folder cannot be synced. The file is still there, or another session has
-    /// captured and credited it.
+    /// For example, publishing fails if the folder cannot be synced after the move. The file is then still there, or
+    /// another session has removed it and already freed its quota.
     fn is_published(&self) -> bool;
     /// Removes the source of a published [`UploadStart::Move`].
     async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
@@ -342,11 +354,12 @@ pub trait StagedUpload: File {
     async fn unstored_attributes(&self) -> Option<SetStat> {
         None
     }
-    /// Unlinks the staged file. Succeeds if it is already gone. Takes no guard, because cleanup is always safe.
+    /// Deletes the upload's temporary file. Succeeds if it is already gone. Takes no guard, because this is safe even
+    /// after the session or the node's lease has ended.
     async fn discard(&self) -> VfsResult<()>;
 }
 
-/// A hook's effect on the upload that it has reviewed.
+/// The changes that a hook made while it inspected an unpublished upload.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReviewOutcome {
     /// The hook has moved, removed or replaced the file, so nothing is left to publish.
@@ -355,21 +368,25 @@ pub struct ReviewOutcome {
     pub has_added: bool,
 }
 
-/// A removed or replaced file that waits in staging to be measured.
+/// A removed or replaced file whose quota is not freed yet. It waits in a hidden staging folder until its final size is
+/// measured.
 #[async_trait]
 pub trait CapturedFile: Send + Sync {
-    /// Returns whether a scan can still find the file. In an object store it is gone at once.
+    /// Returns whether the removed file still exists in staging, where a quota scan would count it. An object store
+    /// deletes it at once.
     fn is_stored(&self) -> bool {
         true
     }
-    /// Returns whether another program is known to have stored the file. If so, it may never have been counted.
+    /// Returns whether another program is known to have stored the file. If so, it may never have been charged to the
+    /// quota.
     fn is_foreign(&self) -> bool {
         false
     }
-    /// Syncs the folder, measures the file and unlinks it (protocol rules 6.1 and 6.2).
+    /// Syncs the file's former folder, deletes the file and returns the quota that this frees (protocol rules 6.1 and
+    /// 6.2).
     ///
-    /// Returns `None` if there is no credit, because another link remains or this storage could not capture the file.
-    /// The account is then over-counted.
+    /// Returns `None` if another hard link remains, or if the storage could not retain the file to measure it. The
+    /// account's recorded usage is then too high.
     async fn measure_and_unlink(self: Box<Self>, guard: &GuardRef) -> VfsResult<Option<CreditClaim>>;
 }
 
@@ -379,8 +396,8 @@ impl std::fmt::Debug for dyn CapturedFile {
     }
 }
 
-/// The credit for a captured file, with its measured size and identity. A symlink counts as one file of 0 bytes, as in
-/// a scan.
+/// The quota that a removed file frees, with the file's identity. A symlink counts as one file of 0 bytes, as in a
+/// quota scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CreditClaim {
     pub bytes: u64,

@@ -13,7 +13,7 @@ pub enum VfsError {
     Exists,
     #[error("permission denied by the storage")]
     Denied,
-    /// The guard refused access to a folder. Holds the name of the missing permission.
+    /// The user lacks a permission in this folder. Holds the name of the permission.
     #[error("permission denied: {0} is not allowed there")]
     NotAllowed(&'static str),
     #[error("is a directory")]
@@ -39,13 +39,14 @@ pub enum VfsError {
     Undecryptable(&'static str),
     #[error("not supported by this storage: {0}")]
     Unsupported(&'static str),
-    /// The name was created and still exists, but a later step failed.
+    /// The file or link was created and still exists, but a later step failed.
     #[error("made, and then: {0}")]
     Made(Box<VfsError>),
-    /// A file was captured, but a later step failed. The caller must still measure it, or it is never credited.
+    /// A file was removed or replaced, but a later step failed. The caller must still measure `caught`, or the file's
+    /// quota is never freed.
     #[error("taken away, and then: {after}")]
     Taken { caught: Box<dyn CapturedFile>, after: Box<VfsError> },
-    /// The epoch's staging folder was fenced, so the upload can no longer be published.
+    /// The node's lease has ended and its unfinished uploads were removed, so this upload can no longer be published.
     #[error("upload was fenced: its node's lease ended")]
     Fenced,
     /// The storage is unavailable or does not belong to this cluster. Holds the reason.
@@ -60,7 +61,7 @@ pub enum VfsError {
 pub type VfsResult<T> = Result<T, VfsError>;
 
 impl VfsError {
-    /// Wraps the error of a step that followed the creation of a name.
+    /// Wraps this error in [`VfsError::Made`], to report that the file or link was created before the failure.
     pub(crate) fn made(self) -> Self {
         VfsError::Made(Box::new(self))
     }

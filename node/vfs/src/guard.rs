@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use crate::{FileKind, FileStat, InodeName, VfsResult};
 
-/// The caller's checks for its lease, for a cut and for permissions. A refusal ends the operation without another
-/// system call.
+/// Callbacks by which a storage operation checks that it may continue: the node's lease is valid, the session has not
+/// been terminated, and the user has permission. A refusal ends the operation without another system call.
 pub trait Guard: Send + Sync + 'static {
     fn check(&self) -> Result<(), Stopped>;
 
-    /// Checks only the lease. It replaces [`Self::check`] where a cut would leave a change half done.
+    /// Checks only that the node's lease is valid. Used instead of [`Self::check`] for steps that must run even if the
+    /// session is terminated, because a change would otherwise stay half done.
     fn check_lease(&self) -> Result<(), Stopped> {
         self.check()
     }
@@ -18,8 +19,8 @@ pub trait Guard: Send + Sync + 'static {
     fn may_remove(&self, _found: &FileStat) -> VfsResult<()> {
         Ok(())
     }
-    /// Charges an upload again before retrying a request that may have stored it (protocol rule 13.4). Returns `false`
-    /// if the quota does not allow that.
+    /// Charges an upload to the quota a second time, before the retry of a request that may already have stored it
+    /// (protocol rule 13.4). Returns `false` if too little quota is left.
     fn charge_again(&self) -> bool {
         false
     }
@@ -38,18 +39,18 @@ pub trait Guard: Send + Sync + 'static {
 /// A callback that computes an open folder's path on demand.
 pub type RealPath<'a> = &'a mut dyn FnMut() -> VfsResult<Vec<u8>>;
 
-/// The way in which an operation uses a name.
+/// The way in which an operation uses a directory entry, for the permission check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameUse {
-    /// The name is the operation's subject.
+    /// The operation acts on this entry, for example to open, create or remove it.
     Operate,
-    /// The name is the source or target of a move. Both are checked, with the kind of the source.
+    /// The entry is the source or the target of a rename. In both cases, holds the file type of the source.
     Move(FileKind),
-    /// The entry of this kind at the name is replaced.
+    /// The operation overwrites an existing entry of this file type.
     Replace(FileKind),
 }
 
-/// The error returned when the caller's session was cut or its node lost its lease.
+/// The error returned when the caller's session was terminated or its node lost its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("stopped: the session was cut or its lease is over")]
 pub struct Stopped;

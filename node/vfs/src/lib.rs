@@ -1,5 +1,8 @@
-//! The storage traits and their implementation on folders. This crate knows staging folders and epochs, but no users,
-//! permissions or quotas.
+//! The storage traits, and their implementation on POSIX file systems. This crate knows no users, permissions or
+//! quotas.
+//!
+//! Unfinished uploads and removed files wait in hidden staging folders. There is one for each account and epoch (one
+//! lease of a node).
 
 mod backend;
 mod buffer;

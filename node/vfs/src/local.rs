@@ -74,7 +74,7 @@ pub struct LocalOptions {
     pub counted: CountedSize,
 }
 
-/// Capabilities that are treated as missing.
+/// File system features that the storage must not use even if they are available, for testing the fallbacks.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DisabledFeatures {
     pub exchange: bool,
@@ -82,11 +82,13 @@ pub struct DisabledFeatures {
     pub hard_links: bool,
 }
 
-/// Enables the planted bug `credit-before-sync`, which credits and acknowledges a removal before its folder is synced.
+/// Enables `credit-before-sync`, a deliberate bug that tests must detect. A removal is then acknowledged, and its quota
+/// freed, before its folder is synced.
 #[cfg(feature = "planted-bugs")]
 pub static CREDITS_BEFORE_SYNC: std::sync::atomic::AtomicBool = std::sync::atomic::AtomicBool::new(false);
 
-/// The maximum number of concurrent marker reads, and so of the threads that they block on a hung storage.
+/// The maximum number of concurrent reads of the storage's marker file. It limits the threads that these health checks
+/// block if the storage hangs.
 const MAX_MARKER_READS: usize = 8;
 
 /// A [`Storage`] in a folder.
@@ -110,13 +112,14 @@ struct Shared {
     moves_by_link: bool,
     umask: Option<u32>,
     counted: CountedSize,
-    /// The `.flotilla` folder, once a marker has been found in it.
+    /// The open `.flotilla` folder, cached once the storage's marker file has been found in it.
     internal_dir: Mutex<Option<Arc<OwnedFd>>>,
     staging: staging::Registry,
     unsynced: durable::UnsyncedFolders,
     fs_kind: fs_kind::FsKind,
     io: Arc<inline_io::InlineIo>,
-    /// Permits for marker reads. These bypass the storage's work queue, so that a busy storage does not appear hung.
+    /// Permits for reading the marker file as a health check. These reads bypass the storage's work queue, so that a
+    /// busy storage does not appear hung.
     marker_reads: Arc<Semaphore>,
     /// Whether another folder or mount was found at the storage's path.
     is_replaced: AtomicBool,
@@ -209,8 +212,8 @@ fn open_storage_folder(path: &Path) -> VfsResult<OwnedFd> {
     })
 }
 
-/// Explains to the operator why this process cannot write to the folder. Nodes that run under different uids lock each
-/// other out.
+/// Explains to the operator why this process cannot write to the folder, for example because another node with a
+/// different uid created `.flotilla`.
 fn why_denied(folder: &OwnedFd) -> String {
     let is_read_only = rustix::fs::fstatvfs(folder).is_ok_and(|fs| fs.f_flag.contains(StatVfsMountFlags::RDONLY));
     if is_read_only {

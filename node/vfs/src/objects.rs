@@ -10,15 +10,17 @@ pub trait ObjectOps: Send + Sync {
     fn folder_inode(&self, path: &[u8]) -> VfsResult<InodeName>;
     /// Lists all names in a folder with one request. Returns `None` if there are too many.
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>>;
-    /// Returns whether a new version would store any of these attributes, apart from the size.
+    /// Returns whether the store can retain any of the `wanted` attributes, apart from the size, by rewriting the file.
     fn stores_attributes(&self, wanted: &SetStat) -> bool;
     /// Authorizes a rename and returns the source's metadata.
     async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;
-    /// Returns whether a folder may also be linked elsewhere. Removing its files would remove them there too.
+    /// Returns whether one folder can appear at several paths, as in Tahoe-LAFS. Removing its files then removes them
+    /// at all those paths.
     fn links_folders(&self) -> bool;
-    /// Removes a folder's link and leaves its contents. Requires [`Self::links_folders`].
+    /// Removes a folder from its parent without deleting its contents, which other paths may still reach. Requires
+    /// [`Self::links_folders`].
     async fn unlink_folder(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
-    /// Moves a folder. Returns `false` if it only created the new one. The caller must then move the contents and
-    /// remove the old one.
+    /// Moves a folder. If the store cannot do that in one step, only creates the folder `to` and returns `false`. The
+    /// caller must then move the contents and remove `from`.
     async fn move_folder(&self, from: &[u8], to: &[u8], guard: &GuardRef) -> VfsResult<bool>;
 }

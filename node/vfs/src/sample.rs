@@ -1,4 +1,4 @@
-//! Checks a root's passphrase, or the lack of one, against a few of its files (protocol rule 14.4).
+//! Detects a wrong or missing encryption passphrase by reading a few files of a root folder (protocol rule 14.4).
 
 use crate::{FileKind, NoGuard, OpenHow, Root, VfsError, VfsResult};
 
@@ -9,8 +9,8 @@ const MAX_FOLDERS: usize = 16;
 const MAX_ENTRIES: usize = 100;
 const MAX_FILES: usize = 4;
 
-/// Reads the start of a few files, and returns whether one was readable. Fails with [`VfsError::Undecryptable`] if none
-/// was and one could not be decrypted.
+/// Reads the start of a few files, and returns whether any was readable. Fails with [`VfsError::Undecryptable`] if no
+/// file was readable and at least one failed to decrypt.
 pub async fn check_passphrase(root: &dyn Root) -> VfsResult<bool> {
     let mut outcome = Ok(false);
     for path in some_files(root).await? {

@@ -17,8 +17,8 @@ use super::file::write_all;
 use super::fs_kind::fstat_fresh;
 use super::system::attempt;
 
-/// The number of attempts to take the lock. A node holds it for only one write. If another program holds it longer, the
-/// handle continues without it.
+/// The number of attempts to lock a file for an append. Flotilla nodes hold the lock for only one write. If another
+/// program holds it through all attempts, this handle appends without locking from then on.
 const TRIES: u32 = 100;
 const PAUSE: Duration = Duration::from_millis(20);
 

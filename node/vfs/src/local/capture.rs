@@ -1,4 +1,5 @@
-//! Removed and replaced files. Each is measured after its folder is synced, and then unlinked (protocol rule 6.1).
+//! Determines the quota that a removed or replaced file frees. The file waits in a staging folder until its former
+//! folder is synced, and is then measured and unlinked (protocol rule 6.1).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -12,12 +13,12 @@ use crate::{CapturedFile, CreditClaim, Durability, FileKind, GuardRef, VfsError,
 use super::staging::StagingFolder;
 use super::system::{attempt, guarded, inode_name, kind, vfs_error};
 
-/// A captured file in a staging folder.
+/// A removed or replaced file that waits in a staging folder until it is measured to free its quota.
 pub(super) struct LocalCapture {
     folder: Arc<StagingFolder>,
-    /// The name in staging, or `None` if the storage could not capture the replaced file.
+    /// The file's name in the staging folder, or `None` if it was overwritten and could not be retained there.
     name: Option<String>,
-    /// Folders to be synced before anything is credited.
+    /// The folders to sync before the file's quota is freed, so that the removal is durable.
     unsynced: Vec<Arc<OwnedFd>>,
     /// Whether a sync failed, so that a power cut may restore the file.
     sync_failed: bool,
@@ -28,7 +29,8 @@ impl LocalCapture {
         Self { folder, name, unsynced, sync_failed: false }
     }
 
-    /// Records the result of syncing the file's folders under this durability. A failure becomes [`VfsError::Taken`].
+    /// Takes the result of the folder sync that followed the removal. After a success under [`Durability::Close`], no
+    /// further sync is needed. A failure is returned as [`VfsError::Taken`].
     pub fn after_sync(mut self, settled: VfsResult<()>, durability: Durability) -> VfsResult<Self> {
         match settled {
             Ok(()) if durability == Durability::Close => self.unsynced.clear(),
@@ -38,8 +40,10 @@ impl LocalCapture {
         Ok(self)
     }
 
-    /// Wraps the error of a step after the capture. Any error but `Stopped` forfeits the credit. The kernel reports a
-    /// failed sync only once, so a successful retry would prove nothing.
+    /// Combines this removed file and the error of a later step into [`VfsError::Taken`].
+    ///
+    /// After any error but `Stopped`, the file frees no quota, because its removal may not be durable. Syncing again
+    /// would prove nothing, since the kernel reports a failed sync only once.
     pub fn into_error(mut self, after: VfsError) -> VfsError {
         self.sync_failed = !matches!(after, VfsError::Stopped(_));
         VfsError::Taken { caught: Box::new(self), after: Box::new(after) }
@@ -85,7 +89,7 @@ mod tests {
     use super::*;
     use crate::{Marker, NoGuard, Stopped};
 
-    /// After a power cut the file may be back at its name.
+    /// A removed file frees no quota if the sync of its folder failed, because a power cut could bring the file back.
     #[tokio::test]
     async fn nothing_is_credited_behind_a_failed_sync() {
         let (dir, guard) = (tempfile::tempdir().unwrap(), NoGuard::shared());

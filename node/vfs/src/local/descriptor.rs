@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::inline_io::InlineIo;
 
 pub(super) struct Descriptor {
-    /// `None` only while it is dropped.
+    /// The descriptor. It is `None` only while this struct is being dropped.
     file: Option<OwnedFd>,
     io: Arc<InlineIo>,
 }

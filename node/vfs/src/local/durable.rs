@@ -1,4 +1,4 @@
-//! Tracks and syncs the folders that a name needs to survive a power cut (protocol rule 8.6).
+//! Tracks and syncs a file's parent folders, so that its whole path survives a power cut (protocol rule 8.6).
 
 use std::collections::HashSet;
 use std::os::fd::{AsFd, OwnedFd};
@@ -64,8 +64,8 @@ impl Shared {
         if self.unsynced.is_empty() { Ok(()) } else { self.sync_ancestors(folder, guard) }
     }
 
-    /// Syncs the unsynced entries above a folder. Walks to the top, because any ancestor may have been moved with its
-    /// contents.
+    /// Syncs the parent of each folder on this folder's path that was created or moved without a sync. Checks all
+    /// levels up to the storage's top, because any ancestor may have been moved.
     fn sync_ancestors(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let mut above: Option<OwnedFd> = None;
         for _ in 0..DEPTH_MAX {

@@ -1,4 +1,5 @@
-//! Undoes an exchange that captured a directory, without losing concurrently published files (protocol rule 8.3).
+//! Undoes a `RENAME_EXCHANGE` that swapped an upload with a user's directory instead of a file. Files that other
+//! sessions upload to that path meanwhile are not lost (protocol rule 8.3).
 
 use rustix::fs::{Mode, RenameFlags};
 use rustix::io::Errno;
@@ -13,16 +14,17 @@ use super::system::{Identity, attempt, guarded, identity, kind, vfs_error};
 /// The maximum number of attempts. Each retry needs another session to change the name between two system calls.
 const ROUNDS: usize = 8;
 
-/// The location of the uploaded file after its exchange was undone.
+/// The state of an upload after its accidental swap with a directory was undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum UndoOutcome {
-    /// In staging again: nothing was published.
+    /// The upload is back in its staging folder, and was not published.
     BackInStaging,
-    /// Published, and since replaced or removed by another session, which credits it.
+    /// The upload was published, and another session has since replaced or removed it. That session frees its quota.
     Gone,
 }
 
-/// Moves the directory `held` from staging back to `name`, where the uploaded file `own` displaced it.
+/// Moves a user's directory back after an upload was accidentally swapped with it. `held` is the directory's entry in
+/// the staging folder, `name` its original entry, and `own` the uploaded file.
 pub(super) fn undo(
     shared: &Shared,
     held: EntryRef<'_>,
@@ -52,7 +54,8 @@ pub(super) fn undo(
     Ok(UndoOutcome::Gone)
 }
 
-/// Moves `held` to the free `name`. Returns `false` if the name was taken concurrently.
+/// Moves a directory from its staging entry `held` back to `name`. Returns `false` if another entry has appeared at
+/// `name`.
 fn try_restore(shared: &Shared, held: EntryRef<'_>, name: EntryRef<'_>, guard: &GuardRef) -> VfsResult<bool> {
     match shared.place_new(guard, held, name) {
         Ok(()) => Ok(true),
@@ -62,7 +65,7 @@ fn try_restore(shared: &Shared, held: EntryRef<'_>, name: EntryRef<'_>, guard: &
     }
 }
 
-/// Moves an entry that is not an upload from staging to `.flotilla/kept/`, for an operator to restore.
+/// Moves a user's directory that ended up in a staging folder to `.flotilla/kept/`, for an operator to restore.
 pub(super) fn keep_aside(shared: &Shared, held: EntryRef<'_>, why: &str, guard: &GuardRef) -> VfsResult<()> {
     let internal_dir = shared.internal_dir(guard)?;
     let (kept, _) = enter_or_make(shared.fs_kind, guard, &internal_dir, KEPT)?;

@@ -1,4 +1,5 @@
-//! Permanently removes an epoch's staging folder, so that a frozen node's late publish fails (protocol rule 8.5).
+//! Fences a node whose lease (epoch) has ended, by removing the staging folder with its unfinished uploads. If the node
+//! was only frozen and resumes, it can no longer publish them (protocol rule 8.5).
 
 use std::os::fd::OwnedFd;
 use std::time::Duration;
@@ -13,8 +14,10 @@ use super::exchange::keep_aside;
 use super::internal_dir::enter;
 use super::system::{attempt, guarded, kind, lstat_cached, vfs_error};
 
-/// The maximum number of attempts to empty and remove the folder. Each thread of the dead epoch that froze inside a
-/// call can add one file. NFS also retains a name for each file that is still open on this machine.
+/// The maximum number of attempts to empty and remove a staging folder.
+///
+/// One may not be enough. On the node that lost its lease, each thread that froze inside a system call can still add
+/// one file. NFS also retains a name for each file that is still open on this machine.
 const ROUNDS: u32 = 100;
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
@@ -43,8 +46,8 @@ pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef)
     ))))
 }
 
-/// Removes the empty staging folders of ended epochs, and returns the ended epochs whose folders remain. It need not
-/// list them, because `rmdir` fails on a folder that is not empty.
+/// Removes the account's empty staging folders that belong to ended epochs (node leases). Returns the ended epochs
+/// whose folders are not empty, as a failed `rmdir` shows.
 pub(super) fn sweep(shared: &Shared, account: u64, is_over: &EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>> {
     let internal_dir = shared.internal_dir(guard)?;
     let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account.to_string())? else {
@@ -67,8 +70,8 @@ pub(super) fn sweep(shared: &Shared, account: u64, is_over: &EpochEndedFn, guard
     Ok(left)
 }
 
-/// Removes a deleted account's staging folders. It makes one pass, because the account gets no new files. A folder that
-/// fills again stays.
+/// Removes a deleted account's staging folders. Does not retry, because the account gets no new uploads. If a file does
+/// appear meanwhile, its folder is left in place.
 pub(super) fn forget(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResult<()> {
     let (internal_dir, account) = (shared.internal_dir(guard)?, account.to_string());
     let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account)? else { return Ok(()) };
@@ -92,8 +95,8 @@ fn remove_empty(above: &OwnedFd, folder: &str, guard: &GuardRef) -> VfsResult<bo
     }
 }
 
-/// Unlinks the folder's files without recursing. A directory here is a user's, captured by an exchange, and is kept
-/// aside.
+/// Deletes the files in a staging folder. A directory there belongs to a user and was swapped in by a race, so it is
+/// moved to `.flotilla/kept/` instead.
 fn empty(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
     each_name(shared, &folder, guard, |name| clear(shared, &folder, name, guard))
 }

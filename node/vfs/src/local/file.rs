@@ -28,9 +28,10 @@ pub(super) struct LocalFile {
     descriptor: Arc<Descriptor>,
     inode: InodeName,
     reader: Reader,
-    /// Present if the handle appends on a network share.
+    /// The locking state for appends. Present only if the handle appends on a network share.
     appender: Option<Arc<Appender>>,
-    /// The parent folder, synced with the file's first sync. It may be unsynced since EXCL created the file.
+    /// The parent folder, until the file's first sync has synced it too. If the file was created with EXCL, its
+    /// directory entry may not be durable before that.
     named_in: Mutex<Option<Arc<OwnedFd>>>,
 }
 
@@ -127,8 +128,8 @@ pub(super) fn write_all(file: &OwnedFd, offset: u64, data: &[u8], guard: &GuardR
     Ok(())
 }
 
-/// Writes to a file that other nodes can see. An NFS client caches writes for up to 30 s, so they would count too
-/// little. Requesting the size flushes that cache.
+/// Writes to a file that other nodes can see. On a network share, then stats the file to flush the write. An NFS client
+/// would otherwise cache it for up to 30 s, and other nodes would count too small a size.
 pub(super) fn write_in_place(
     fs_kind: FsKind,
     file: &OwnedFd,
@@ -140,7 +141,8 @@ pub(super) fn write_in_place(
     if fs_kind.is_remote() { fstat_fresh(guard, file).map(drop) } else { Ok(()) }
 }
 
-/// The read state of one handle. Cached data is read inline, and other data with read-ahead.
+/// The read state of one file handle. Data in the page cache is read on the calling thread. Other data is read on a
+/// blocking thread, with read-ahead.
 #[derive(Default)]
 pub(super) struct Reader {
     /// The offset of the next sequential read.

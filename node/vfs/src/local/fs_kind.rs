@@ -1,8 +1,8 @@
 //! Detects the kind of file system, and bypasses the kernel's metadata cache on remote ones.
 //!
 //! The kernel caches remote names and attributes for 3 to 60 s on NFS (`actimeo` and `lookupcache` in `nfs(5)`), and
-//! for as long as the server allows on FUSE. Lookups for counts, credits, charges and decisions go through this module
-//! to get fresh data. Only listings and the identity of open files use the cache.
+//! for as long as the server allows on FUSE. Lookups that affect the quota or an operation's outcome go through this
+//! module to get fresh data. Only listings and the identity of open files use the cache.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -84,8 +84,8 @@ impl FsKind {
         }
     }
 
-    /// Returns a digest of a file's NFS handle, which no later file gets (RFC 8881, 4.2.2). Returns `None` on other
-    /// file systems, or if the system call is forbidden.
+    /// Returns a digest of a file's NFS handle. Unlike an inode number, a handle is never reused (RFC 8881, 4.2.2).
+    /// Returns `None` on other file systems, or if the system call is forbidden.
     pub fn handle(self, guard: &GuardRef, folder: impl AsFd, name: &str) -> Result<Option<u64>, Stopped> {
         if self != FsKind::Nfs {
             return Ok(None);

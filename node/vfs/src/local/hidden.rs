@@ -15,7 +15,8 @@ use super::system::{guarded, identity, lstat_cached, stat_of};
 const DEPTH_MAX: usize = 4096;
 
 impl OpenRoot {
-    /// Refuses a folder that is `.flotilla` or inside it. Walking up is safe, because folders never move out of there.
+    /// Fails if `folder` is `.flotilla` or inside it, by checking each ancestor. A concurrent rename cannot defeat the
+    /// check, because folders never move out of `.flotilla`.
     pub(super) fn refuse_internal_dir(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let Some(internal_dir) = self.hidden_dir else { return Ok(()) };
         let mut above: Option<OwnedFd> = None;
@@ -33,7 +34,8 @@ impl OpenRoot {
         Err(VfsError::Denied)
     }
 
-    /// Refuses `.flotilla` as a name in `folder`, in any case and under any alias of a case-folding file system.
+    /// Fails if `name` in `folder` refers to the storage's `.flotilla`, in any letter case or other spelling that the
+    /// file system treats as equal.
     pub(super) fn refuse_internal_name(&self, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> VfsResult<()> {
         let Some(internal_dir) = self.hidden_dir else { return Ok(()) };
         if !self.is_top(folder, guard)? {

@@ -13,12 +13,13 @@ use std::time::{Duration, Instant};
 use super::blocking_pool::BlockingPool;
 use super::fs_kind::FsKind;
 
-/// The duration above which an inline call indicates a busy file system.
+/// A system call on an async worker thread that takes longer than this indicates a busy file system.
 const SLOW: Duration = Duration::from_millis(5);
-/// How long the pool is used after a slow call.
+/// How long all of a storage's system calls go to the blocking pool after one was slow on an async worker thread.
 const COOLDOWN: Duration = Duration::from_secs(1);
 
-/// The number of inline calls in progress. It covers all storages, because they share the runtime's workers.
+/// The number of file system calls now running directly on async worker threads. It covers all storages, because they
+/// share those threads.
 static INLINE_CALLS: LazyLock<Arc<AtomicUsize>> = LazyLock::new(Arc::default);
 
 /// Runs one storage's system calls, inline or on its [`BlockingPool`].
@@ -28,17 +29,18 @@ pub(super) struct InlineIo {
     max_inline: usize,
     inline_calls: Arc<AtomicUsize>,
     opened: Instant,
-    /// Milliseconds after `opened` until which the pool is used.
+    /// The time until which all calls go to the blocking pool because one was slow, in milliseconds after `opened`.
     cooldown_until: AtomicU64,
     is_remote: bool,
     pool: BlockingPool,
 }
 
-/// A permit for one inline call.
+/// A permit to run one file system call directly on an async worker thread.
 struct InlinePermit<'a>(&'a InlineIo);
 
 impl InlineIo {
-    /// Creates the runner for a storage. Call it within the runtime that will use the storage.
+    /// Creates the `InlineIo` for a storage on this kind of file system. Call it within the tokio runtime that will use
+    /// the storage.
     pub fn of(fs_kind: FsKind) -> Self {
         let workers = tokio::runtime::Handle::try_current().map_or(0, |runtime| runtime.metrics().num_workers());
         let is_remote = fs_kind.is_remote();
@@ -50,7 +52,7 @@ impl InlineIo {
         Self { max_inline, inline_calls, opened, cooldown_until, is_remote: false, pool: BlockingPool::new() }
     }
 
-    /// Runs a short call inline if permitted, or else on the pool.
+    /// Runs short file system work on the calling thread if a permit is available, or else on the blocking pool.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         match self.enter() {
             Some(permit) => permit.run(work),

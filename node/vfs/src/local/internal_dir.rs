@@ -1,5 +1,5 @@
-//! The storage's internal `.flotilla` folder. It holds the marker, the staging folders and directories that were kept
-//! aside.
+//! The storage's internal `.flotilla` folder. It holds the marker file that identifies the storage, the staging folders
+//! for unfinished uploads, and users' directories that an operator must restore.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use super::system::{attempt, vfs_error};
 use super::{Shared, marker};
 
 pub(super) const INTERNAL_DIR: &str = ".flotilla";
-/// The folder for users' directories that were found in staging. An operator must restore them.
+/// The folder for users' directories that a race moved into a staging folder and that could not be moved back. An
+/// operator must restore them.
 pub(super) const KEPT: &str = "kept";
 
 /// The number of attempts to create and open a folder that is being removed concurrently.
@@ -59,7 +60,8 @@ pub(super) fn enter_or_make(
     Err(VfsError::Io(std::io::Error::other(format!("folder {name} vanishes as often as it is made"))))
 }
 
-/// Runs a probe inside `.flotilla`. If the folder was created for the probe, it is removed afterwards.
+/// Calls `probe` with the open `.flotilla` folder, to test file system features there. If the folder had to be created,
+/// it is removed afterwards.
 pub(super) fn with_probe_folder<T>(
     fs_kind: FsKind,
     storage: &OwnedFd,

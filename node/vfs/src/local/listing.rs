@@ -16,7 +16,7 @@ use super::system::{Identity, file_stat, guarded, identity, lstat_cached, stat_o
 /// An open listing.
 pub(super) struct Listing {
     shared: Arc<Shared>,
-    /// `None` while a batch of it is being read.
+    /// The directory reader. It is `None` while a job has taken it to read a batch.
     open: Option<DirReader>,
     /// Whether a batch has been read. Later batches are then probably cached.
     begun: bool,

@@ -27,7 +27,8 @@ impl OpenRoot {
     }
 }
 
-/// Returns the access to the parent folder that a change with this durability needs.
+/// Returns how to open the parent folder for a change: so that it can be synced if `durability` requires that, or else
+/// only for lookups.
 pub(super) fn access(durability: Durability) -> Access {
     match durability {
         Durability::Close => Access::Sync,

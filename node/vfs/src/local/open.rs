@@ -37,8 +37,8 @@ impl OpenRoot {
         Ok(inode_name(&stat_of(guard, file)?))
     }
 
-    /// Opens an existing file. A writer also gets the parent folder to sync, because the node that created the file may
-    /// never do so.
+    /// Opens an existing file. A handle for writing also holds the parent folder and syncs it with the file, because
+    /// the node that created the file may never sync that folder.
     fn open_existing(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
         let (file, folder) = if how.write || how.append {
             match self.open_followed(path, how, Access::Sync, guard) {

@@ -30,7 +30,8 @@ impl OpenTask {
         Self(tokio::task::spawn_blocking(open).map(joined).boxed().shared())
     }
 
-    /// Fails if the storage fails to open within [`OPEN_TIMEOUT`]. A timeout only logs a warning.
+    /// Waits up to [`OPEN_TIMEOUT`] for the storage to open, and returns any error from opening it. If it is still
+    /// opening then, logs a warning and returns `Ok`.
     pub async fn wait_briefly(&self, name: &str) -> VfsResult<()> {
         match tokio::time::timeout(OPEN_TIMEOUT, self.wait()).await {
             Ok(opened) => opened.map(drop),

@@ -29,7 +29,7 @@ fn has_required_caps(status: &str) -> bool {
         .is_some_and(|held| held & REQUIRED_CAPS == REQUIRED_CAPS)
 }
 
-/// One root's owner.
+/// The uid and gid to assign to new files and folders under one root folder.
 #[derive(Default)]
 pub(super) struct Ownership {
     owner: Owner,
@@ -67,8 +67,8 @@ impl Ownership {
         }
     }
 
-    /// Sets the owner of a new folder or symlink by name. Others may replace it concurrently, so it must still have the
-    /// expected kind and this process's uid.
+    /// Sets the owner of a newly created folder or symlink by name. Another program may have replaced the entry
+    /// meanwhile, so it is skipped unless it has the file type `made` and this process's uid.
     pub fn chown_at(&self, fs_kind: FsKind, place: EntryRef<'_>, made: FileKind, guard: &GuardRef) -> VfsResult<()> {
         if self.ids().is_none() {
             return Ok(());

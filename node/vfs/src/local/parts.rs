@@ -64,7 +64,8 @@ impl LocalParts {
         self.move_durably(file, &staging, &parts, guard)
     }
 
-    /// Opens a part for reading and writing. Relaxes its mode temporarily if the client's mode forbids that.
+    /// Opens an interrupted upload for reading and writing. If the client set permission bits that forbid this, relaxes
+    /// them for the open.
     fn open_now(&self, file: &str, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let (fs_kind, parts) = (self.shared.fs_kind, self.folder(guard)?);
         let found = fs_kind.lstat(guard, &parts, file.as_bytes())?.ok_or(VfsError::NotFound)?;

@@ -1,4 +1,4 @@
-//! Moves a file to a free name, with the operations that the file system supports.
+//! Moves a file without overwriting the destination, by whichever method the file system supports.
 
 use std::os::fd::OwnedFd;
 

@@ -15,7 +15,8 @@ const C: &str = "c";
 const LINK: &str = "link";
 const SYMLINK: &str = "symlink";
 
-/// Fails if the kernel or a container's filter lacks `openat2`, which alone confines clients to their roots.
+/// Fails if the kernel lacks `openat2` or a container's filter forbids it. Nothing else confines clients to their root
+/// folders.
 pub(super) fn require_openat2(folder: impl AsFd) -> VfsResult<()> {
     match rustix::fs::openat2(folder, c".", OFlags::PATH | OFlags::CLOEXEC, Mode::empty(), ResolveFlags::IN_ROOT) {
         Ok(_) => Ok(()),
@@ -75,8 +76,8 @@ fn try_all(internal_dir: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability
     Ok((capability, can_link))
 }
 
-/// Returns whether `stat` shows two hard links as one inode. sshfs shows them as separate files, so a file that still
-/// has another name would be credited.
+/// Returns whether `stat` shows two hard links as one inode. sshfs shows them as separate files, so removing one link
+/// would free the quota of a file that still exists.
 fn are_links_seen(internal_dir: BorrowedFd<'_>, names: &Names) -> bool {
     let stat = |what| rustix::fs::statat(internal_dir, names.of(what), AtFlags::SYMLINK_NOFOLLOW);
     matches!((stat(A), stat(LINK)), (Ok(a), Ok(link)) if a.st_ino == link.st_ino && link.st_nlink == 2)

@@ -1,4 +1,5 @@
-//! Moves an upload to its name and captures the file that it replaces (protocol rules 8.3 and 8.6).
+//! Moves a finished upload to its destination. A file that it replaces is retained in the staging folder, where it is
+//! measured to free its quota (protocol rules 8.3 and 8.6).
 
 use std::os::fd::OwnedFd;
 
@@ -22,11 +23,11 @@ const TRIES: usize = 64;
 enum PublishOutcome {
     /// The file is published. Holds the staging name of the replaced file, if any.
     Done(Option<String>),
-    /// The file is published, but the replaced file could not be captured.
+    /// The upload is published, but any file that it replaced could not be retained for measuring, and frees no quota.
     NotCaptured,
     /// The file was published, and another session has already replaced or removed it.
     Superseded,
-    /// The name changed concurrently.
+    /// Another session changed the entry at the destination, so the attempt must be repeated.
     Retry,
 }
 
@@ -55,8 +56,9 @@ impl StagedFile {
         Err(VfsError::Io(std::io::Error::other("the name changes as often as it is looked at")))
     }
 
-    /// Publishes to a free name without a sync, as a fast path for durability `none`. Returns `None` if the slow path
-    /// is needed, for example because the name is taken or the upload is locked.
+    /// Moves the upload to a destination that does not exist yet, without a sync. This is the fast path for durability
+    /// `none`. Returns `None` if [`Self::publish_now`] is needed, for example because the destination exists or the
+    /// upload is locked.
     pub(super) fn publish_without_waiting(&self, guard: &GuardRef) -> Option<VfsResult<()>> {
         let _turn = self.try_lock_publish()?;
         let shared = &self.root.shared;
@@ -127,7 +129,8 @@ impl StagedFile {
         }
     }
 
-    /// Interprets ENOENT from a move out of staging. Either a fence removed the file, or the target's folder is gone.
+    /// Returns the error for an upload whose move failed with ENOENT. It is `Fenced` if the temporary file was removed,
+    /// as happens when the node's lease ends. Otherwise the destination folder is gone, and it is `NotFound`.
     fn why_missing(&self, guard: &GuardRef) -> VfsError {
         match self.staging.lstat(&self.name, guard) {
             Ok(Some(_)) => VfsError::NotFound,
@@ -136,7 +139,8 @@ impl StagedFile {
         }
     }
 
-    /// Copies the attributes of the file at the target. Returns whether the upload changed.
+    /// Copies owner, ACL and mode to the upload from the file that it will replace. Returns whether any of them
+    /// changed.
     fn inherit_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
         match open_path_at(self.staging.fs_kind, target.place(), guard) {
             Ok(old) => copy_attributes(&old, file, self.chosen(), guard),
@@ -199,8 +203,11 @@ impl StagedFile {
         }
     }
 
-    /// Replaces a file without an exchange, by linking it into staging and renaming over it. A file that takes the name
-    /// in between is not credited, so usage can only be over-counted.
+    /// Replaces a file where `RENAME_EXCHANGE` is unavailable. Hard-links the old file into the staging folder for
+    /// measuring, then renames the upload over it.
+    ///
+    /// A file stored at the destination between the two steps is overwritten without freeing its quota. Recorded usage
+    /// can thus be too high, but never too low.
     fn link_and_rename(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
         let (name, link) = (target.place(), self.staging.fresh_name('c'));
         let linked =
@@ -234,7 +241,8 @@ impl StagedFile {
         }
     }
 
-    /// Removes the staging link after a failed rename. Cleanup needs no guard, and the fence removes any leftover.
+    /// Removes the staging folder's hard link to a file that a failed rename did not replace. This is always safe, so
+    /// it needs no guard. If it fails, the cleanup after the node's lease ends removes the link.
     fn unlink_again(&self, link: Option<&str>) {
         if let Some(link) = link {
             let _ = rustix::fs::unlinkat(&self.staging.folder, link, AtFlags::empty());

@@ -30,8 +30,8 @@ impl OpenRoot {
         }
     }
 
-    /// Resolves an existing path. With `anew`, missing names on a share are revalidated. One such call covers all
-    /// ancestors.
+    /// Returns the canonical form of an existing path. If `anew` is set, components that seem missing on a network
+    /// share are checked again with the server. Later calls for the path's ancestors then need not set it.
     fn real_path_of(&self, path: &[u8], anew: bool, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         if path.is_empty() {
             return Ok(Vec::new());

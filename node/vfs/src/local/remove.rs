@@ -1,4 +1,5 @@
-//! Removes a file or symlink by capturing it in staging, so that the credit is for exactly the removed file.
+//! Removes a file or symlink by moving it into a hidden staging folder. It is measured there, so the freed quota is
+//! that of exactly the removed file.
 
 use crate::{Durability, FileKind, GuardRef, VfsError, VfsResult};
 
@@ -54,7 +55,8 @@ impl OpenRoot {
         self.shared.sync_if_durable(&resolved.folder, durability, guard)
     }
 
-    /// Restores the captured entry and fails if it is a directory. One may have taken the name since the stat.
+    /// If the entry just moved into the staging folder is a directory, moves it back and fails. A directory may have
+    /// replaced the file between the type check and the move.
     fn require_file(
         &self,
         resolved: &ResolvedPath,

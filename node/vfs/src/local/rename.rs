@@ -18,11 +18,12 @@ impl OpenRoot {
         self.sync_rename(&from, &to, durability, guard)
     }
 
-    /// Authorizes a move and returns the source's current kind. Uses the open folders, so no symlink is resolved again.
+    /// Checks the user's permission for a rename, and returns the source's file type. Uses the open parent folders, so
+    /// no symlink is resolved again.
     ///
-    /// The source may still change before the rename, because no system call renames only files. A user who may not
-    /// move folders can only substitute a folder created there meanwhile. A path with permission rules below it is
-    /// refused for either kind.
+    /// A folder may still replace the source file after this check, because no system call renames only files. The harm
+    /// is small: a user who may not move folders can only move one that was just created there. A path with permission
+    /// rules below it is refused for files and folders alike.
     pub(super) fn authorize_move(
         &self,
         from: &ResolvedPath,
@@ -51,7 +52,8 @@ impl OpenRoot {
         }
     }
 
-    /// Moves a folder with a plain rename. At worst that replaces an empty folder created since the check.
+    /// Moves a folder with a plain rename, after checking that the target does not exist. At worst this replaces an
+    /// empty folder created between the two steps.
     fn move_folder(&self, from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
         if to.lstat(guard)?.is_some() {
             return Err(VfsError::Exists);

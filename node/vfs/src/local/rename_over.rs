@@ -1,7 +1,7 @@
-//! posix-rename, which replaces a file at the target (protocol rule 8.3).
+//! Implements posix-rename, which replaces a file at the target (protocol rule 8.3).
 //!
-//! It never uses an exchange. If the node crashed after one, the client's retry would restore the old file and remove
-//! the new one.
+//! It never uses `RENAME_EXCHANGE`. If the node crashed just after the swap, the client's retry would restore the old
+//! file and remove the new one.
 
 use std::sync::Arc;
 
@@ -62,7 +62,8 @@ impl OpenRoot {
         Err(VfsError::Io(std::io::Error::other("the names change as often as they are looked at")))
     }
 
-    /// Replaces the target and captures it. Returns `None` if the target has vanished and the caller should retry.
+    /// Renames `from` over the file `to`, and returns the replaced file so that its quota can be freed. Returns `None`
+    /// if `to` has vanished and the caller should retry.
     fn replace_file(
         &self,
         from: &ResolvedPath,
@@ -81,8 +82,8 @@ impl OpenRoot {
         Ok(Some(LocalCapture::new(staging, link, vec![to.folder.clone(), from.folder.clone()])))
     }
 
-    /// Links the target into staging and returns the link's name. `None` means that the target has vanished.
-    /// `Some(None)` means that it cannot be linked, and is replaced without a credit.
+    /// Hard-links the file about to be replaced into the staging folder, and returns the link's name. `None` means that
+    /// the file has vanished. `Some(None)` means that it cannot be linked, so replacing it frees no quota.
     fn link_into(
         &self,
         staging: &Arc<StagingFolder>,

@@ -136,8 +136,8 @@ impl OpenRoot {
         guarded(guard, || rustix::fs::openat2(self.folder.as_fd(), path, flags, Mode::empty(), resolve))
     }
 
-    /// Retries a failed open on a share, because another node may have created the path. Revalidates each component
-    /// after the cached ones, up to the first that is really missing.
+    /// Retries an open that found nothing on a network share, because another node may have created the path. Bypasses
+    /// the kernel's cache for each component that seems missing, and stops at the first that really is.
     fn open_revalidated(&self, path: &[u8], flags: OFlags, guard: &GuardRef) -> VfsResult<OwnedFd> {
         let ends = path.iter().enumerate().filter(|(_, byte)| **byte == b'/').map(|(at, _)| at);
         let ends: Vec<usize> = ends.chain([path.len()]).collect();
@@ -176,8 +176,8 @@ impl OpenRoot {
         })
     }
 
-    /// Replaces "not found" and "not a directory" with the guard's refusal if the user may not use the folder.
-    /// Otherwise symlinks would reveal which names exist in forbidden folders.
+    /// Turns "not found" and "not a directory" into "permission denied" if the user may not use the folder. Otherwise a
+    /// user could probe through symlinks which names exist in forbidden folders.
     pub(super) fn mask_missing(&self, folder: &[u8], name: &[u8], error: VfsError, guard: &GuardRef) -> VfsError {
         if !matches!(error, VfsError::NotFound | VfsError::NotDirectory) {
             return error;
@@ -205,7 +205,8 @@ impl OpenRoot {
         guard.may_use(b"", NameUse::Operate, &mut || Ok(split(&self.path_below(folder, guard)?).0.to_vec()))
     }
 
-    /// Like [`Self::resolved`], but follows symlinks at the final component.
+    /// Resolves a path to its parent folder and final component, following up to `hops` symlinks at the final
+    /// component.
     pub(super) fn follow(&self, path: &[u8], access: Access, hops: usize, guard: &GuardRef) -> VfsResult<FollowedPath> {
         let mut resolved = self.resolve(path, access, guard)?;
         for _ in 0..=hops {

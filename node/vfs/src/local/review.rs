@@ -1,5 +1,5 @@
-//! Exposes a staged upload to a hook, under its target name in `.flotilla/review/ACCOUNT.EPOCH/FILE/` (protocol rule
-//! 12.4).
+//! Lets a hook inspect an upload before clients see it. The upload is linked into
+//! `.flotilla/review/ACCOUNT.EPOCH/FILE/` under its final file name (protocol rule 12.4).
 
 use std::os::fd::OwnedFd;
 
@@ -19,7 +19,7 @@ impl StagedFile {
         [REVIEW.to_owned(), format!("{}.{}", self.root.account, self.staging.epoch), self.name.clone()]
     }
 
-    /// Returns the review's folder and its parent.
+    /// Opens or creates the folder in which a hook inspects this upload. Returns that folder and its parent.
     fn review_folder(&self, guard: &GuardRef) -> VfsResult<(OwnedFd, OwnedFd)> {
         let ([all, of_epoch, own], fs_kind) = (self.review_names(), self.staging.fs_kind);
         let (all, _) = enter_or_make(fs_kind, guard, self.root.shared.internal_dir(guard)?, &all)?;
@@ -27,8 +27,8 @@ impl StagedFile {
         Ok((enter_or_make(fs_kind, guard, &parent, &own)?.0, parent))
     }
 
-    /// Links the upload into its review folder and returns the link's path. A hard link is needed, because the hook may
-    /// move the file while its session holds it.
+    /// Hard-links the upload into the folder in which a hook inspects it, and returns the link's path. The hook gets
+    /// its own link because it may move the file while the session still uses it.
     pub(super) fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let (file, name, (folder, _)) = (self.descriptor()?, self.target().name, self.review_folder(guard)?);
         guarded(guard, || rustix::fs::fsync(&**file))?;
@@ -36,7 +36,8 @@ impl StagedFile {
         Ok([format!("{INTERNAL_DIR}/{}/", self.review_names().join("/")).into_bytes(), name].concat())
     }
 
-    /// Removes the review link, and moves any files that the hook created into the target's folder.
+    /// Removes the link through which a hook inspected the upload, and moves any files that the hook created into the
+    /// upload's destination folder.
     pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         let (target, (folder, parent)) = (self.target(), self.review_folder(guard)?);
         let found = self.staging.fs_kind.lstat(guard, &folder, &target.name)?;
@@ -60,7 +61,8 @@ impl StagedFile {
     }
 }
 
-/// Removes the unfinished reviews of an ended epoch. None of these uploads was acknowledged to a client.
+/// Removes the uploads that hooks were still inspecting when the node lease `epoch` ended. None of them was
+/// acknowledged to a client.
 pub(super) fn clear(shared: &Shared, account: u64, epoch: u64) {
     let folder = shared.path.join(format!("{INTERNAL_DIR}/{REVIEW}/{account}.{epoch}"));
     let Ok(reviews) = folder.read_dir() else { return };

@@ -52,8 +52,8 @@ impl LocalRoot {
         &self.0.shared.io
     }
 
-    /// Runs an operation that changes names. Uses the pool if it may sync, because of the durability or too many
-    /// unsynced folders.
+    /// Runs an operation that changes directory entries. Uses the blocking pool if the operation may sync, either
+    /// because `durability` requires it or because too many folders are unsynced.
     async fn run<T: Send + 'static>(&self, durability: Durability, work: impl FnOnce() -> T + Send + 'static) -> T {
         if durability == Durability::Close || self.0.shared.unsynced_is_full() {
             return self.io().run_blocking(work).await;

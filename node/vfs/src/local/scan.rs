@@ -9,7 +9,8 @@ use super::parts;
 use super::system::{guarded, identity, stat_of};
 use super::walk::{Counter, walk};
 
-/// The number of inodes that a scan of an account in use deduplicates. Further ones may be counted twice.
+/// How many inodes a scan remembers while sessions may be moving files, to count each only once. Further files may be
+/// counted twice.
 const MAX_TRACKED_INODES: usize = 1 << 18;
 
 /// Scans an idle account. Runs `syncfs` first, or a power cut could restore a removed file that was not counted.
@@ -23,8 +24,8 @@ pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) 
     Ok(counter.usage)
 }
 
-/// Scans an account in use. Walks staging again at the end, for files that were captured before the walk reached their
-/// folder.
+/// Counts an account's usage while sessions may be changing files. Walks the staging folders again at the end, to find
+/// removed files that were moved there during the scan.
 pub(super) fn scan_in_use(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<UsageInUse> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
     let mut counter = Counter::new(shared.counted, MAX_TRACKED_INODES);

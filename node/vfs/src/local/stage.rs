@@ -1,4 +1,5 @@
-//! Resolves an upload's target and creates its file in the epoch's staging folder (protocol rule 8.2).
+//! Begins an upload: resolves its destination and creates its temporary file in this node's staging folder (protocol
+//! rule 8.2).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;

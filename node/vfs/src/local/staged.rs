@@ -1,4 +1,5 @@
-//! An upload in a staging folder. After it is published, the same handle works in place.
+//! An upload that is written to a temporary file in a staging folder. After the file is moved to its destination, the
+//! same handle can still read and write it.
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ pub(super) enum Stage {
 
 struct State {
     stage: Stage,
-    /// `None` after a discard or a fence.
+    /// The open file. It is `None` once the upload was discarded, or closed because the node's lease ended.
     descriptor: Option<Arc<Descriptor>>,
     chosen: ExplicitAttributes,
     target: Target,
@@ -101,7 +102,8 @@ impl StagedFile {
         self.state.lock().chosen
     }
 
-    /// Records that the file is at its name, or is back in staging after an undone exchange.
+    /// Records whether the upload is at its destination. `false` means that the move was undone and the file is back in
+    /// its staging folder.
     pub fn set_published(&self, is_published: bool) {
         let mut state = self.state.lock();
         state.stage = if is_published { Stage::Published } else { Stage::Staged };
@@ -110,7 +112,8 @@ impl StagedFile {
         }
     }
 
-    /// Closes an unpublished upload for a fence. Calls that already hold the descriptor run to completion.
+    /// Closes an unpublished upload because the node's lease has ended. Calls that already hold the descriptor run to
+    /// completion.
     pub fn close_as_fenced(&self) {
         let mut state = self.state.lock();
         if state.stage == Stage::Staged {
@@ -178,7 +181,7 @@ impl Drop for StagedFile {
     }
 }
 
-/// The handle that sessions hold.
+/// A session's handle to an upload. It implements [`StagedUpload`] for a shared [`StagedFile`].
 pub(super) struct Upload(pub Arc<StagedFile>);
 
 #[async_trait]

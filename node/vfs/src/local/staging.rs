@@ -1,5 +1,8 @@
-//! The staging folders, `.flotilla/<account>/<epoch>/`. Each is opened once and used through that descriptor, so that
-//! late calls fail after a fence.
+//! The staging folders, `.flotilla/<account>/<epoch>/`, which hold unfinished uploads and removed files. An epoch is
+//! one lease of a node.
+//!
+//! Each folder is opened once and used through that descriptor. When the lease ends and the folder is removed, the
+//! node's late system calls therefore fail.
 
 use std::collections::{BTreeSet, HashMap};
 use std::os::fd::OwnedFd;
@@ -18,12 +21,14 @@ use super::inline_io::InlineIo;
 use super::internal_dir::enter_or_make;
 use super::staged::StagedFile;
 
-/// The number of fenced (account, epoch) pairs that a process retains. The oldest epochs are evicted first.
+/// How many staging folders of ended leases this process remembers, to refuse new uploads into them. The oldest are
+/// forgotten first.
 const ENDED_MAX: usize = 4096;
-/// The table size at which unused entries are first pruned. They are pruned again at each doubling.
+/// The size at which the table of open staging folders first drops its unused entries. It drops them again each time it
+/// doubles.
 const FIRST_PRUNE: usize = 64;
 
-/// The staging folder of one account in one epoch.
+/// The hidden folder for one account's unfinished uploads and removed files, during one epoch (lease) of a node.
 pub(super) struct StagingFolder {
     pub folder: OwnedFd,
     pub epoch: u64,
@@ -31,17 +36,19 @@ pub(super) struct StagingFolder {
     pub io: Arc<InlineIo>,
     token: u64,
     next: AtomicU64,
-    /// This process's unpublished uploads in the folder. A fence closes them first.
+    /// This process's unpublished uploads in the folder, by file name. They are closed before this process removes the
+    /// folder.
     uploads: Mutex<HashMap<String, Weak<StagedFile>>>,
 }
 
-/// Returns whether `fresh_name` may have made this name for an upload.
+/// Returns whether `name` has the form of an upload's temporary file name, as [`StagingFolder::fresh_name`] generates
+/// it.
 pub(super) fn is_upload_name(name: &[u8]) -> bool {
     matches!(name, [b'u', rest @ ..] if rest.len() > 16 && rest.iter().all(|byte| byte.is_ascii_hexdigit() || *byte == b'-'))
 }
 
 impl StagingFolder {
-    /// Returns a unique file name. `letter` is `u` for uploads and `c` for captured files.
+    /// Returns a unique file name. `letter` is `u` for uploads and `c` for removed or replaced files.
     pub fn fresh_name(&self, letter: char) -> String {
         format!("{letter}-{:016x}-{}", self.token, self.next.fetch_add(1, Ordering::Relaxed))
     }
@@ -97,7 +104,8 @@ pub(super) struct Registry(Mutex<Table>);
 struct Table {
     open: HashMap<(u64, u64), Weak<StagingFolder>>,
     prune_at: usize,
-    /// The fenced pairs as (epoch, account), so that the oldest epochs sort first.
+    /// The staging folders that must not be used again because their lease has ended. The key is (epoch, account), so
+    /// that the oldest sort first.
     ended: BTreeSet<(u64, u64)>,
 }
 
@@ -123,7 +131,8 @@ impl Registry {
         Ok(table.open.get(&(account, epoch)).and_then(Weak::upgrade))
     }
 
-    /// Registers an open folder. If two were opened concurrently, returns the first.
+    /// Registers an open staging folder and returns it. If another thread has registered the same folder meanwhile,
+    /// returns that one.
     fn register(&self, account: u64, epoch: u64, folder: StagingFolder) -> VfsResult<Arc<StagingFolder>> {
         let mut table = self.table();
         if table.ended.contains(&(epoch, account)) {
@@ -138,7 +147,7 @@ impl Registry {
         Ok(folder)
     }
 
-    /// Ends an account's epoch in this process. Closes its uploads and refuses new ones.
+    /// Closes this process's unfinished uploads for `account` under the ended lease `epoch`, and refuses new ones.
     pub fn end(&self, account: u64, epoch: u64) {
         let folder = {
             let mut table = self.table();
@@ -155,8 +164,9 @@ impl Registry {
 }
 
 impl Shared {
-    /// Returns the staging folder of an account in an epoch. Creates it on first use, and again if a cleanup job has
-    /// removed it. After a fence, the guard refuses every call that would use a new one.
+    /// Returns the account's staging folder for the node lease `epoch`. Creates it on first use, and again if an
+    /// external cleanup job has removed it. A node that has lost the lease cannot recreate the folder, because `guard`
+    /// then refuses every call.
     pub(super) fn staging(&self, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagingFolder>> {
         if let Some(folder) = self.staging.find(account, epoch)? {
             if !folder.is_removed() {

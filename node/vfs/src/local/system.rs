@@ -12,8 +12,8 @@ use crate::{FileKind, FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, V
 pub(super) const MODE_BITS: u32 = 0o777;
 /// The default umask for new files and folders.
 pub(super) const UMASK: u32 = 0o022;
-/// The number of retries for a call that loses a race. The kernel returns EAGAIN after a concurrent rename. It returns
-/// EXDEV if a file leaves a lookup's scope during the lookup, as when another session captures it.
+/// The number of retries for a system call that fails because of a concurrent rename. The kernel then returns EAGAIN,
+/// or EXDEV if the file left the root during the lookup, as when another session removes it.
 const RACE_RETRIES: usize = 16;
 
 /// Runs a system call and returns its raw result. Checks the guard before each attempt, and retries interrupts and
@@ -38,8 +38,8 @@ pub(super) fn guarded<T>(guard: &GuardRef, call: impl FnMut() -> rustix::io::Res
     attempt(guard, call)?.map_err(vfs_error)
 }
 
-/// Returns a guard that ignores cuts, for steps that complete or undo a half-done change. If the lease ends, the fence
-/// cleans up.
+/// Returns a guard that checks only the node's lease, so that a half-done change is completed or undone even if its
+/// session is terminated. If the lease ends too, `Storage::fence` cleans up.
 pub(super) fn lease_only(guard: &GuardRef) -> GuardRef {
     struct ByLease(GuardRef);
     impl Guard for ByLease {
@@ -71,7 +71,8 @@ pub(super) fn vfs_error(errno: Errno) -> VfsError {
     }
 }
 
-/// Runs blocking work on tokio's pool, outside any storage's share of it. The job goes on if the caller is dropped.
+/// Runs work on tokio's blocking pool, without counting toward any storage's thread limit. The work continues if the
+/// future is dropped.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     match tokio::task::spawn_blocking(work).await {
         Ok(done) => done,
@@ -96,7 +97,8 @@ pub(super) fn lstat_cached(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> 
     }
 }
 
-/// Runs `fstat` with the birth time, for a file's identity, kind and mode. `fstat_fresh` gives size and link count.
+/// Runs `fstat` with the birth time, for a file's identity, type and mode. Size and link count may be stale on a
+/// network share, so use `fstat_fresh` for those.
 pub(super) fn stat_of(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
     guarded(guard, || rustix::fs::statx(&file, c"", AtFlags::EMPTY_PATH, statx_mask()))
 }

@@ -12,15 +12,16 @@ use super::fs_kind::FsKind;
 use super::internal_dir::folder_flags;
 use super::system::{Identity, guarded, identity, inode_name, kind, stat_of, vfs_error};
 
-/// The number of levels that keep their descriptor and buffer. Higher levels are reopened through `..` when the walk
-/// returns.
+/// The maximum number of nested folders that the walk holds open. Folders further up are closed, and reopened through
+/// `..` when the walk returns to them.
 const OPEN_LEVELS: usize = 64;
 
-/// Sums file counts and sizes. It retains only inodes with several links, and up to `remembered` others.
+/// Sums the number and sizes of files. To count each only once, it remembers all inodes with several hard links, and up
+/// to `remembered` others.
 #[derive(Default)]
 pub(super) struct Counter {
     pub usage: Usage,
-    /// The usage seen while [`Self::count_apart`] was on, without deduplication.
+    /// A separate subtotal of the files seen while [`Self::count_apart`] was on. A file seen twice counts twice here.
     pub apart: Usage,
     is_apart: bool,
     /// The counted size of each inode that may be seen again.
@@ -74,7 +75,8 @@ impl Counter {
 
 struct Level {
     identity: Identity,
-    /// `None` once the walk has gone [`OPEN_LEVELS`] deeper, until it returns.
+    /// The folder's open directory stream. It is closed (`None`) once the walk is [`OPEN_LEVELS`] deeper, until the
+    /// walk returns here.
     names: Option<Dir>,
     /// The directory offset at which to resume after reopening.
     position: i64,

@@ -1,4 +1,4 @@
-//! Tests that a file is credited once, with its final size, when its last link is removed.
+//! Tests that a file's quota is freed once, by its final size, when its last hard link is removed.
 
 use bytes::Bytes;
 use flotilla_vfs::{Durability, LocalOptions, VfsError};

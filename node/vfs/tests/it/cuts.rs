@@ -1,5 +1,5 @@
-//! Cuts an operation before each of its system calls in turn. The old or the new file must be intact, a fence must
-//! leave nothing behind, and the client's retry must succeed.
+//! Tests that stop an upload, remove or rename before each of its system calls in turn. The old or the new file must be
+//! intact, cleanup must leave no temporary files, and the client's retry must succeed.
 
 use flotilla_vfs::{Durability, GuardRef, LocalOptions, Root, VfsResult, local::DisabledFeatures};
 
@@ -47,7 +47,8 @@ async fn prepare(operation: Operation, root: &dyn Root, is_there: bool) {
     }
 }
 
-/// Cuts the operation at the n-th call, then fences, checks and retries. Returns `false` if it has fewer calls.
+/// Stops `operation` after `calls` system calls, cleans up as after a lost lease, checks the files and retries. Returns
+/// `false` if the operation finished before it could be stopped.
 async fn cut_at(
     calls: usize,
     operation: Operation,

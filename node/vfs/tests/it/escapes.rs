@@ -37,7 +37,8 @@ impl Tally {
     }
 }
 
-/// Runs every operation once through `d/`, with names that also exist outside.
+/// Runs every operation once on paths in `d/`, the folder that the attacker swaps with a symlink. Records in `tally`
+/// whether any reached the files outside the root.
 async fn try_everything(root: &dyn Root, round: u64, tally: &mut Tally) {
     tally.note_read(&get(root, "d/f").await);
     tally.note_read(&get(root, "through").await);
@@ -94,7 +95,8 @@ impl Attack {
         Self { root: fixture.root.clone(), fixture, inside, outside, link }
     }
 
-    /// Targets `.flotilla` from a root that is the storage's top folder.
+    /// Sets up an attack whose symlink points into the internal `.flotilla` folder, from a root that is the storage's
+    /// top folder.
     async fn into_our_folder() -> Self {
         let fixture = Fixture::new().await;
         let inside = fixture.folder.path().to_owned();

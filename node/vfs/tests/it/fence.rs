@@ -1,4 +1,5 @@
-//! Tests that a fenced epoch can no longer publish or capture files, and that a fence loses no user's directory.
+//! Tests of fencing, which removes the staging folder of a node whose lease has ended. That node must then be unable to
+//! publish or remove files, and no user's directory may be lost.
 
 use bytes::Bytes;
 use flotilla_vfs::{Durability, LocalOptions, VfsError};
@@ -129,7 +130,8 @@ async fn publishes_that_race_a_fence_succeed_whole_or_fail_fenced() {
     }
 }
 
-/// A power cut restores files whose unlink was not synced.
+/// `sweep` removes only the empty staging folders of ended leases. It reports a folder that still holds files, as it
+/// may after a power cut has undone their deletion.
 #[tokio::test]
 async fn empty_folders_of_ended_epochs_are_swept_and_no_others() {
     let fixture = Fixture::new().await;

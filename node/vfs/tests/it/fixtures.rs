@@ -1,4 +1,4 @@
-//! A storage in a temporary folder, and uploads and downloads in one call.
+//! Test helpers: a storage in a temporary folder, and functions that upload or download a whole file.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub fn marker() -> Marker {
     Marker { storage_id: "storage-1".into(), cluster_id: "cluster-1".into() }
 }
 
-/// A new folder as a storage with one root, `home`.
+/// A storage in a temporary folder, with one open root folder, `home`.
 pub struct Fixture {
     pub folder: TempDir,
     pub storage: Arc<dyn Storage>,

@@ -1,5 +1,5 @@
-//! Freezes a node in each of its system calls in turn, after the guard check, while another node fences it and stores a
-//! file. The late call must not replace the acknowledged file.
+//! Tests that freeze a node just after its lease check, at each system call in turn. Meanwhile a second node removes
+//! the first one's staging folder and uploads a file. When the first node resumes, it must not replace that file.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use crate::guards::*;
 const LATE: u64 = 100;
 const OTHER: u64 = 101;
 
-/// Returns the live node's action, which fences the frozen node and publishes a file.
+/// Returns a closure that acts as the healthy node. It removes the frozen node's staging folder and uploads the file
+/// `f`.
 fn fence_and_store(storage: Arc<dyn Storage>, root: Arc<dyn Root>) -> impl FnOnce() + Send + 'static {
     move || {
         tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(async {

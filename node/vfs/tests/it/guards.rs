@@ -1,11 +1,12 @@
-//! Guards that count system calls, or stop or run an action directly before the n-th one.
+//! Test implementations of `Guard`, which the storage checks before each system call. They count the calls, stop the
+//! operation at a chosen call, or run an action just before it.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
 use flotilla_vfs::{Guard, GuardRef, Stopped};
 
-/// Passes `allowed` checks, then refuses.
+/// A guard that allows the first `allowed` system calls and then stops the operation.
 pub struct StopAfter {
     allowed: usize,
     asked: AtomicUsize,
@@ -35,8 +36,8 @@ impl Guard for StopAfter {
 
 type Action = Box<dyn FnOnce() + Send>;
 
-/// Runs an action directly before the n-th system call, counted from 0. That call passes, and later ones pass unless
-/// `only_that_call` is set.
+/// A guard that runs an action just before system call number `at`, counted from 0, and then allows that call. If
+/// `only_that_call` is set, it refuses all later calls.
 pub struct Interrupt {
     at: usize,
     only_that_call: bool,
@@ -45,13 +46,13 @@ pub struct Interrupt {
 }
 
 impl Interrupt {
-    /// Simulates another session that acts between two calls.
+    /// Creates a guard that runs `action` before system call number `at`, to simulate a concurrent session.
     pub fn meanwhile(at: usize, action: impl FnOnce() + Send + 'static) -> Arc<Self> {
         Self::new(at, false, action)
     }
 
-    /// Simulates a thread that freezes in its n-th call, after the check. The action runs, and the thread resumes with
-    /// its lease expired.
+    /// Creates a guard that simulates a thread freezing between its lease check and system call number `at`. `action`
+    /// runs during the freeze. That call then proceeds, and later ones are refused as if the lease had expired.
     pub fn frozen(at: usize, action: impl FnOnce() + Send + 'static) -> Arc<Self> {
         Self::new(at, true, action)
     }
@@ -77,7 +78,8 @@ impl Guard for Interrupt {
     }
 }
 
-/// A session that is cut before its n-th system call. Its node keeps the lease, or loses it at the same moment.
+/// A guard that simulates a session being terminated before system call number `at`. Unless `keeps_lease` is set, the
+/// node loses its lease at the same moment.
 pub struct Cut {
     at: usize,
     keeps_lease: bool,

@@ -1,5 +1,5 @@
-//! Kills a process at varying moments while it uploads, removes and renames. Each name must hold a whole file, and the
-//! fence must leave nothing behind.
+//! Tests that kill a process at varying moments while it uploads, removes and renames. Every remaining file must be
+//! complete, and cleanup must leave no temporary files.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -10,7 +10,7 @@ use flotilla_vfs::{Durability, LocalOptions};
 use crate::fixtures::*;
 
 const FOLDER: &str = "FLOTILLA_TEST_KILLED_FOLDER";
-/// The line that the child prints once it has stored a lasting file.
+/// The line that the child process prints once it has stored a file that it never removes.
 const UNDER_WAY: &str = "under way";
 const CHUNK: usize = 40_000;
 

@@ -1,11 +1,13 @@
-//! Tests that an error reports whether a name was already created or a file captured. Quota accounting depends on that.
+//! Tests that the error of an interrupted operation reports whether a file was already created or removed. Quota
+//! accounting depends on that.
 
 use flotilla_vfs::{Durability, VfsError, VfsResult};
 
 use crate::fixtures::*;
 use crate::guards::StopAfter;
 
-/// More checks than any of the calls makes.
+/// An upper bound on the system calls of any tested operation. The tests interrupt each operation at every call up to
+/// this number.
 const CHECKS: usize = 40;
 
 fn require_told(fixture: &Fixture, name: &str, outcome: VfsResult<()>) -> &'static str {

@@ -1,4 +1,5 @@
-//! Tests of the marker, and of refusing missing or foreign storages.
+//! Tests of the marker file that identifies a storage, and of refusing a storage that is missing or is not the expected
+//! one.
 
 use flotilla_vfs::{LocalOptions, LocalStorage, Marker, Storage, VfsError};
 

@@ -1,5 +1,5 @@
-//! Tests that a file captured during an open is reported as missing. The kernel returns EXDEV when a file leaves the
-//! scope of a running lookup.
+//! Tests that a file moved out of the root while it is being opened is reported as missing, although the kernel returns
+//! EXDEV in that race.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -7,7 +7,8 @@ use flotilla_vfs::{Durability, Owner, VfsError};
 use crate::fixtures::*;
 use crate::guards::Interrupt;
 
-/// A root process changes all owners. Any other process logs a warning, and its uploads still work.
+/// If the process runs as uid 0, new files, folders and symlinks get the configured owner. Otherwise they are still
+/// created, and belong to the process.
 #[tokio::test]
 async fn what_is_made_belongs_to_the_roots_owner() {
     let fixture = Fixture::new().await;
@@ -42,7 +43,8 @@ async fn a_replaced_file_keeps_its_owner_and_an_absent_part_is_left_alone() {
     assert_eq!((fresh.uid(), fresh.gid()), (before.uid(), gid));
 }
 
-/// The folder's owner replaces the new entry with one that this process does not own.
+/// Swaps a new folder or symlink for a third user's entry before the server sets the owner. That entry must keep its
+/// own owner.
 #[tokio::test]
 async fn what_takes_the_place_of_a_new_folder_or_symlink_is_not_given_away() {
     if !rustix::process::geteuid().is_root() {

@@ -62,7 +62,8 @@ impl Disk {
         After::mount(folder).await
     }
 
-    /// A guard that copies the image before the n-th call.
+    /// Returns a guard that simulates a power cut by copying the disk image before system call number `call`, and the
+    /// folder that receives the copy.
     fn copying(&self, call: usize) -> (Arc<Interrupt>, TempDir) {
         let folder = tempfile::tempdir().unwrap();
         let (from, to) = (self.image(), folder.path().join("image"));
@@ -144,7 +145,8 @@ async fn what_was_acknowledged_survives() {
     assert_eq!(after.content("over").await.unwrap(), b"by posix-rename");
 }
 
-/// Checks that a copy loses unsynced data. The other tests would prove nothing otherwise.
+/// Checks that copying the disk image loses unsynced data, as a real power cut does. The other tests would prove
+/// nothing otherwise.
 #[tokio::test]
 async fn what_was_not_synced_is_lost_in_the_copy() {
     let Some(disk) = Disk::new().await else { return };

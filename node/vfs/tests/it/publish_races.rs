@@ -1,5 +1,5 @@
-//! Two nodes concurrently upload to, remove and rename one name. No acknowledged file may be lost, and only removed
-//! files may be credited.
+//! Tests in which two nodes concurrently upload to, remove and rename one path. No acknowledged upload may be lost, and
+//! only files that are really gone may free quota.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::fixtures::{ACCOUNT, free, get, list, storage_at};
 
 const ROUNDS: u64 = 60;
 
-/// A node's charges, credits and acknowledged uploads.
+/// A tally of the quota that test sessions have used and freed, and of their successful uploads.
 #[derive(Default)]
 struct Ledger {
     charged: u64,
@@ -66,7 +66,8 @@ struct Mix {
     renames: bool,
 }
 
-/// Runs one session. Each upload has a unique size, so that mistakes show in the sums.
+/// Simulates one client that repeatedly uploads, removes or renames over the file `f`. Each upload has a unique size,
+/// so that counting the wrong file changes the quota totals.
 async fn session(root: Arc<dyn Root>, epoch: u64, number: u64, mix: Mix) -> Ledger {
     let mut ledger = Ledger::default();
     for round in 0..ROUNDS {
@@ -90,7 +91,8 @@ struct Outcome {
     left: HashSet<InodeName>,
 }
 
-/// Two nodes with two sessions each.
+/// Runs four concurrent sessions on two nodes that share a folder. Returns their combined quota tally and the usage
+/// really stored.
 async fn race(without: DisabledFeatures, mix: Mix) -> Outcome {
     let folder = TempDir::new().unwrap();
     let mut sessions = Vec::new();

@@ -1,4 +1,4 @@
-//! Reads from the page cache, reads of large files, and listings of large folders.
+//! Tests of reading from the page cache, reading large files and listing large folders.
 
 use std::time::Instant;
 

@@ -1,4 +1,4 @@
-//! Tests that scans count each file once, include staging, and use bounded memory at any depth.
+//! Tests that quota scans count each file once, include unfinished uploads, and use bounded memory at any folder depth.
 
 use std::os::unix::fs::{PermissionsExt, symlink};
 
@@ -121,7 +121,7 @@ async fn in_use_staging_is_counted_apart_and_each_inode_once() {
     assert_eq!(scan_in_use(&fixture).await.all, scan(&fixture).await);
 }
 
-/// Each of many scans must find the files that are published or captured concurrently.
+/// Runs 50 quota scans while another task keeps overwriting one file. No scan may miss a file.
 #[tokio::test(flavor = "multi_thread")]
 async fn in_use_nothing_is_missed_that_is_published_replaced_or_caught_under_the_walk() {
     let fixture = Fixture::new().await;

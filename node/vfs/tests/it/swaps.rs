@@ -1,5 +1,5 @@
-//! Tests of an upload or remove whose name another session swaps for a folder, a file or nothing, between any two
-//! system calls.
+//! Tests in which another session changes the target of an upload or remove between any two system calls. It puts a
+//! folder or another file at that path, or deletes the entry.
 
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ async fn with_full_folder(fixture: &Fixture) {
     put(&*fixture.root, "folder/thesis", b"years").await.unwrap();
 }
 
-/// Returns whether the non-empty folder is at one of the two names.
+/// Returns whether the test's folder, which holds the file `thesis`, is still in the root as `f` or `folder`.
 fn is_in_root(fixture: &Fixture) -> bool {
     ["f", "folder"].iter().any(|name| fixture.inside(name).join("thesis").exists())
 }
@@ -72,7 +72,8 @@ async fn a_folder_swapped_to_the_name_of_an_upload_is_never_lost() {
     assert!(caught_by_exchange >= 2);
 }
 
-/// The folder is captured. Before it is restored, another session's upload replaces ours at the name.
+/// An upload accidentally displaces a folder, and a second session overwrites the uploaded file before the folder is
+/// moved back. Both the folder and the second session's file must survive.
 #[tokio::test]
 async fn another_sessions_file_is_not_lost_when_a_caught_folder_goes_back() {
     // The calls up to the exchange, counted once without interruption.
@@ -176,7 +177,8 @@ async fn a_folder_swapped_to_a_name_that_is_removed_goes_back() {
     assert!(refused > 0);
 }
 
-/// The cut session must restore the folder itself, because nothing else inspects staging before a fence.
+/// An upload or remove accidentally moves a folder into staging, and its session is then terminated. The operation must
+/// still move the folder back, because nothing else would find it before the node's lease ends.
 #[tokio::test]
 async fn a_caught_folder_goes_back_although_the_session_is_cut() {
     let mut went_back = 0;
