@@ -1,7 +1,7 @@
-//! Authorization tables: the verbs, their permissions, and the verb of each gRPC call. REST routes name their verbs in
-//! `rest.rs`.
+//! Defines the admin operations ([`Verb`]), the permission that each requires, and the operation of each gRPC call.
+//! `rest.rs` maps the REST routes to operations.
 //!
-//! A call that is not in the table is refused.
+//! A gRPC call that is not listed here is refused.
 
 use flotilla_model::RecordKind;
 
@@ -15,7 +15,7 @@ pub enum RecordAction {
     Delete,
 }
 
-/// An operation of the service layer. Permissions are checked per verb.
+/// An admin operation, whether requested over gRPC or REST. It determines the permission that the caller needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// An operation on admins, groups, folders, roles or API keys.
@@ -49,7 +49,7 @@ pub enum Verb {
     Login,
     /// Revokes a login token.
     Logout,
-    /// Reads the history, as a page or a stream.
+    /// Reads the cluster's event history, as a page or a stream.
     ReadEvents,
     /// Exports all records with their password hashes.
     Dump,
@@ -64,13 +64,13 @@ pub enum Verb {
     ImportHostKeys,
     /// Plans, runs or undoes an import.
     Import,
-    /// Version, ping and reflection. Any valid token is enough.
+    /// Reads the version, pings the node or uses gRPC reflection. Any valid token is enough.
     Inspect,
 }
 
 impl Verb {
-    /// Returns the required admin permission under SFTPGo's name, or `None` if any valid token is enough. `*` requires
-    /// full access.
+    /// Returns the admin permission that this operation requires, or `None` if any valid token is enough. The names are
+    /// SFTPGo's, and `*` means full access.
     pub fn permission(self) -> Option<&'static str> {
         match self {
             Verb::CreateUser => Some("add_users"),
@@ -101,7 +101,8 @@ impl Verb {
         }
     }
 
-    /// Returns whether the verb affects users of all roles. An admin with a role may never use such a verb.
+    /// Returns whether this operation affects users of all roles. It is then forbidden to admins who are restricted to
+    /// the users of one role.
     pub fn concerns_all_users(self) -> bool {
         match self {
             Verb::ReadEvents | Verb::ListHeldAddresses | Verb::ReleaseAddress => true,
@@ -115,13 +116,14 @@ impl Verb {
         }
     }
 
-    /// Returns whether the verb is available without a quorum, when operators need it most. The caller is then
-    /// authenticated against the local state.
+    /// Returns whether this operation is served without a quorum, so that operators can inspect a failing cluster. The
+    /// caller is then authenticated against this node's possibly stale state.
     pub fn works_without_quorum(self) -> bool {
         matches!(self, Verb::GetStatus | Verb::Inspect) || self.reads_records()
     }
 
-    /// Returns whether the verb reads records and allows a stale read (`consistency`).
+    /// Returns whether this operation is a read that may use stale state, if the request's `consistency` option allows
+    /// it.
     pub fn reads_records(self) -> bool {
         match self {
             Verb::GetUser | Verb::ListUsers | Verb::ListSessions | Verb::GetQuota => true,
@@ -131,7 +133,8 @@ impl Verb {
     }
 }
 
-/// The admin permissions under SFTPGo's names. Those that no verb requires are accepted for imports.
+/// All valid admin permissions, named as in SFTPGo. Some control nothing here, and exist only so that SFTPGo's admins
+/// can be imported.
 pub const PERMISSIONS: [&str; 15] = [
     "*",
     "add_users",
@@ -150,7 +153,7 @@ pub const PERMISSIONS: [&str; 15] = [
     "disable_mfa",
 ];
 
-/// The verb of each gRPC call, by path.
+/// Maps each gRPC method path to the admin operation that it performs.
 pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Users/CreateUser", Verb::CreateUser),
     ("/flotilla.admin.v1.Users/GetUser", Verb::GetUser),
@@ -230,7 +233,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Verb::Inspect),
 ];
 
-/// Returns the verb of a gRPC call, or `None` for an unknown call.
+/// Returns the admin operation of a gRPC method path, or `None` for an unknown path.
 pub fn verb_of_call(path: &str) -> Option<Verb> {
     CALLS.iter().find(|(known, _)| *known == path).map(|(_, verb)| *verb)
 }
@@ -238,7 +241,7 @@ pub fn verb_of_call(path: &str) -> Option<Verb> {
 /// A credential from the request headers.
 pub(crate) enum Credential<'a> {
     Bearer(&'a str),
-    /// Name and password, base64 (RFC 7617).
+    /// The base64-encoded `NAME:PASSWORD` of HTTP Basic authentication (RFC 7617).
     Basic(&'a str),
     /// SFTPGo's `X-SFTPGO-API-KEY: ID.KEY[.ADMIN]`.
     ApiKey(&'a str),

@@ -1,4 +1,4 @@
-//! The wrapper around every authenticated request, whatever its protocol.
+//! Authenticates and authorizes gRPC and REST requests before their handlers run.
 
 use std::time::Duration;
 
@@ -11,11 +11,12 @@ use crate::requests;
 use crate::service::identity::Origin;
 use crate::service::{Caller, Service, request_context};
 
-/// An adapter's description of one request.
+/// A protocol-independent description of one gRPC or REST request.
 pub(crate) struct ApiCall<'a> {
     /// The operation to authorize. `None` means that the route is unknown, and the handler must refuse it.
     pub verb: Option<Verb>,
-    /// The method and target. They enter the digest that detects a reused request id.
+    /// The request's method and path. They are hashed with the body, to detect a request id that is reused for a
+    /// different request.
     pub head: &'a [&'a [u8]],
     /// How long the client waits, if it has sent a deadline.
     pub timeout: Option<Duration>,
@@ -24,7 +25,7 @@ pub(crate) struct ApiCall<'a> {
 impl Service {
     /// Authorizes a request and runs its handler, which finds the [`Caller`] in the request's extensions.
     ///
-    /// The caller is checked again after the handler, because the node may have applied a revocation meanwhile.
+    /// The caller is checked again after the handler, because its access may have been revoked meanwhile.
     pub(crate) async fn serve<R, F: Future<Output = Result<R, ApiError>>>(
         &self,
         ApiCall { verb, head, timeout }: ApiCall<'_>,

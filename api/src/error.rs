@@ -1,4 +1,5 @@
-//! API errors, their HTTP and gRPC codes, and whether each is definite or retryable.
+//! API errors and their HTTP and gRPC codes. Each error also states whether the request certainly had no effect, and
+//! whether a retry may succeed.
 
 use std::num::NonZeroU64;
 
@@ -20,10 +21,10 @@ pub enum Code {
     RevisionMismatch,
     /// A different request already used this request id.
     RequestReused,
-    /// The request id is older than the retained replies.
+    /// The request id is so old that the cluster no longer knows whether the request was applied.
     RequestExpired,
     TooLarge,
-    /// Too many failed logins, or too many being verified.
+    /// Too many logins have failed, or too many passwords are being verified at once.
     TooMany,
     /// The requested events are no longer retained.
     Compacted,
@@ -114,7 +115,8 @@ impl ApiError {
     pub fn not_found(message: impl Into<String>) -> ApiError {
         ApiError::new(Code::NotFound, message)
     }
-    /// Attaches the log index of the state that caused the error. This node may have applied more since.
+    /// Records the applied index of `state`, the state in which the error was found. The node's current index may
+    /// already be higher.
     pub fn at_state(self, state: &State) -> ApiError {
         ApiError { log_index: Some(state.applied_index()), ..self }
     }
@@ -168,7 +170,8 @@ impl From<Refusal> for ApiError {
     }
 }
 
-/// Maps a refusal to its code. The match is exhaustive, so that every new refusal must be given one.
+/// Maps the state machine's refusal of a command to an API error code. The match has no catch-all arm, so a new kind of
+/// refusal must be assigned a code.
 fn code(refusal: &Refusal) -> Code {
     match refusal {
         Refusal::UserNotFound { .. }

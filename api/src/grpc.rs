@@ -45,7 +45,7 @@ const MAX_MESSAGE: usize = 1 << 20;
 #[derive(Clone)]
 struct GrpcAdapter {
     service: Arc<Service>,
-    /// Ends open streams at shutdown, because a draining listener waits for them.
+    /// Cancelled at shutdown to end open response streams, which would otherwise delay the graceful shutdown.
     shutdown: CancellationToken,
 }
 

@@ -1,4 +1,4 @@
-//! The node's interface to the health endpoints.
+//! The trait through which the health endpoints learn whether the node is ready.
 
 /// Reports whether this node is ready for logins.
 pub trait Readiness: Send + Sync + 'static {

@@ -23,7 +23,7 @@ const MAX_PATH_CHARS: usize = 200;
 /// The path prefix of health probes, which are too frequent to log.
 const HEALTH: &str = "/grpc.health.";
 
-/// The log fields that inner layers fill in.
+/// The access log fields that become known only while the request is being handled.
 #[derive(Default)]
 struct LogFields {
     caller: Option<String>,
@@ -68,10 +68,10 @@ struct AccessLogLine {
     begun: Instant,
     method: Method,
     route: String,
-    /// Absent on the local socket.
+    /// The client's address, or `None` for a client of the Unix socket.
     remote_addr: Option<String>,
     caller: String,
-    /// Set only for changes.
+    /// The request's idempotency id. Only write requests have one.
     request_id: Option<String>,
     /// The HTTP status, or 0 if the caller disconnected before the response.
     status: u16,
@@ -120,7 +120,7 @@ impl Drop for AccessLogLine {
     }
 }
 
-/// A response body that delays its log line until the body is dropped.
+/// A response body that owns the request's access log line, so that the line is written when the response ends.
 struct LoggedBody {
     body: Body,
     line: AccessLogLine,

@@ -1,4 +1,4 @@
-//! REST under `/api/v2`, with the wire names that SFTPGo's clients know.
+//! The REST API under `/api/v2`. It uses SFTPGo's paths and field names, so that SFTPGo's clients work.
 
 mod cluster;
 mod connections;
@@ -36,7 +36,7 @@ use document::{Method, Routes};
 pub(crate) use reply::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use shape::JsonRecord;
 
-/// Lists all authenticated routes, each with its verb and its OpenAPI summary.
+/// Lists all authenticated routes, each with the admin operation to authorize and its OpenAPI summary.
 fn route_table() -> Routes {
     use Method::{Delete, Get, Post, Put};
     use Verb::*;
@@ -105,7 +105,7 @@ fn records<S: JsonRecord>(routes: Routes) -> Routes {
         .route(Method::Delete, &one, verb(RecordAction::Delete), &format!("Deletes one {word}"), records::delete::<S>)
 }
 
-/// The method, the path relative to `/api/v2`, and the verb of each route.
+/// The HTTP method, the path relative to `/api/v2`, and the admin operation of each route.
 pub static ROUTES: LazyLock<Vec<(&str, String, Verb)>> = LazyLock::new(|| route_table().verbs);
 
 /// Generates the OpenAPI 3.1 document of the REST API.
@@ -141,7 +141,7 @@ pub(crate) fn routes(service: Arc<Service>, shutdown: CancellationToken) -> Rout
 
 const BASE: &str = "/api/v2";
 
-/// Authenticates the caller and checks the permission of the route's verb.
+/// The middleware that authenticates the caller and checks the permission that the route requires.
 async fn authenticate(State(service): State<Arc<Service>>, request: Request, next: Next) -> Response {
     let (method, target) = (request.method().to_string(), request.uri().to_string());
     let call = ApiCall { verb: verb(&request), head: &[method.as_bytes(), target.as_bytes()], timeout: None };
@@ -153,7 +153,8 @@ async fn authenticate(State(service): State<Arc<Service>>, request: Request, nex
     response
 }
 
-/// Returns the verb of the matched route, or `None` for an unknown route or method, which the fallbacks handle.
+/// Returns the admin operation of the matched route. Returns `None` for an unknown path or method, which the router
+/// answers with 404 or 405.
 fn verb(request: &Request) -> Option<Verb> {
     verb_of(request.method().as_str(), request.extensions().get::<MatchedPath>()?.as_str().strip_prefix(BASE)?)
 }

@@ -30,7 +30,8 @@ use crate::service::Service;
 use crate::service::identity::Origin;
 use crate::{grpc, requests, rest};
 
-/// How long running requests may continue at shutdown. A change waits at most 10 s for a quorum and 1 s for cuts.
+/// How long running requests may continue at shutdown. It covers a write's longest waits: 10 s for a quorum, and 1 s
+/// for nodes to confirm that they closed revoked sessions.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The listener settings of an [`ApiServer`].
@@ -58,7 +59,7 @@ pub struct ApiServer {
 #[derive(Clone)]
 struct Health {
     readiness: Arc<dyn Readiness>,
-    /// Absent on the health listener.
+    /// The metrics exporter, and the service that authorizes its readers. `None` on the health-only listener.
     metrics: Option<(PrometheusHandle, Arc<Service>)>,
 }
 

@@ -1,5 +1,5 @@
-//! The service layer shared by all admin interfaces. It authorizes callers, reads the state, proposes changes, and
-//! waits for nodes to confirm cuts.
+//! The service layer shared by gRPC and REST. It authorizes callers, reads the replicated state and proposes changes.
+//! After a change revokes access, it waits for the nodes to close the affected sessions.
 
 pub mod api_keys;
 pub mod backups;
@@ -49,7 +49,8 @@ use crate::error::{ApiError, Code};
 
 /// How long a write or a linearizable read may wait for a quorum.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// How long a verb that works without a quorum waits for one before the caller is authenticated locally.
+/// How long to wait for a read barrier in operations that also work without a quorum, such as reading the status. After
+/// this time, the caller is authenticated against the local state.
 const STATUS_BARRIER: Duration = Duration::from_secs(1);
 
 /// A change that was applied.
@@ -62,13 +63,13 @@ pub struct AppliedChange {
     /// The id that deduplicates the change.
     pub request_id: RequestId,
     pub done: CommandOutput,
-    /// Nodes that have not confirmed the cut of the affected sessions. They stop acknowledging those sessions'
-    /// operations within one lease.
+    /// Nodes that have not confirmed closing the sessions that this change ends. Even so, these nodes stop
+    /// acknowledging the sessions' operations within one lease period.
     pub unconfirmed: Vec<NodeId>,
 }
 
 impl AppliedChange {
-    /// Creates the outcome of a change that an earlier request with the same id made.
+    /// Builds the result for a retried request, whose change was already applied at `index`.
     pub(crate) fn repeated(index: LogIndex, request_id: RequestId) -> AppliedChange {
         AppliedChange {
             index,
@@ -96,10 +97,11 @@ impl AppliedChange {
         }
     }
 
-    /// Returns the record that this change created. `there` is the current record of that name, with its incarnation.
+    /// Returns the record that this change created, for the response. `there` is the record that now has that name,
+    /// with the log index of its creation.
     ///
-    /// If the record has since been deleted or hidden from the caller, `as_made` reconstructs it. A retry fails
-    /// instead, so that it never returns a record that the original request did not create.
+    /// If the created record has since been deleted or hidden from the caller, `as_made` rebuilds it from the request.
+    /// A retried request gets an error instead, because the original request may have created something else.
     pub(crate) fn record<T>(
         &self,
         there: Option<(LogIndex, T)>,
@@ -113,12 +115,12 @@ impl AppliedChange {
         }
     }
 
-    /// Checks that this request made the change, and not an earlier one with the same id.
+    /// Fails if the change was made by an earlier request with the same id, rather than by this request.
     pub(crate) fn ensure_first(&self, called: &str) -> Result<(), ApiError> {
         if self.made_at().is_some() && !self.is_repeated { Ok(()) } else { Err(self.used_before(called)) }
     }
 
-    /// Returns the error for a retry whose record is missing. The original request may have created it.
+    /// Returns the error for a retried creation whose record is gone or has been replaced. `called` names the record.
     fn used_before(&self, called: &str) -> ApiError {
         let text = format!(
             "this request id was used before, and {called} no longer exists as created: check its state, and use a \
@@ -127,7 +129,8 @@ impl AppliedChange {
         self.error_after(ApiError::new(Code::Conflict, text))
     }
 
-    /// Wraps an error that occurred after this change. It is not definite, because the change was applied.
+    /// Marks an error as having occurred after this change was applied, so that the client does not assume that the
+    /// request had no effect.
     pub(crate) fn error_after(&self, error: ApiError) -> ApiError {
         ApiError { definite: false, request_id: Some(self.request_id), log_index: Some(self.index), ..error }
     }
@@ -140,13 +143,14 @@ pub struct Service {
     storages: Vec<(StorageName, PathBuf)>,
     /// Limits how many passwords are hashed concurrently.
     hashing: tokio::sync::Semaphore,
-    /// Allows one folder check at a time, so that a hung network share blocks only one thread.
+    /// Allows only one check of imported users' home folders at a time, so that a hung network share blocks only one
+    /// thread.
     folder_checks: Arc<tokio::sync::Semaphore>,
     /// Verifies admin passwords.
     verifier: Verifier,
     decoys: Decoys,
     throttle: Arc<Throttle>,
-    /// The holder of the cluster's keys. It is `None` only in tests.
+    /// Performs the operations that need the cluster's secret keys. It is `None` only in tests.
     vault: Option<Arc<dyn vault::Vault>>,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
     min_password_length: usize,
@@ -206,7 +210,8 @@ impl Service {
         Ok(self.cluster.state())
     }
 
-    /// Proposes a change under the caller's request id and waits for the nodes that must cut sessions.
+    /// Proposes a command to Raft, deduplicated by the request id. If the command ends sessions, also waits for their
+    /// nodes to confirm closing them.
     pub(crate) async fn change(
         &self,
         caller: &Caller,
@@ -286,7 +291,7 @@ impl Service {
         Ok(AppliedChange { index: made, is_repeated: made != index, request_id, done, unconfirmed })
     }
 
-    /// Resolves an absolute home path to a root in one of the storages.
+    /// Splits an absolute home path into the configured storage that contains it and the path within that storage.
     pub(crate) fn root_of(&self, home_dir: &str) -> Result<Root, ApiError> {
         let under = |(name, path): &(StorageName, PathBuf)| {
             let rest = Path::new(home_dir).strip_prefix(path).ok()?;
@@ -318,7 +323,8 @@ impl Service {
         self.root_of(&self.default_parent()?.join(username).to_string_lossy())
     }
 
-    /// Formats a root as an absolute path, or with the storage's name if this node lacks that storage.
+    /// Returns the absolute path of a home folder. If its storage is not configured on this node, returns the storage's
+    /// name and the relative path instead.
     pub(crate) fn home_dir(&self, root: &Root) -> String {
         match self.storages.iter().find(|(name, _)| *name == root.storage) {
             Some((_, path)) => path.join(root.path()).to_string_lossy().trim_end_matches('/').to_owned(),
@@ -326,7 +332,8 @@ impl Service {
         }
     }
 
-    /// Hashes a password with argon2id on a blocking thread, two at a time. An existing hash is kept, as in SFTPGo.
+    /// Hashes a password with argon2id on a blocking thread. At most two run concurrently. As in SFTPGo, input that is
+    /// already a hash is not hashed again.
     pub(crate) async fn hash(&self, password: String, kind: PasswordKind) -> Result<String, ApiError> {
         let password = match checks::password(password, kind)? {
             Password::Hashed(hash) => return Ok(hash),
@@ -360,7 +367,8 @@ pub(crate) fn merge_outcomes(one: Option<AppliedChange>, other: Option<AppliedCh
     }
 }
 
-/// Returns this node's wall clock in ms since 1970. It suits expiry dates, which are policy rather than safety.
+/// Returns this node's wall-clock time in ms since 1970. It is good enough for expiry dates, because the cluster's
+/// safety does not depend on them.
 pub(crate) fn wall_ms() -> u64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
 }

@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Backups`.
+//! The gRPC service `Backups`, which streams a backup and reports the progress of loading a dump.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::reply::{answer, caller, request_id};
 use crate::error::ApiError;
 use crate::service::wall_ms;
 
-/// The number of parts buffered for a slow reader. Each has at most 1 MiB.
+/// The number of backup messages buffered for a slow client. Each has at most 1 MiB.
 const BUFFERED_PARTS: usize = 4;
 
 #[tonic::async_trait]

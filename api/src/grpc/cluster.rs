@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Cluster`.
+//! The gRPC service `Cluster`, which reports the status of the cluster and its nodes.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Selects the fields of a gRPC request that enter its digest.
+//! Selects the fields of a gRPC request that are hashed to distinguish a retry from a different request with the same
+//! id.
 //!
 //! The request id, the expected revision and a record's output-only fields are excluded. They may differ when a client
 //! reads the record again and repeats the request.
@@ -12,12 +13,13 @@ use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_f
 use prost_types::FileDescriptorSet;
 use prost_types::field_descriptor_proto::Type;
 
-/// The top-level request fields that are excluded.
+/// The top-level fields that are left out when a request is hashed.
 const EXCLUDED_FIELDS: [&str; 2] = ["request_id", "expected_revision"];
 /// The first field number that the .proto files reserve for a record's output-only fields.
 const FIRST_OUTPUT_FIELD: u32 = 32;
 
-/// The numbers of one call's excluded fields, and of its fields that hold records.
+/// Describes, by protobuf field number, how to filter one gRPC method's request before it is hashed. `fields` are
+/// dropped, and the nested messages in `records` lose their output-only fields.
 #[derive(Clone, Debug, Default)]
 pub(super) struct DigestFilter {
     fields: Vec<u32>,
@@ -55,7 +57,7 @@ impl DigestFilter {
         FILTERS_BY_CALL.get(call).cloned().unwrap_or_default()
     }
 
-    /// Returns the message without the excluded fields, as input for a digest.
+    /// Returns the bytes to hash for an encoded request, omitting the fields that may differ between retries.
     pub(super) fn digest_input(&self, message: &[u8]) -> Vec<u8> {
         filter_fields(message, &|field, value| {
             if self.fields.contains(&field) {

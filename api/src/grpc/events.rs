@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Events`.
+//! The gRPC service `Events`, which lists and streams the cluster's event history.
 
 use std::pin::Pin;
 use std::sync::Arc;

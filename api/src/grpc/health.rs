@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct Health {
     readiness: Arc<dyn Readiness>,
-    /// Ends watch streams at shutdown, because a draining listener waits for them.
+    /// Cancelled at shutdown to end open `Watch` streams, which would otherwise delay the graceful shutdown.
     shutdown: CancellationToken,
 }
 

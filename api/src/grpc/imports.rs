@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Imports`.
+//! The gRPC service `Imports`, which plans, runs and undoes imports of users from other servers.
 
 use flotilla_auth::name;
 use flotilla_model::command::{ImportedUser, RunStep};
@@ -17,12 +17,12 @@ use crate::service::imports::{PlanBase, StepsOutcome, Verdict, stale, verdict};
 use crate::service::logins::numbers;
 use crate::service::vault::PasswordMarker;
 
-/// The list's name in page tokens.
+/// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
 const MAX_ROWS: usize = 1_000;
-/// The number of [`Origin`] records scanned per page.
+/// The number of imported users that `ListImported` examines per page, before it filters them.
 const PAGE: usize = 5_000;
-/// The number of undo steps that one call proposes.
+/// The number of Raft commands that one `AdvanceRun` call proposes when it undoes an import.
 const UNDO_STEPS_PER_CALL: usize = 5;
 
 #[tonic::async_trait]

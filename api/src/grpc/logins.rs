@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Logins`.
+//! The gRPC service `Logins`, which lists refused logins and banned addresses, and lifts bans.
 
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::logins_server::Logins;

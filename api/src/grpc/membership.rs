@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Membership`.
+//! The gRPC service `Membership`, which manages nodes, leadership and SSH host keys.
 
 use flotilla_model::NodeId;
 use flotilla_proto::admin::v1;

@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Moves`.
+//! The gRPC service `Moves`, which moves a user's files to another home folder.
 
 use std::sync::Arc;
 

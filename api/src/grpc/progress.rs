@@ -1,4 +1,4 @@
-//! Progress as a stream of messages.
+//! Streams the progress of a long operation to a gRPC client.
 
 use std::pin::Pin;
 

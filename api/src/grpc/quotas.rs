@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Quotas`.
+//! The gRPC service `Quotas`, which reports users' storage usage and requests scans that recount it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Admins`, `Groups`, `Folders` and `Roles`: the same five calls on four kinds of records.
+//! The gRPC services `Admins`, `Groups`, `Folders` and `Roles`. Each has create, get, list, update and delete calls.
 
 use flotilla_auth::name;
 use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Record, RecordKind, RoleSpec, Spec, State};

@@ -51,10 +51,12 @@ pub(super) async fn map_tonic_errors(response: http::Response<axum::body::Body>)
     Status::from(error).into_http()
 }
 
-/// The feature level from which all nodes accept page tokens that name their list.
+/// The cluster feature level from which page tokens start with their list's name, as in `users:ann`. Older nodes do not
+/// accept that form.
 const LISTS_IN_TOKENS: u32 = 3;
 
-/// Returns the token of the page after the row `last`. Names are stable, so no row is missed or repeated.
+/// Returns the token that requests the page after the row with the key `last`. It holds the key, not an offset, so no
+/// row is missed or repeated when the list changes.
 pub(super) fn page_token(state: &State, list: &str, last: impl std::fmt::Display) -> String {
     if state.feature_level() >= LISTS_IN_TOKENS { format!("{list}:{last}") } else { last.to_string() }
 }
@@ -77,7 +79,8 @@ pub(super) fn page_after<T, E>(
     read(last).map(Some).map_err(|_| ApiError::field("page_token", "not a valid page token"))
 }
 
-/// Returns the authenticated caller, and records the message for the request's digest.
+/// Returns the authenticated caller. Also stores the message in the request context, where it is hashed to detect a
+/// reused request id.
 ///
 /// Authentication runs before every call, so a missing caller is an internal error.
 pub(super) fn caller<T: prost::Message>(request: &Request<T>) -> Result<Caller, ApiError> {
@@ -114,7 +117,7 @@ pub(super) fn password_kind(kind: i32) -> Result<PasswordKind, ApiError> {
     }
 }
 
-/// Converts a status to REST's 0 or 1, or to `None` if it is unspecified.
+/// Converts a gRPC `UserStatus` to 0 (disabled) or 1 (enabled), or to `None` if it is unspecified.
 pub(super) fn status(status: i32) -> Result<Option<u32>, ApiError> {
     match v1::UserStatus::try_from(status) {
         Ok(v1::UserStatus::Unspecified) => Ok(None),
@@ -148,7 +151,7 @@ fn format_request_id(id: RequestId) -> String {
     shown
 }
 
-/// Builds a response with its log index in the metadata, under the name of REST's header.
+/// Builds a response that carries the Raft log index in the metadata entry `flotilla-log-index`, like REST's header.
 pub(super) fn answer<T>(index: u64, message: T) -> Response<T> {
     let mut response = Response::new(message);
     response.metadata_mut().insert("flotilla-log-index", index.into());

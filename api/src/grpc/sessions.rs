@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Sessions`.
+//! The gRPC service `Sessions`, which lists, watches and ends users' sessions.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, 
 use crate::error::ApiError;
 use crate::service::sessions::SessionUpdate;
 
-/// The list's name in page tokens.
+/// The prefix that ties a page token to the list of sessions.
 const LIST: &str = "sessions";
 
 #[tonic::async_trait]

@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Tokens`.
+//! The gRPC service `Tokens`, which manages admin logins, tokens and API keys.
 
 use flotilla_auth::name;
 use flotilla_model::Name;
@@ -15,7 +15,7 @@ use crate::service::api_keys::{ApiKeyInput, ApiKeyView, view};
 use crate::service::record_input::cannot_change;
 use crate::service::rows::PageRequest;
 
-/// The list's name in page tokens.
+/// The prefix that ties a page token to the list of API keys.
 const LIST: &str = "api_keys";
 
 #[tonic::async_trait]
@@ -142,7 +142,8 @@ impl Tokens for GrpcAdapter {
 }
 
 impl GrpcAdapter {
-    /// Builds the response to a change with the current API key, which is absent if it was deleted since.
+    /// Builds the response to creating or updating an API key. It includes the key's current record, unless the key has
+    /// since been deleted.
     fn key_changed(&self, id: &Name, changed: &AppliedChange) -> Response<v1::ApiKeyChange> {
         let state = self.service.local_state();
         let api_key = state.api_key(id).and_then(|row| view(row)).map(key_message);

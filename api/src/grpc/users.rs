@@ -1,4 +1,4 @@
-//! `flotilla.admin.v1.Users`.
+//! The gRPC service `Users`, which creates, reads, updates and deletes users.
 
 use flotilla_auth::name;
 use flotilla_model::{State, User, Username};
@@ -15,7 +15,7 @@ use crate::error::ApiError;
 use crate::service::input::UserInput;
 use crate::service::{AppliedChange, Caller};
 
-/// The list's name in page tokens.
+/// The prefix that ties a page token to the list of users.
 const LIST: &str = "users";
 
 #[tonic::async_trait]
@@ -99,7 +99,8 @@ impl GrpcAdapter {
         }
     }
 
-    /// Builds the response to a change with the current user, which is absent if it was deleted since.
+    /// Builds the response to updating a user. It includes the user's current record, unless the user has since been
+    /// deleted or hidden from the caller.
     fn user_changed(&self, caller: &Caller, username: &Username, changed: &AppliedChange) -> Response<v1::UserChange> {
         let state = self.service.local_state();
         let user = state.user(username).filter(|user| caller.sees(user)).map(|user| self.user_message(&state, user));

@@ -1,6 +1,6 @@
 //! Parses and formats sizes and rates, with binary or decimal units.
 
-/// The unit of rates, in bytes.
+/// The bytes in a kilobyte. Bandwidth limits are given in kilobytes per second.
 const KILOBYTE: u64 = 1024;
 const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 

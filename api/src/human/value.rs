@@ -16,7 +16,8 @@ const LIMITS: [&str; 7] = [
     "bandwidth",
 ];
 
-/// Formats a value according to the last component of its dotted field name.
+/// Formats a value for a table cell. The field's name selects the format: for example, a name that ends in `_size` is
+/// shown as a byte size.
 pub fn cell(name: &str, value: &Value) -> String {
     let name = name.rsplit('.').next().unwrap_or(name);
     match value {

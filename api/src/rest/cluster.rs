@@ -1,4 +1,4 @@
-//! `/cluster`, `/status`, `/version`.
+//! The REST handlers for `/cluster`, `/status` and `/version`.
 
 use std::sync::Arc;
 
@@ -110,7 +110,7 @@ struct Provider {
 struct OwnNode {
     id: u64,
     caught_up: bool,
-    /// The number of the last event on this node.
+    /// The sequence number of the newest event in this node's copy of the history.
     last_event: u64,
 }
 

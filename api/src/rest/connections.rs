@@ -24,15 +24,15 @@ pub(super) struct ConnectionShown {
     connection_id: String,
     /// The client's address and port.
     remote_address: String,
-    /// Milliseconds since 1970.
+    /// When the session was opened, in milliseconds since 1970.
     connection_time: u64,
-    /// The time of the client's last request by its node's clock, not counting keepalives. It is the current time while
-    /// a request runs or if the node does not report it, so that the session does not appear idle.
+    /// When the client sent its last request other than a keepalive, by the serving node's clock. While a request runs,
+    /// or if the node reports no time, this is the current time, so that the session does not appear idle.
     last_activity: u64,
     current_time: u64,
     protocol: String,
     login_method: String,
-    /// The number of slots that count against `max_sessions`.
+    /// How much of the user's `max_sessions` this session uses. Additional concurrent transfer channels count too.
     slots: u32,
     /// The id of the node that serves the session.
     node: String,
@@ -52,7 +52,7 @@ pub(super) struct ConnectionShown {
 struct TransferShown {
     #[schemars(extend("enum" = ["upload", "download"]))]
     operation_type: &'static str,
-    /// Milliseconds since 1970.
+    /// When the transfer started, in milliseconds since 1970.
     start_time: u64,
     /// The bytes transferred so far.
     size: u64,

@@ -28,7 +28,8 @@ pub(crate) struct Routes {
     router: Router<Arc<Service>>,
     pub verbs: Vec<(&'static str, String, access::Verb)>,
     paths: Map<String, Value>,
-    /// The request schemas. They are separate from the response schemas, because one type's two schemas may differ.
+    /// The schemas of request bodies. Responses have a separate generator, because a type may have different schemas as
+    /// input and as output.
     request_schemas: SchemaGenerator,
     response_schemas: SchemaGenerator,
 }
@@ -121,7 +122,8 @@ impl Routes {
         self.router
     }
 
-    /// Builds the OpenAPI document. `own` is the document's own public path, relative to `base`.
+    /// Builds the OpenAPI document. `own` is the path at which the document itself is served without authentication,
+    /// relative to `base`.
     pub(crate) fn document(mut self, base: &str, own: &str) -> Value {
         let mut operation = Operation::new(Method::Get, &mut self.request_schemas, &mut self.response_schemas);
         operation.answer::<Map<String, Value>>(200, "application/json");
@@ -196,7 +198,7 @@ const ABOUT: &str = "Records have SFTPGo's names and shapes where the concept is
     on the record's revision, which reads show as `ETag`. A field that is null counts as left out. Unknown fields and unknown \
     parameters are refused by name.";
 
-/// Describes the permission that a verb requires.
+/// Returns the OpenAPI text that names the permission required for `verb`.
 fn permission(verb: access::Verb) -> String {
     match verb.permission() {
         Some("*") => "Permission: * (all).".to_owned(),

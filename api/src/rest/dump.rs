@@ -53,14 +53,14 @@ struct DumpShown {
     rest: Rest,
 }
 
-/// The sections that follow the users.
+/// All sections of a dump except `users`.
 #[derive(Serialize, JsonSchema)]
 struct Rest {
     groups: Vec<<GroupSpec as JsonRecord>::Shown>,
     folders: Vec<<FolderSpec as JsonRecord>::Shown>,
     admins: Vec<WithHash<<AdminSpec as JsonRecord>::Shown>>,
     roles: Vec<<RoleSpec as JsonRecord>::Shown>,
-    /// Always empty. See `left_out`.
+    /// Always empty, because API keys are not exported. `left_out` lists all omitted data.
     api_keys: [Nothing; 0],
     shares: [Nothing; 0],
     event_actions: [Nothing; 0],
@@ -70,8 +70,8 @@ struct Rest {
     version: u64,
     /// The cluster data that the dump omits.
     left_out: Vec<String>,
-    /// Users whose password hash SFTPGo cannot verify. Each needs one login to Flotilla or a new password in SFTPGo.
-    /// Omitted if there are none.
+    /// Users whose password hash has a format that SFTPGo cannot verify. To move to SFTPGo, each must first log in to
+    /// Flotilla, which rehashes the password, or get a new password. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     hash_unknown_to_sftpgo: Vec<String>,
 }
@@ -162,7 +162,8 @@ async fn unknown_to_sftpgo(state: Arc<flotilla_model::State>) -> Result<Vec<Stri
     tokio::task::spawn_blocking(names).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
-/// Describes the data that a dump omits. The list is part of the dump, which may be read much later.
+/// Describes the data that a dump omits. The description goes into the dump itself, so that a later reader knows that
+/// it is incomplete.
 fn left_out(state: &flotilla_model::State) -> Vec<String> {
     let counted = [
         (state.tokens().count(), "tokens and API keys: make them anew"),

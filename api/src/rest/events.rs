@@ -1,4 +1,4 @@
-//! `/events`: the history as JSON pages or as server-sent events.
+//! The REST handler for `/events`, which returns the cluster's event history as JSON pages or server-sent events.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -28,17 +28,18 @@ const MAX_PAGE_SIZE: usize = 1000;
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Query {
-    /// Only events with a greater number.
+    /// Only events whose sequence number is greater than this.
     since: Option<u64>,
-    /// Resumes after the event with this token. A stream also accepts it in `Last-Event-ID`. The value `changes`
-    /// selects only administrative changes, from the oldest retained one or after `since`. Login events do not evict
-    /// those.
+    /// Resumes after the event with this token. A stream also accepts the token in `Last-Event-ID`.
+    ///
+    /// The special value `changes` selects only administrative changes, starting after `since` or at the oldest one.
+    /// They are retained separately, so a flood of logins does not push them out.
     resume_token: Option<String>,
     /// The page size, at most 1000.
     limit: Option<usize>,
     /// Only events of this user.
     username: Option<String>,
-    /// Only events of this file, or of files below this folder, as its user sees it.
+    /// Only events for this file, or for files below this folder. Give the path as the SFTP user sees it.
     path: Option<String>,
     /// Only events from this time on. Milliseconds since 1970.
     from_time: Option<u64>,
@@ -82,7 +83,7 @@ struct EventShown {
     resume_token: String,
 }
 
-/// A field before and after. Secrets are redacted.
+/// The old and new value of a changed field. Secrets are redacted.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "FieldChange")]
 struct ChangeShown {

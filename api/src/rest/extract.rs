@@ -28,7 +28,8 @@ pub(super) struct RouteParameters {
     pub ignored: Option<&'static str>,
 }
 
-/// Refuses paths that are not UTF-8, and unknown query parameters. An ignored filter would return every row.
+/// Refuses paths that are not UTF-8, and unknown query parameters. If a misspelled filter parameter were ignored, a
+/// list request would return every row.
 pub(super) async fn reject_unknown_parameters(known: Arc<RouteParameters>, request: Request, next: Next) -> Response {
     let (mut parts, body) = request.into_parts();
     match validate_parameters(&known, &mut parts).await {
@@ -90,7 +91,7 @@ struct PageQuery {
     after: String,
     /// Rows to skip.
     offset: usize,
-    /// At most 500.
+    /// The page size, at most 500.
     limit: usize,
     /// The sort order, by name.
     #[schemars(extend("enum" = ["ASC", "DESC"]))]
@@ -158,7 +159,7 @@ impl<T: JsonSchema> OperationPart for JsonBody<T> {
     }
 }
 
-/// Parses a body as JSON. It may be UTF-16, because clients send files as they were saved.
+/// Parses a body as JSON. UTF-16 is accepted too, because clients often send a file in its editor's encoding.
 fn value(bytes: &[u8]) -> Result<Value, ApiError> {
     let text = flotilla_auth::text::decode(bytes).map_err(|error| ApiError::invalid(format!("body: {error}")))?;
     serde_json::from_str(&text).map_err(|error| ApiError::invalid(format!("body: {error}")))

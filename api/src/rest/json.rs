@@ -1,4 +1,4 @@
-//! A user as SFTPGo's clients read and write it.
+//! The JSON representation of a user, compatible with SFTPGo's clients.
 
 pub(crate) mod known;
 mod shown;
@@ -21,45 +21,45 @@ pub(crate) use shown::{Filesystem, FiltersShown, Nothing, Totp, UserShown, permi
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "UserInput", description = "", transform = user_fields)]
 pub(crate) struct UserBody {
-    /// At most 255 bytes, without `/` and `:`. Optional in a replacement, where the path names the user.
+    /// The user's name, at most 255 bytes, without `/` and `:`. Optional in a PUT, whose URL names the user.
     pub username: String,
     /// 0 is disabled and 1 is enabled. If omitted, a new user is enabled and a replaced user keeps its status.
     #[schemars(range(max = 1))]
     pub status: Option<u32>,
     email: String,
-    /// Milliseconds since 1970; 0: never.
+    /// When the user expires, in milliseconds since 1970. 0 means never.
     expiration_date: u64,
-    /// A plain password, or a hash in a supported format. A replacement that omits it keeps the stored password.
+    /// A plain password, or a hash in a supported format. If a PUT omits it, the stored password is kept.
     pub password: Option<String>,
     /// How to interpret `password`. `auto` stores a supported hash, refuses other hashes, and treats anything else as a
     /// plain password. `clear` always treats it as a plain password. `hash` requires a hash.
     pub password_kind: PasswordKind,
-    /// Lines of `authorized_keys`.
+    /// The user's SSH public keys, each as a line in `authorized_keys` format.
     public_keys: Vec<String>,
     /// An absolute path in a configured storage. If empty, a folder named after the user in the first storage.
     home_dir: String,
-    /// The user's own storage, which takes the place of `home_dir`: see docs/object-storage.md.
+    /// The settings of the user's own object store, used instead of `home_dir`. See docs/object-storage.md.
     filesystem: Value,
     /// The owner of new files on the nodes. 0 means the service's own user.
     uid: u32,
     gid: u32,
-    /// 0: no limit.
+    /// The maximum number of concurrent sessions. 0 means unlimited.
     max_sessions: u32,
-    /// Bytes; 0: no limit.
+    /// The maximum total size of the user's files, in bytes. 0 means unlimited.
     quota_size: u64,
-    /// Files; 0: no limit.
+    /// The maximum number of files. 0 means unlimited.
     quota_files: u64,
     /// The permissions by path. An entry for `/` is required.
     #[schemars(with = "BTreeMap<String, Vec<PermissionName>>")]
     permissions: BTreeMap<String, Vec<String>>,
-    /// KB/s; 0: no limit.
+    /// The upload rate limit in KB/s. 0 means unlimited.
     upload_bandwidth: u64,
-    /// KB/s; 0: no limit.
+    /// The download rate limit in KB/s. 0 means unlimited.
     download_bandwidth: u64,
     description: String,
     /// Free text.
     additional_info: String,
-    /// At most 8, one of them primary.
+    /// The groups that the user belongs to, at most 8. Only one can be the primary group.
     groups: Vec<MembershipBody>,
     /// The user's role. Admins with a role see and change only that role's users.
     role: String,
@@ -77,12 +77,12 @@ fn user_fields(schema: &mut schemars::Schema) {
 #[schemars(rename = "Membership")]
 pub(crate) struct MembershipBody {
     name: String,
-    /// 1: primary, 2: secondary, 3: membership.
+    /// The kind of membership: 1 for the primary group, 2 for a secondary group, 3 for plain membership.
     #[schemars(range(min = 1, max = 3))]
     r#type: u32,
 }
 
-/// The supported filters.
+/// The supported restrictions on a user's addresses, login methods, protocols and upload size.
 #[derive(Clone, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "FiltersInput", description = "", transform = known::of_filters)]
@@ -94,7 +94,8 @@ pub(crate) struct FiltersBody {
     max_upload_file_size: u64,
 }
 
-/// The schema of a user permission. It is a plain string, because few generators support maps of lists of enums.
+/// A marker type that gives a user permission its OpenAPI schema. The schema is a string, not an enum, because few
+/// client generators support enums nested in a map of lists.
 pub(crate) enum PermissionName {}
 
 impl JsonSchema for PermissionName {

@@ -25,7 +25,7 @@ pub(super) struct RefusedQuery {
     address: String,
     /// Only logins at or after this time, in milliseconds since 1970.
     since: u64,
-    /// At most 1000.
+    /// The maximum number of entries to return, at most 1000.
     limit: usize,
 }
 
@@ -38,7 +38,7 @@ impl Default for RefusedQuery {
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "RefusedLogins")]
 pub(super) struct RefusedShown {
-    /// Newest first.
+    /// The refused logins, newest first.
     logins: Vec<RefusedLogin>,
     /// The number of matches before `limit` is applied.
     total: usize,
@@ -96,7 +96,7 @@ pub(super) async fn refused(
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "HeldAddresses")]
 pub(super) struct HeldShown {
-    /// The bans that end last come first.
+    /// The banned addresses, ordered by the end of the ban, latest first.
     addresses: Vec<HeldAddress>,
     /// Nodes that did not respond in time. Their entries are missing.
     unanswered_nodes: Vec<u64>,
@@ -110,7 +110,7 @@ struct HeldAddress {
     node: u64,
     /// The service that the ban applies to, `sftp` or `admin`.
     door: String,
-    /// Milliseconds since 1970.
+    /// When the ban ends, in milliseconds since 1970.
     ends_at: u64,
     /// A human-readable explanation.
     reason: String,

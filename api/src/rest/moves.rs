@@ -1,4 +1,4 @@
-//! `/moves`.
+//! The REST handlers for `/moves`, which move a user's files to another home folder.
 
 use std::sync::Arc;
 
@@ -16,7 +16,8 @@ use crate::error::ApiError;
 use crate::service::moves::{MoveAction, MoveInput};
 use crate::service::{Caller, Service};
 
-/// A new move. Give the new home as either `home_dir` or `filesystem`, as for a user. It must be empty.
+/// A request to move a user's files to a new home folder, which must be empty. Specify the new home with either
+/// `home_dir` or `filesystem`, as when creating a user.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(rename = "NewMove")]
@@ -29,7 +30,8 @@ pub(super) struct MoveBody {
     /// The bandwidth limit in KiB/s. 0 means unlimited.
     #[serde(default)]
     bandwidth: u64,
-    /// How long the switch waits for the user to have no sessions before it ends them. The default is 600.
+    /// How many seconds to wait for the user's sessions to end before switching to the new home. Sessions that remain
+    /// are then disconnected. The default is 600.
     grace_seconds: Option<u32>,
     /// Keeps the files in the old home.
     #[serde(default)]
@@ -66,9 +68,9 @@ pub(super) struct MoveShown {
     /// The bandwidth limit in KiB/s. 0 means unlimited.
     bandwidth: u64,
     grace_seconds: u32,
-    /// Whether the files in the abandoned home are kept.
+    /// Whether files are kept in the home that is given up: the old one, or the new one if the move is cancelled.
     keep_files: bool,
-    /// Milliseconds since 1970.
+    /// When the move started, in milliseconds since 1970.
     started_at: u64,
 }
 
@@ -154,7 +156,7 @@ pub(super) async fn resume(
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Keeping {
-    /// Stops without removing any more files. Required to cancel after the switch.
+    /// Cancels the move without deleting any more files. Required once the user has been switched to the new home.
     keep_files: bool,
 }
 

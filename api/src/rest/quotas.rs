@@ -1,4 +1,4 @@
-//! `/quotas/users`: scans.
+//! The REST handlers for `/quotas/users`, which request and list scans that recount a user's storage usage.
 
 use std::sync::Arc;
 
@@ -32,12 +32,13 @@ pub(super) async fn scan(
 
 #[derive(serde::Deserialize, JsonSchema)]
 pub(super) struct How {
-    /// 1: do not wait for processes of stopped nodes.
+    /// 1 starts the scan even if a node that lost its lease may still be writing files.
     #[schemars(extend("enum" = ["0", "1", "false", "true"]))]
     force: Option<String>,
 }
 
-/// Refuses to set the usage, which SFTPGo allows. The nodes count it, and a wrong value would defeat the quota.
+/// Always refuses SFTPGo's request to overwrite a user's quota usage. The cluster counts usage itself, and a wrong
+/// value would defeat the quota.
 pub(super) async fn usage(Extension(_caller): Extension<Caller>) -> Result<JsonResponse<Message>, ErrorResponse> {
     let text = "usage is counted by the cluster and cannot be set: ask for a scan instead";
     Err(ApiError::new(Code::Unsupported, text).into())

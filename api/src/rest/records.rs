@@ -1,4 +1,4 @@
-//! `/admins`, `/groups`, `/folders`, `/roles`: the same five routes for four kinds of records.
+//! The generic list, get, create, replace and delete handlers for `/admins`, `/groups`, `/folders` and `/roles`.
 
 use std::sync::Arc;
 
@@ -77,12 +77,12 @@ pub(super) async fn delete<S: JsonRecord>(
     Ok(done(&changed, format!("{} deleted", titled::<S>())))
 }
 
-/// Returns the kind's plural as used in paths and dumps, such as `admins`.
+/// Returns the plural name of a record type, such as `admins`, as used in URLs and dumps.
 pub(super) fn path<S: JsonRecord>() -> String {
     format!("{}s", S::KIND.word())
 }
 
-/// Returns the capitalized kind that starts SFTPGo's messages, such as `Admin`.
+/// Returns the capitalized name of a record type, for messages such as "Admin updated".
 fn titled<S: JsonRecord>() -> String {
     let word = S::KIND.word();
     let (first, rest) = word.split_at(1);

@@ -72,8 +72,8 @@ impl<T: JsonSchema, const STATUS: u16> OperationPart for JsonResponse<T, STATUS>
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Message {
     message: String,
-    /// Nodes that have not confirmed the end of the affected sessions. After one lease period at most, they acknowledge
-    /// no more operations of those sessions.
+    /// Nodes that have not confirmed closing the sessions that this change ends. Even so, these nodes stop
+    /// acknowledging the sessions' operations within one lease period.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unconfirmed_nodes: Vec<u64>,
     /// The settings of a dump that were stored but have no effect in this version, by record.
@@ -95,7 +95,7 @@ impl Message {
     }
 }
 
-/// Builds the response to a load, which lists the settings without effect.
+/// Builds the response to `/loaddata`. It lists the settings that were stored but have no effect in this version.
 pub(crate) fn loaded(changed: &AppliedChange, message: &str, without_effect: Vec<String>) -> JsonResponse<Message> {
     let mut answer = done(changed, message);
     answer.body.without_effect = without_effect;
@@ -156,7 +156,7 @@ pub(crate) struct ErrorBody {
     definite: bool,
     /// Whether a retry with the same request id may succeed.
     retryable: bool,
-    /// UUIDv7.
+    /// The id of the failed request, a UUIDv7.
     request_id: Option<String>,
     log_index: Option<u64>,
     /// The invalid field of the request.
@@ -189,7 +189,7 @@ pub(crate) struct ReadOptions {
     pub stale: bool,
 }
 
-/// Extracts the request id of a change whose target has no revision.
+/// Extracts the request id header, for write requests that do not support `If-Match`.
 pub(crate) struct RequestIdHeader {
     pub request_id: Option<RequestId>,
 }

@@ -1,4 +1,4 @@
-//! Admins, groups, folders and roles as SFTPGo's clients read and write them.
+//! The JSON representations of admins, groups, folders and roles, compatible with SFTPGo's clients.
 
 mod admin;
 mod group;
@@ -25,7 +25,8 @@ pub(super) trait JsonRecord: RecordPolicy {
     /// The response body.
     type Shown: Serialize + JsonSchema + Send;
 
-    /// Validates a body and returns the record's name and spec. The name may be empty in a replacement.
+    /// Validates a request body and returns the record's name and settings. The name may be empty in a PUT, whose URL
+    /// names the record.
     fn spec(service: &Service, body: Self::Body) -> impl Future<Output = Result<(String, Self), ApiError>> + Send;
     fn show(caller: &Caller, state: &State, row: &Record<Self>) -> Self::Shown;
 
@@ -33,7 +34,7 @@ pub(super) trait JsonRecord: RecordPolicy {
     fn validate_dump_row(_body: &Self::Body) -> Result<(), ApiError> {
         Ok(())
     }
-    /// Returns whether the body omits a field whose stored value a replacement must keep.
+    /// Returns whether the body omits a field that must keep its stored value when the record is replaced.
     fn omits_fields(_body: &Self::Body) -> bool {
         false
     }
@@ -74,7 +75,7 @@ const FOLDER_OUTPUT_ONLY: [&str; 5] =
 #[derive(Clone, Serialize, JsonSchema)]
 struct Base {
     id: u64,
-    /// Milliseconds since 1970.
+    /// When the record was created, in milliseconds since 1970.
     created_at: u64,
     updated_at: u64,
     /// The log index of the last change. It is also the ETag.
@@ -92,8 +93,8 @@ impl Base {
 #[schemars(rename = "FolderInput", transform = folder_fields)]
 pub(super) struct FolderBody {
     name: String,
-    /// An absolute path on the nodes. Not supported in this version, and refused unless it is already stored or comes
-    /// from a dump.
+    /// The folder's absolute path on the nodes. It has no effect in this version, so a new value is refused unless it
+    /// comes from a dump.
     mapped_path: String,
     description: String,
 }
@@ -187,10 +188,10 @@ pub(super) struct RoleShown {
     name: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     description: String,
-    /// Names of its admins.
+    /// The names of the admins that have this role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     admins: Vec<String>,
-    /// Names of its users.
+    /// The names of the users that have this role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     users: Vec<String>,
 }

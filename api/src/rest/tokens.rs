@@ -31,11 +31,11 @@ pub(super) fn secret() -> String {
 #[schemars(rename = "Token")]
 pub(super) struct TokenMade {
     access_token: String,
-    /// RFC 3339.
+    /// When the token expires, in RFC 3339 format.
     expires_at: String,
 }
 
-/// The response of the only route that accepts a password.
+/// The response of `GET /token`. This wrapper marks the route as password-authenticated in the OpenAPI document.
 pub(super) struct TokenResponse(JsonResponse<TokenMade>);
 
 impl axum::response::IntoResponse for TokenResponse {
@@ -87,7 +87,7 @@ pub(super) struct KeyBody {
     name: String,
     /// Must be 1 (admin). User keys are not supported.
     scope: u32,
-    /// Milliseconds since 1970; 0: never.
+    /// When the key expires, in milliseconds since 1970. 0 means never.
     expires_at: u64,
     description: String,
     /// The admin that the key acts for. If empty, each request names an admin, who must allow API keys.
@@ -128,7 +128,7 @@ impl From<KeyBody> for ApiKeyInput {
 pub(super) struct KeyShown {
     id: String,
     name: String,
-    /// 1: admin.
+    /// Always 1, which means that the key acts for an admin.
     scope: u8,
     created_at: u64,
     updated_at: u64,
@@ -165,7 +165,7 @@ impl KeyShown {
 #[schemars(rename = "ApiKeyMade")]
 pub(super) struct KeyMade {
     message: String,
-    /// ID.KEY, for the header X-SFTPGO-API-KEY.
+    /// The secret to send in the X-SFTPGO-API-KEY header, in the form ID.KEY.
     key: String,
 }
 

@@ -1,4 +1,4 @@
-//! `/users`.
+//! The REST handlers for `/users`, which list, read, create, replace and delete users.
 
 use std::sync::Arc;
 

@@ -27,7 +27,7 @@ use crate::peer::CertificateName;
 /// How long a listener waits for its clients.
 #[derive(Clone, Copy)]
 pub(super) struct Timeouts {
-    /// The timeout for the TLS handshake, and again for the first bytes.
+    /// The time allowed for the TLS handshake. The client then has the same time again to send its first bytes.
     first_bytes: Duration,
     /// The timeout for a request's headers. It is also the idle timeout of an HTTP/1 connection.
     head: Duration,
@@ -43,7 +43,7 @@ impl Timeouts {
 
 const HEADER_COUNT: usize = 100;
 const HEADER_BYTES: usize = 32 * 1024;
-/// HTTP/2 limits per connection: concurrent streams, keepalive pings, and resets before it is closed.
+/// The maximum number of concurrent HTTP/2 streams per connection.
 const MAX_STREAMS: u32 = 100;
 const PING_EVERY: Duration = Duration::from_secs(30);
 const PING_WITHIN: Duration = Duration::from_secs(20);
@@ -181,7 +181,7 @@ async fn serve_http(
     served.map_err(|error| error.to_string())
 }
 
-/// The router and the permit of one connection.
+/// The state shared by one connection's requests: the router, and the permit from the connection limiter.
 #[derive(Clone)]
 struct ConnectionService {
     router: Router,
@@ -212,7 +212,8 @@ async fn answer(
     Ok(response.map(|body| GuardedBody { body, _in_flight: in_flight }))
 }
 
-/// A response body that keeps its request in flight until it is dropped, which matters for long streams.
+/// A response body that keeps its connection counted as busy until the body is dropped, so that a long stream is not
+/// evicted as idle.
 struct GuardedBody {
     body: Body,
     _in_flight: InFlightGuard,

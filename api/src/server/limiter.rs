@@ -1,6 +1,6 @@
-//! Limits a listener's connections so that one source cannot lock out the others.
+//! Limits a listener's connections so that one client address cannot lock out the others.
 //!
-//! At the limit, the source with the most connections loses its longest-idle one.
+//! At the limit, a new connection evicts the longest-idle connection of the address that has the most.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -43,7 +43,7 @@ struct Row {
 /// The admission decision for a new connection.
 enum AdmitOutcome {
     Taken(ConnectionPermit),
-    /// The source has too many busy connections.
+    /// The client's address already has too many connections with a request in flight.
     Refused,
     Full,
 }
@@ -97,7 +97,8 @@ impl Table {
         self.rows.values().filter(|row| row.source == source && row.requests > 0).count()
     }
 
-    /// Picks an idle connection to evict: the longest-idle one of the source with the most connections.
+    /// Picks the connection to evict: among the idle ones, it prefers the client address with the most connections, and
+    /// then the longest idle time.
     fn eviction_candidate(&self) -> Option<u64> {
         let mut held: HashMap<IpAddr, usize> = HashMap::new();
         self.rows.values().for_each(|row| *held.entry(row.source).or_default() += 1);

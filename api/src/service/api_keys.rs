@@ -21,7 +21,7 @@ pub struct ApiKeyInput {
     pub description: String,
     /// The admin that the key acts for. If empty, each request names an admin, who must allow API keys.
     pub admin: String,
-    /// Milliseconds since the epoch, 0 = never.
+    /// When the key expires, in ms since 1970. 0 means never.
     pub expires_at: u64,
 }
 
@@ -122,7 +122,7 @@ impl Service {
         self.change(caller, request, command).await
     }
 
-    /// Applies `edit` to the current API key.
+    /// Reads the API key `id`, passes its settings to `edit`, and stores the result.
     pub async fn edit_api_key(
         &self,
         caller: &Caller,

@@ -1,4 +1,5 @@
-//! Validates fields before a change is proposed. Every error names its field. Apply validates again, for all proposers.
+//! Validates request fields before a change is proposed to Raft. Every error names its field. The state machine
+//! validates commands again, because they can come from other sources too.
 
 mod password;
 
@@ -18,7 +19,7 @@ pub(crate) use password::{Password, is_lock, password, password_length};
 const MAX_ID: u32 = i32::MAX as u32;
 const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
 const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
-/// Protocols and login methods that are not offered, so denying them has no effect.
+/// SFTPGo's protocols and login methods that this server does not offer. Denying them to a user has no effect.
 const NOT_OFFERED: [&str; 6] = [
     "DAV",
     "keyboard-interactive",
@@ -37,7 +38,7 @@ pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
     }
 }
 
-/// Validates the status in an update whose mask names it.
+/// Parses the enabled or disabled status in a partial update that sets it. A missing value is an error.
 pub(crate) fn required_status(number: Option<u32>) -> Result<Status, ApiError> {
     status(number.ok_or_else(|| ApiError::field("status", "must be either disabled or enabled"))?)
 }
@@ -110,7 +111,8 @@ pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
     Ok(Filters { allowed_ip, denied_ip, ..filters })
 }
 
-/// Returns whether the user may log in, but only by an unsupported method.
+/// Returns whether the filters allow SSH logins only by two-step or keyboard-interactive methods, which this server
+/// does not support.
 pub(super) fn needs_two_steps(filters: &Filters) -> bool {
     let methods = &filters.denied_login_methods;
     denies_all(methods, &LOGIN_METHODS)
@@ -150,7 +152,7 @@ pub(crate) fn admin_permissions(given: &[String]) -> Result<(), ApiError> {
     one_of("permissions", given, &PERMISSIONS)
 }
 
-/// Parses group memberships, each given as a group name and SFTPGo's `type`.
+/// Parses group memberships, each given as a group name and a type: 1 (primary), 2 (secondary) or 3 (plain).
 pub(crate) fn memberships(given: &[(String, u32)]) -> Result<Vec<MemberOf>, ApiError> {
     let parse = |(name, kind): &(String, u32)| {
         let group =
@@ -177,7 +179,8 @@ pub(crate) fn optional_name(field: &str, text: &str) -> Result<Option<Name>, Api
     name::record_name(text).map(Some).map_err(|error| ApiError::field(field, error.reason))
 }
 
-/// Checks that a new token or key has not already expired. A common cause is seconds in place of milliseconds.
+/// Refuses an expiry time in the past for a new token or key. Such a time was often given in seconds instead of
+/// milliseconds.
 pub(crate) fn future_expiry(expires_at: u64) -> Result<(), ApiError> {
     if expires_at == 0 || expires_at > wall_ms() {
         return Ok(());

@@ -20,7 +20,7 @@ pub struct ClusterView {
     /// The state's rolling hash at `applied_index`: equal on all nodes.
     pub state_hash: [u8; 32],
     pub caught_up: bool,
-    /// A quorum has just answered this node.
+    /// Whether this node reached a quorum while it handled the status request.
     pub has_quorum: bool,
     pub last_event: u64,
     pub nodes: Vec<NodeView>,
@@ -40,7 +40,8 @@ pub struct NodeView {
     pub peer_address: String,
     pub admin_address: String,
     pub sftp_address: String,
-    /// The applied index. It is exact for the responding node. For others it is the index of their last renewal.
+    /// The node's applied log index. It is exact only for the responding node. For other nodes, it is the index of
+    /// their last lease renewal.
     pub applied_index: LogIndex,
     pub version: String,
 }
@@ -75,10 +76,11 @@ impl Service {
     }
 }
 
-/// A leader that no quorum has acknowledged for this long may have been replaced.
+/// The time without a quorum's acknowledgement after which a leader warns that its status may be outdated.
 const STALE_MS: u64 = 1_000;
 
-/// Returns whether a leader is known and the read barrier of the caller's authentication succeeded.
+/// Returns whether this node reaches a quorum: it knows a leader, and a read barrier succeeded when `caller` was
+/// authenticated.
 fn has_quorum(caller: &Caller, status: &flotilla_cluster::Status) -> bool {
     !caller.without_quorum && status.leader.is_some()
 }

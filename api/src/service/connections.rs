@@ -77,8 +77,8 @@ impl Service {
 
     /// Ends all sessions of the given users. Returns `None` if there were none.
     ///
-    /// This is part of a user update and needs only that permission. Sessions are ended concurrently, because each may
-    /// wait for its node.
+    /// It runs as part of updating users, so it requires only the permission to edit users. Sessions are ended
+    /// concurrently, because each may wait for its node's confirmation.
     pub(crate) async fn disconnect_users(
         &self,
         caller: &Caller,

@@ -1,4 +1,5 @@
-//! Waits for nodes to confirm the cuts of a revoking command (protocol rule 3.3).
+//! After a command revokes access, waits for the nodes to confirm that they closed the affected sessions (protocol rule
+//! 3.3).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,14 +9,15 @@ use flotilla_model::{Command, CommandOutput, LogIndex, NodeId, Username};
 
 use super::Service;
 
-/// How long a revoking reply waits for the nodes concerned.
+/// How long a response is delayed for nodes to confirm that they closed revoked sessions.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Service {
-    /// Returns the nodes that have not confirmed their cuts up to `index`.
+    /// Waits for nodes to close the sessions revoked up to log index `index`, and returns the nodes that did not
+    /// confirm.
     ///
-    /// This includes cuts from earlier changes to `user`, because a caller who repeats a change needs to know that
-    /// those took effect too.
+    /// It also covers sessions revoked by earlier changes to `user`. Otherwise, repeating a change would report success
+    /// while those sessions might still be open.
     pub(super) async fn unconfirmed(
         &self,
         done: &CommandOutput,
@@ -32,8 +34,8 @@ impl Service {
         self.unconfirmed_by(&Vec::from_iter(nodes), index).await
     }
 
-    /// Waits for `nodes` to confirm their cuts, and returns those that time out. A node whose lease has expired has no
-    /// sessions left and is omitted.
+    /// Waits for `nodes` to confirm that they closed the sessions revoked up to `index`, and returns the nodes that
+    /// time out. A node whose lease has expired has no sessions left and is omitted.
     pub(super) async fn unconfirmed_by(&self, nodes: &[NodeId], index: LogIndex) -> Vec<NodeId> {
         if nodes.is_empty() {
             return Vec::new();
@@ -47,7 +49,7 @@ impl Service {
     }
 }
 
-/// Returns the user that a command updates, and whose access it may reduce.
+/// Returns the user that `command` updates or replaces, if any. Such a command may reduce that user's access.
 pub(super) fn user_changed(command: &Command) -> Option<&Username> {
     let change = match command {
         Command::UpdateUser(update) => return Some(&update.username),

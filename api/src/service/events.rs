@@ -1,6 +1,6 @@
-//! Reads the history as pages or streams that can resume on any node.
+//! Reads the cluster's event history as pages or streams. A client can resume reading on any node.
 //!
-//! A reader gets either all events or only the administrative changes, which are retained longer.
+//! A client gets either all events or only the administrative changes, which are retained longer.
 
 mod log;
 mod search;
@@ -28,7 +28,7 @@ const BATCH: usize = 256;
 pub enum EventScope {
     /// All retained events, without gaps.
     All,
-    /// Only administrative changes. Login events do not evict them.
+    /// Only administrative changes. They are retained separately, so a flood of logins does not push them out.
     Changes,
 }
 
@@ -63,7 +63,8 @@ impl EventScope {
     }
 }
 
-/// The prefix of resume tokens for [`EventScope::Changes`]. On its own, it starts at the oldest retained change.
+/// The prefix of resume tokens that read only administrative changes. The prefix alone is also a valid token, which
+/// starts at the oldest retained change.
 const CHANGES: &str = "changes";
 
 /// A position in the history: the cluster id, and the number and hash of the last event read.
@@ -109,7 +110,8 @@ impl ResumeToken {
         Some(ResumeToken { scope, cluster: cluster_id(state), number, hash })
     }
 
-    /// Checks that the token belongs to this history, and returns its event number.
+    /// Returns the token's event number, after checking that its cluster id and event hash match the history in
+    /// `state`.
     fn number_in(&self, state: &State) -> Result<u64, ApiError> {
         if self.cluster != cluster_id(state) {
             let text = format!("the resume token is from cluster {}, this is {}", self.cluster, cluster_id(state));
@@ -145,19 +147,20 @@ fn cluster_id(state: &State) -> String {
 /// The starting point of a read of the history.
 #[derive(Clone, Debug)]
 pub enum EventCursor {
-    /// Events with a greater number.
+    /// Starts after the event with this sequence number.
     Number(u64),
     /// All retained events.
     Beginning,
     /// Only future events.
     Now,
-    /// Changes with a greater number. 0 selects all retained changes.
+    /// Reads only administrative changes, starting after this event number. 0 starts at the oldest retained change.
     Changes(u64),
     Token(ResumeToken),
 }
 
 impl EventCursor {
-    /// Parses a resume token, or returns `otherwise` if it is empty. `number` applies only to the token `changes`.
+    /// Converts a request's resume token to a starting point, or returns `otherwise` if the token is empty. The special
+    /// token `changes` selects the administrative changes after event `number`.
     pub(crate) fn of(token: &str, number: Option<u64>, otherwise: EventCursor) -> Result<EventCursor, ApiError> {
         match token {
             "" => Ok(otherwise),

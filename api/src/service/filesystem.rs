@@ -1,5 +1,5 @@
-//! Per-user storage settings. Only the `node` crate knows the kinds of stores, so the settings are JSON here. They are
-//! sealed in the log.
+//! Handles the settings of a user's own object store. They are opaque JSON here, because only the `node` crate knows
+//! the kinds of stores. The Raft log holds them encrypted ("sealed").
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,25 +11,28 @@ use serde_json::Value;
 use super::{Caller, Service, request_context};
 use crate::error::{ApiError, Code};
 
-/// The number of secrets resealed per command. Each has at most 16 KiB.
+/// The number of secrets re-encrypted per Raft command when the cluster key is rotated. Each has at most 16 KiB.
 const RESEAL_BATCH: usize = 32;
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Validates, seals and reads per-user storage settings. Validation errors have the form `field: reason`.
+/// Validates, encrypts and reads the settings of a user's own object store. Validation errors have the form
+/// `field: reason`.
 #[tonic::async_trait]
 pub trait Filesystems: Send + Sync + 'static {
-    /// Returns the user's home, and the sealed settings if they changed. Omitted secrets are taken from `before`.
+    /// Validates and encrypts a user's store settings. Returns the home folder that they describe, with the ciphertext
+    /// if they changed. Secrets that `settings` omits are taken from the previous settings, `before`.
     fn seal(
         &self,
         name: &str,
         settings: &Value,
         before: Option<&SealedSecret>,
     ) -> Result<WithSecret<Root>, FilesystemError>;
-    /// Probes the store. Returns an error if the passphrase does not match its files, and `Some` for any other problem.
+    /// Tests access to the object store described by `secret`. Fails if the encryption passphrase does not match the
+    /// stored files. Any other problem is returned as `Ok(Some(description))`.
     async fn probe(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError>;
     /// Returns the settings without their secrets.
     fn show(&self, secret: &SealedSecret) -> Result<Value, FilesystemError>;
-    /// Seals the settings again with the current cluster key.
+    /// Re-encrypts the settings with the current cluster key.
     fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, FilesystemError>;
 }
 
@@ -39,7 +42,7 @@ pub enum FilesystemError {
     /// A setting is wrong. `field` is its path below `filesystem`, such as `s3config.bucket`.
     #[error("{field}: {reason}")]
     InvalidField { field: String, reason: String },
-    /// The stored settings cannot be decrypted or sealed again.
+    /// The stored settings cannot be decrypted or re-encrypted.
     #[error("{0}")]
     Secret(String),
 }
@@ -53,7 +56,8 @@ impl From<FilesystemError> for ApiError {
     }
 }
 
-/// A value with the user's sealed `filesystem` settings, if they changed.
+/// Pairs a value, such as a user record, with the user's encrypted object store settings. The settings are present only
+/// if they changed.
 #[derive(Clone, Debug)]
 pub struct WithSecret<T> {
     pub record: T,
@@ -102,8 +106,8 @@ impl Service {
         Ok(self.filesystems()?.seal(&SealedSecret::name_for(username), filesystem, before)?)
     }
 
-    /// Probes a newly set store. A wrong passphrase is an error. Other problems are warnings, because the store may be
-    /// down or not yet created.
+    /// Tests access to a user's newly configured object store. A wrong encryption passphrase is an error. Other
+    /// problems only add a warning to the response, because the store may be down or not yet created.
     pub(super) async fn probe_store(&self, username: &Username, sealed: &[u8]) -> Result<(), ApiError> {
         let secret = SealedSecret { name: SealedSecret::name_for(username), sealed: sealed.to_vec(), revision: 0 };
         let tried = tokio::time::timeout(
@@ -120,7 +124,8 @@ impl Service {
         Ok(())
     }
 
-    /// Warns of a change that takes a user out of its own store.
+    /// Adds a warning to the response if the change moves a user's home off the user's own object store. The files stay
+    /// there, but the store's credentials are discarded.
     pub(super) fn warn_of_dropped_store(&self, change: &UserChange) {
         let home = match change {
             UserChange::Update(update) => update.patch.home.as_ref(),

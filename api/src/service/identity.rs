@@ -20,7 +20,8 @@ use crate::access::{self, Credential, Verb};
 use crate::error::{ApiError, Code};
 use crate::peer::{CertificateName, LocalUser};
 
-/// How long a node without a quorum serves record reads. This bounds the use of a token that was revoked elsewhere.
+/// How long a node keeps serving stale reads after losing its quorum. Such a node does not learn of revocations, so
+/// this limits how long a revoked token can read records.
 const MAX_STALE_AUTH_AGE: Duration = Duration::from_secs(60 * 60);
 
 const PASSWORD_NEEDED: &str = "an admin's name and password are needed: Authorization: Basic";
@@ -28,7 +29,7 @@ const PASSWORD_NEEDED: &str = "an admin's name and password are needed: Authoriz
 /// An authenticated caller.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    /// `admin NAME` or `admin token NAME`, for events.
+    /// The caller's name in the event history, such as `admin NAME` or `admin token NAME`.
     pub name: String,
     permissions: Vec<String>,
     /// Restricts the caller to the users of this role.
@@ -37,10 +38,10 @@ pub struct Caller {
     pub(crate) admin: Option<Name>,
     /// The token or API key that authenticated the caller, if any.
     pub(crate) token: Option<Arc<Token>>,
-    /// The revision of the admin whose password verified.
+    /// For a password login, the revision of the admin record that the password was checked against.
     pub(crate) verified: Option<LogIndex>,
     pub(crate) source: Option<SocketAddr>,
-    /// Whether the caller's changes are parts of a bulk change.
+    /// Whether the request writes many records at once, as loading a dump does.
     pub(crate) in_bulk: bool,
     /// Whether the caller was authenticated against the local state, because no quorum responded.
     pub(crate) without_quorum: bool,
@@ -69,7 +70,7 @@ impl Caller {
         self.role.is_none() || state.user(&session.username).is_some_and(|user| self.sees(user))
     }
 
-    /// Returns the caller for the parts of a bulk change, whose request id covers the whole.
+    /// Marks the caller as writing many records under a single request id, as loading a dump does.
     pub(crate) fn in_bulk(self) -> Caller {
         Caller { in_bulk: true, ..self }
     }
@@ -83,7 +84,7 @@ impl Caller {
     }
 }
 
-/// The connection-level identity of a request.
+/// The facts about a client that come from its connection: its address, TLS certificate name or Unix uid.
 pub(crate) struct Origin {
     source: Option<SocketAddr>,
     certificate: Option<CertificateName>,
@@ -106,10 +107,11 @@ pub(crate) fn split_actor(actor: &str) -> (&str, &str) {
 }
 
 impl Service {
-    /// Authenticates a request after a read barrier. So a token revoked through any node fails on its next call, and a
-    /// valid one never fails because this node lags.
+    /// Authenticates a request. It first waits for a read barrier, so that tokens just created or revoked through other
+    /// nodes are known.
     ///
-    /// A verb that works without a quorum falls back to the local state. [`Service::recheck_caller`] then checks again.
+    /// If the barrier fails and the operation works without a quorum, it uses the local state.
+    /// [`Service::recheck_caller`] then repeats the check before the response is sent.
     pub(crate) async fn identify(
         &self,
         headers: &http::HeaderMap,
@@ -162,7 +164,8 @@ impl Service {
         Err(ApiError::new(Code::Unavailable, "the caller's permissions changed during the call: try again"))
     }
 
-    /// Authorizes the caller again by the local state, as open streams must. The returned caller may have another role.
+    /// Checks the caller's credential and permission again, against the current local state. Open streams use this to
+    /// notice revocations. Returns the updated caller, whose role may have changed.
     pub(crate) fn reauthorize(&self, caller: &Caller, verb: Verb) -> Result<Caller, ApiError> {
         let state = self.local_state();
         let now = match (&caller.token, &caller.admin) {
@@ -197,8 +200,10 @@ impl Service {
         Ok(AuthState { state: self.cluster.state(), barrier_error })
     }
 
-    /// Waits until the state has a token or a secret, and returns it. A founding node accepts calls before it has
-    /// proposed the records from `init`, and a new node before it has applied anything.
+    /// Waits until the cluster's initial tokens or secrets are in the local state, and returns that state.
+    ///
+    /// Requests can arrive earlier: on the first node before it has proposed the records from `init`, and on a joining
+    /// node before it has applied any entry.
     async fn founded_state(&self) -> Result<Arc<State>, ApiError> {
         let mut applied = self.cluster.applied();
         let founded = async {
@@ -216,8 +221,8 @@ impl Service {
         })
     }
 
-    /// Authenticates an admin by password. Unknown admins take equally long. Failures are counted by source and by
-    /// name.
+    /// Authenticates an admin by password. An unknown name takes as long as a wrong password, so timing does not reveal
+    /// names. Failures are throttled by client address and by name.
     async fn by_password(&self, pair: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
         let (name, password) = basic(pair)?;
         let ip = source.map(|source| source.ip());
@@ -251,8 +256,8 @@ impl Service {
         }
     }
 
-    /// Verifies a password, and upgrades a matching hash that came from another server. A failed upgrade is retried at
-    /// the next login.
+    /// Verifies an admin's password. If it is correct and the stored hash has another server's format, rehashes it. If
+    /// the new hash cannot be stored, the next login tries again.
     async fn verify(&self, state: &State, name: &str, admin: Option<&Admin>, password: &Secret) -> Verdict {
         let decoy = self.decoys.pick(state, name, state.hashes_of_admins());
         let Some((admin, stored)) = admin.and_then(|row| Some((row, row.spec.password_hash.as_deref()?))) else {
@@ -275,15 +280,15 @@ impl Service {
 /// A state to authenticate against, which may be stale.
 struct AuthState {
     state: Arc<State>,
-    /// The verb and the error, if the read barrier failed.
+    /// If the read barrier failed, the requested operation and the barrier's error.
     barrier_error: Option<(Verb, ApiError)>,
 }
 
 impl Service {
-    /// Adjusts an authentication result if there was no quorum.
+    /// Returns the authentication result `found`, with two exceptions if this node reached no quorum.
     ///
-    /// A refusal becomes retryable, because this node may not have applied the caller's credential yet. Record reads
-    /// are refused after [`MAX_STALE_AUTH_AGE`].
+    /// A refusal becomes a retryable error, because this node may not know the credential yet. Reading records is
+    /// refused once the quorum has been missing for [`MAX_STALE_AUTH_AGE`].
     fn finish_authentication(&self, auth: &AuthState, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
         let Some((verb, why)) = &auth.barrier_error else { return found };
         if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > MAX_STALE_AUTH_AGE) {
@@ -301,7 +306,8 @@ impl Service {
     }
 }
 
-/// Returns the caller for the local socket. It has full access, because the data folder's owner controls the node.
+/// Returns the identity of a client on the node's Unix socket. It has full access, because only root and the node's own
+/// Unix user can connect, and they already control the node.
 fn local(user: u32, node: NodeId) -> Caller {
     Caller {
         name: format!("uid {user} on node {node}"),
@@ -330,8 +336,9 @@ fn basic(pair: &str) -> Result<(String, String), ApiError> {
     Ok((name, password.to_owned()))
 }
 
-/// Authenticates a verified certificate as the admin, or else the token, of the same name. Deleting or restricting that
-/// record also applies to the certificate.
+/// Authenticates a client by the name in its verified TLS certificate. The client acts as the admin of that name or, if
+/// there is none, as the token of that name. So deleting or restricting that admin or token also affects the
+/// certificate.
 fn by_certificate(state: &State, name: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let admin = name::record_name(name).ok().and_then(|name| state.record::<AdminSpec>(&name));
     if let Some(row) = admin.filter(|row| row.spec.status == Status::Enabled && allows_source(row, source)) {

@@ -1,5 +1,5 @@
-//! The node's side of an import. The command line reads the source. The node evaluates rows for a plan and proposes the
-//! steps of a run.
+//! The server side of importing users from another server. The command line reads the users and sends them here. The
+//! node first reports how each user would change (the plan), and later proposes those changes to Raft (the run).
 
 mod folders;
 mod plan;
@@ -19,7 +19,8 @@ use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// The cluster, source and preceding run for which a plan is valid.
+/// Identifies the situation in which an import plan was made: the cluster, the import source, and the previous import
+/// from that source. The plan is valid only while they match.
 pub(crate) struct PlanBase {
     pub cluster_id: String,
     pub source: Name,
@@ -28,15 +29,16 @@ pub(crate) struct PlanBase {
 }
 
 impl Service {
-    /// Authorizes an import and returns the local state. It is current, because authentication waited for a barrier.
+    /// Checks that the caller may import users, and returns the local state. That state is up to date, because
+    /// authenticating the request already waited for a read barrier.
     pub(crate) fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.authorize(Verb::Import)?;
         self.require_feature_level(IMPORTS, "an import")?;
         Ok(self.local_state())
     }
 
-    /// Validates an imported user like any other. The command line must have hashed the password, so that no node
-    /// spends minutes on hashing.
+    /// Validates an imported user by the same rules as a user created through the API. The password must already be a
+    /// hash, because hashing a whole import would occupy the node for minutes.
     pub(crate) async fn imported_user(
         &self,
         username: Username,

@@ -1,4 +1,4 @@
-//! Unvalidated user input, common to all interfaces. Fields have their wire names.
+//! The fields of a user as received over gRPC or REST, and their validation. The field names match the API's.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::checks::{self, PasswordKind};
 use super::filesystem::WithSecret;
 use crate::error::ApiError;
 
-/// The input to create or replace a user. Apply validates lengths and counts.
+/// The input to create or replace a user. The state machine later checks the lengths of its strings and lists.
 #[derive(Clone, Debug, Default)]
 pub struct UserInput {
     /// 0 is disabled and 1 is enabled. A new user is enabled by default.
@@ -20,7 +20,7 @@ pub struct UserInput {
     pub public_keys: Vec<String>,
     /// The home path. If empty, a folder named after the user in the first storage.
     pub home_dir: String,
-    /// The user's own storage. Unless it is local, it replaces `home_dir`.
+    /// The settings of the user's own object store. If they name a non-local provider, `home_dir` is ignored.
     pub filesystem: serde_json::Value,
     pub uid: u32,
     pub gid: u32,
@@ -34,9 +34,9 @@ pub struct UserInput {
     pub email: String,
     pub description: String,
     pub additional_info: String,
-    /// Each group's name and SFTPGo's membership `type`.
+    /// The user's groups, each with the membership type: 1 (primary), 2 (secondary) or 3 (plain).
     pub groups: Vec<(String, u32)>,
-    /// Empty for no role.
+    /// The name of the user's role, or empty for none.
     pub role: String,
 }
 

@@ -17,7 +17,7 @@ use crate::error::{ApiError, Code};
 
 /// How long to wait for a node before it is reported as unanswered.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The prefix length of the IPv6 network that counts as one source.
+/// The IPv6 prefix length within which all addresses count as one client for bans.
 const SOURCE_BITS: u8 = 64;
 
 /// Rows collected from all nodes, each with its node's id.

@@ -18,7 +18,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long to wait for a removed node's lease to expire. It covers the TTL (6 s), its margins and an election.
 const LEASE_END_TIMEOUT: Duration = Duration::from_secs(10);
-/// The number of attempts to reseal the secrets. An attempt fails if a secret changes concurrently.
+/// The number of attempts to re-encrypt the stored secrets with a new cluster key. An attempt fails if a secret changes
+/// concurrently.
 const RESEAL_TRIES: usize = 3;
 
 /// The contents of a join token, apart from its secret.
@@ -27,7 +28,7 @@ pub struct JoinTokenInfo {
     pub changed: AppliedChange,
     pub cluster_id: String,
     pub ca_fingerprint: [u8; 32],
-    /// Peer addresses, this node's first.
+    /// The addresses of live nodes that a joining node can contact, starting with this node.
     pub addresses: Vec<String>,
 }
 
@@ -40,7 +41,8 @@ pub struct RemovalOutcome {
 }
 
 impl Service {
-    /// Keeps raising the feature level to the highest that all members support. Returns once it reaches this version's.
+    /// Raises the cluster's feature level during a rolling upgrade, whenever all members support a higher one. Returns
+    /// once the cluster has the highest level that this binary supports.
     pub(crate) async fn raise_feature_level(&self) {
         let mut applied = self.cluster.applied();
         loop {
@@ -112,8 +114,8 @@ impl Service {
         Ok(self.cluster.transfer(to, TRANSFER_TIMEOUT).await?)
     }
 
-    /// Records an action in the history, or logs a warning if that fails. The action must still proceed, because it may
-    /// be the fix for a stalled Raft log.
+    /// Records an admin action in the event history. A failure only logs a warning, because the action, such as a
+    /// leadership transfer, may be needed precisely when Raft cannot commit.
     pub(super) async fn note(&self, caller: &Caller, note: Note) {
         if let Err(error) = self.change(caller, None, Command::Note(note.clone())).await {
             tracing::warn!(sender = "api", ?note, error = error.message, "what is asked for is not in the history");
@@ -169,10 +171,11 @@ impl Service {
         Ok(RemovalOutcome { changed, gone, notes })
     }
 
-    /// Checks that the other live voters form a majority of the current voters. The node counts as a voter until such a
-    /// majority commits its removal.
+    /// Checks that the live voters other than `node` form a majority of all current voters. The total includes `node`,
+    /// which remains a voter until its removal commits.
     ///
-    /// Apply checks only for a majority of all members, because it cannot tell voters from learners.
+    /// The state machine cannot make this check, because it does not know which members are learners. It checks only
+    /// for a majority of all members.
     fn may_remove(&self, state: &State, node: NodeId) -> Result<(), ApiError> {
         let voters = self.cluster.status().voters;
         if voters == [node] {

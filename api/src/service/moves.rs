@@ -1,4 +1,5 @@
-//! Moves of users' files. The log holds them, and the nodes carry them out.
+//! Starts, controls and reports moves of a user's files to another home folder. This module only records a move in the
+//! Raft log. A node then copies the files in the background.
 
 use std::sync::Arc;
 
@@ -20,7 +21,8 @@ const GRACE_SECONDS: u32 = 600;
 pub struct MoveInput {
     pub username: String,
     pub home_dir: String,
-    /// The new home's storage. Unless it is local, it replaces `home_dir`.
+    /// The object store settings of the new home. If they name a non-local provider, they are used instead of
+    /// `home_dir`.
     pub filesystem: Value,
     pub bandwidth: u64,
     pub grace_seconds: Option<u32>,
@@ -56,8 +58,8 @@ impl Service {
         self.change_on(caller, id, begin).await
     }
 
-    /// Checks that the node can reach the user's home. For a user authenticated by Swift, nodes have the keys only
-    /// during its logins.
+    /// Checks that the node can access the user's current home without the user. This fails for a user who logs in with
+    /// Swift credentials, because nodes hold those only while the user is logged in.
     fn check_home_reachable(&self, state: &State, username: &Username) -> Result<(), ApiError> {
         let configured = state.user(username).filter(|_| state.filesystem(username).is_none());
         match configured.filter(|user| self.storages.iter().all(|(name, _)| *name != user.home.storage)) {

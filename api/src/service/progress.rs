@@ -16,7 +16,8 @@ use crate::error::ApiError;
 
 /// The minimum time between two updates. Changes within it are coalesced.
 const COALESCE_DELAY: Duration = Duration::from_millis(200);
-/// The poll interval for progress outside the applied state, such as voter changes and loads.
+/// How often progress is checked when no log entry is applied. Some progress, such as that of loading a dump or
+/// promoting a voter, does not show in the replicated state.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The progress of a long operation.
@@ -42,7 +43,7 @@ pub enum Goal {
 
 /// The operation that a stream reports on.
 enum WatchTarget {
-    /// A scan whose result is logged after the index `after`.
+    /// A scan of a user's storage usage. It counts as finished once a result is committed after the log index `after`.
     Scan {
         username: Username,
         after: LogIndex,
@@ -58,7 +59,8 @@ enum WatchTarget {
 }
 
 impl Service {
-    /// Streams the progress of a user's scan. Results at or before the index `after` are ignored.
+    /// Streams the progress of a scan of a user's storage usage. Scans that finished at or before the log index `after`
+    /// are ignored.
     pub async fn watch_scan(
         self: Arc<Self>,
         caller: Caller,
@@ -243,19 +245,21 @@ impl Watch {
 
 const COUNTER_MASK: u128 = u32::MAX as u128;
 
-/// Returns the request id of one part of a load.
+/// Derives the request id of one write of a dump load, by replacing the low 32 bits of the load's id with `at`.
 fn part_id(load: RequestId, at: u128) -> RequestId {
     RequestId(load.0 & !COUNTER_MASK | at & COUNTER_MASK)
 }
 
-/// Returns the request id of a load's final reply. It sorts after the ids of all parts.
+/// Derives the request id of the command that records a dump load as complete. It sorts after the ids of the load's
+/// other writes.
 fn final_id(load: RequestId) -> RequestId {
     part_id(load, COUNTER_MASK)
 }
 
 impl Service {
-    /// Returns the outcome of a completed load with this id, if any. The nodes affected by its cuts are not stored, so
-    /// every live node must confirm.
+    /// Returns the earlier result if a dump was already fully loaded under this request id.
+    ///
+    /// That load may have ended sessions on unknown nodes, so this waits for every live node to confirm closing them.
     pub(crate) async fn loaded_before(&self, id: RequestId) -> Result<Option<AppliedChange>, ApiError> {
         let state = self.state(false).await?;
         let Some(Ok(CommandOutput::Revision(index))) = state.answer_of(final_id(id)) else { return Ok(None) };
@@ -276,10 +280,10 @@ impl Service {
     }
 }
 
-/// The number of recent loads whose progress is retained.
+/// The number of recent `/loaddata` requests whose progress is retained.
 const MAX_LOADS: usize = 16;
 
-/// This node's most recent loads.
+/// The progress of this node's most recent `/loaddata` requests.
 #[derive(Default)]
 pub(crate) struct Loads {
     rows: Mutex<VecDeque<Arc<Load>>>,
@@ -291,14 +295,14 @@ pub(crate) struct Load {
     /// The number of validated records. All are validated before the first is written.
     checked: AtomicU64,
     written: AtomicU64,
-    /// The number of request ids issued.
+    /// The number of request ids derived so far for writing the dump's records.
     numbered: AtomicU32,
     total: u64,
     ended: AtomicBool,
 }
 
 impl Loads {
-    /// Starts tracking a load of `total` records.
+    /// Starts tracking the progress of loading a dump with `total` records.
     pub(crate) fn begin(&self, id: RequestId, total: u64) -> LoadGuard {
         let load = Arc::new(Load {
             id,
@@ -336,7 +340,7 @@ impl Load {
     }
 }
 
-/// A guard that updates a load's progress, and marks the load as ended on drop.
+/// A handle for reporting the progress of loading a dump. Dropping it marks the load as ended.
 pub(crate) struct LoadGuard(Arc<Load>);
 
 impl LoadGuard {
@@ -344,10 +348,10 @@ impl LoadGuard {
         self.0.checked.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Returns the request ids for creating and for replacing the next record.
+    /// Returns two request ids for the dump's next record: one to create it, and one to replace it if it exists.
     ///
-    /// The ids increase and are the same on every retry. The upper 96 bits, including the time, come from the load's
-    /// id. The lower 32 are a counter.
+    /// The ids increase, and are the same when the load is retried. The upper 96 bits, including the timestamp, come
+    /// from the load's request id. The lower 32 are a counter.
     pub(crate) fn next_ids(&self) -> (RequestId, RequestId) {
         let at = u128::from(self.0.numbered.fetch_add(2, Ordering::AcqRel));
         (part_id(self.0.id, at), part_id(self.0.id, at + 1))

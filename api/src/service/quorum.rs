@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep};
 use super::{Service, request_context};
 use crate::error::{ApiError, Code};
 
-/// How long to keep waiting after the lease expires. A node that was only paused reaches a quorum within this time.
+/// How long a request keeps waiting for a quorum after this node's lease has expired. If the process was merely paused,
+/// it reaches a quorum again within this time.
 const LEASE_GRACE: Duration = Duration::from_millis(500);
 
 impl Service {
@@ -24,8 +25,8 @@ impl Service {
         }
     }
 
-    /// Waits until this node has had no lease for longer than it takes to regain one. After a start, that may take a
-    /// full lease period.
+    /// Completes when this node appears cut off from the cluster, because its lease expired and was not regained within
+    /// [`LEASE_GRACE`]. A newly started node gets an additional lease period to obtain its first lease.
     async fn wait_isolated(&self) {
         let first = self.begun + Duration::from_millis(TTL_MS);
         let left = || match self.cluster.lease() {

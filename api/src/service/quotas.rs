@@ -1,4 +1,4 @@
-//! Reads quota usage and requests scans. The limits are fields of the user.
+//! Reads users' storage usage, and requests scans that recount it. Quota limits are set by updating the user.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use crate::access::Verb;
 use crate::error::ApiError;
 
 impl Service {
-    /// Returns a user and its home's account, which is `None` before the home's first use.
+    /// Returns a user and the usage record of the user's home folder. The latter is `None` before the folder's first
+    /// use.
     pub async fn quota(
         &self,
         caller: &Caller,
@@ -27,8 +28,8 @@ impl Service {
         Ok((state, user, account))
     }
 
-    /// Requests a scan of the user's account, which may be in use. With `force`, the scan does not wait for processes
-    /// of stopped nodes that may still write.
+    /// Requests a scan that recounts the usage of the user's home folder, even while the folder is in use. With
+    /// `force`, the scan starts even if a node that lost its lease may still be writing.
     pub async fn request_scan(
         &self,
         caller: &Caller,
@@ -45,7 +46,7 @@ impl Service {
         self.change_on(caller, id, want).await
     }
 
-    /// Lists the users whose accounts have a waiting or running scan.
+    /// Lists the users whose home folders have a pending or running usage scan.
     pub async fn scans(&self, caller: &Caller) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
         caller.authorize(Verb::ListScans)?;
         let state = self.state(false).await?;

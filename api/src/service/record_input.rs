@@ -1,4 +1,5 @@
-//! Unvalidated input for admins, groups, folders and roles, common to all interfaces. Fields have their wire names.
+//! The fields of admins, groups, folders and roles as received over gRPC or REST, and their validation. The field names
+//! match the API's.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +14,14 @@ use crate::error::ApiError;
 pub struct AdminInput {
     /// 0 is disabled and 1 is enabled. A new admin is enabled by default.
     pub status: Option<u32>,
-    /// If this is empty or absent, a replacement keeps the stored password.
+    /// The new password or its hash. If it is empty or absent, an existing admin keeps the stored password.
     pub password: Option<String>,
     pub password_kind: PasswordKind,
     pub permissions: Vec<String>,
     pub email: String,
     pub description: String,
     pub additional_info: String,
-    /// Empty for no role.
+    /// The role whose users the admin is restricted to, or empty for no restriction.
     pub role: String,
     pub allow_list: Vec<String>,
     pub allow_api_key_auth: bool,
@@ -81,7 +82,7 @@ const EMPTY: AdminSpec = AdminSpec {
     allow_api_key_auth: false,
 };
 
-/// The field mask names of all admin fields except the password.
+/// The names of all admin fields except the password, as written in a gRPC update mask.
 const ADMIN_FIELDS: [&str; 8] =
     ["status", "permissions", "email", "description", "additional_info", "role", "allow_list", "allow_api_key_auth"];
 

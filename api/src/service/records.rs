@@ -19,14 +19,14 @@ use crate::error::{ApiError, Code};
 /// The number of attempts at a partial update when the record changes concurrently.
 const TRIES: u128 = 5;
 
-/// The service layer's rules for a kind of record, in addition to the model's.
+/// The checks and warnings that the API applies to one type of record, in addition to the state machine's validation.
 pub trait RecordPolicy: Spec {
     /// Checks that the caller may make this change. `after` is `None` for a deletion.
     fn guard(_caller: &Caller, _name: &Name, _before: &Self, _after: Option<&Self>) -> Result<(), ApiError> {
         Ok(())
     }
 
-    /// Returns the set fields that have no effect in this version, formatted as by [`Spec::fields`].
+    /// Returns the name and value of each field that has a value but no effect in this version.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         Vec::new()
     }
@@ -36,7 +36,8 @@ pub trait RecordPolicy: Spec {
 }
 
 impl RecordPolicy for GroupSpec {
-    /// Returns all set fields but the description, because members inherit nothing from their groups.
+    /// Returns every non-default field except the description. None of them has an effect, because users do not inherit
+    /// their groups' settings.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         let unset = GroupSpec::default().fields();
         let set = self.fields().into_iter().filter(|field| field.0 != "description" && !unset.contains(field));
@@ -45,7 +46,7 @@ impl RecordPolicy for GroupSpec {
 }
 
 impl RecordPolicy for FolderSpec {
-    /// Returns the path if it is set, because sessions do not mount folders.
+    /// Returns `mapped_path` if it is set. It has no effect, because this version does not mount virtual folders.
     fn without_effect(&self) -> Vec<(&'static str, String)> {
         self.fields().into_iter().filter(|field| field.0 == "mapped_path" && !self.mapped_path.is_empty()).collect()
     }
@@ -69,7 +70,8 @@ impl RecordPolicy for AdminSpec {
         Err(ApiError::invalid(why))
     }
 
-    /// Warns that API keys survive a password change. Anyone with the old password could have created one.
+    /// Logs a warning if the password of an admin with API keys changes. The keys stay valid, and anyone who knew the
+    /// old password could have created one.
     fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
         let keys = api_keys_of(state, name);
         if before.password_hash != after.password_hash && !keys.is_empty() {
@@ -79,7 +81,8 @@ impl RecordPolicy for AdminSpec {
     }
 }
 
-/// Refuses new settings that would not be enforced. Values stored by a load or an earlier version may be sent back.
+/// Refuses settings that this version would store but not enforce. Values from a dump and unchanged stored values are
+/// accepted, so that a client can write back a record that it read.
 fn refuse_without_effect<S: RecordPolicy>(caller: &Caller, before: Option<&S>, after: &S) -> Result<(), ApiError> {
     if caller.in_bulk {
         return Ok(());
@@ -250,9 +253,10 @@ fn is_mismatch(done: &Result<AppliedChange, ApiError>) -> bool {
     done.as_ref().is_err_and(|error| error.code == Code::RevisionMismatch)
 }
 
-/// Derives the id of a later attempt deterministically, so that a repeated request gets the same replies.
+/// Derives the request id for attempt `at` of an update that met a concurrent change. It is deterministic, so a
+/// client's retry gets the same reply for each attempt.
 ///
-/// The low bits are preserved, because a caller's ids from one millisecond may differ only there.
+/// The id's low bits are preserved, because a client's ids from one millisecond may differ only there.
 fn attempt_id(request: RequestId, at: u128) -> RequestId {
     RequestId(request.0 ^ at << 40)
 }
@@ -261,7 +265,8 @@ pub(crate) fn missing(kind: RecordKind, name: &Name) -> ApiError {
     ApiError::not_found(format!("{} {name} does not exist", kind.word().replace('_', " ")))
 }
 
-/// Lists the visible users, the admins and the groups that refer to a record, up to [`MAX_NAMED`] in total.
+/// Lists the users, admins and groups that refer to a record, up to [`MAX_NAMED`] in total. Users that the caller may
+/// not see are omitted.
 pub(crate) fn visible_referrers(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> ReferrerNames {
     let mut by = ReferrerNames::default();
     let seen = |referrer: &&Referrer| match referrer {

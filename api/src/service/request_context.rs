@@ -1,7 +1,8 @@
-//! The task-local context of the current request: its digest, deadline and warnings.
+//! The task-local context of the current request: its hash, deadline and warnings.
 //!
-//! Each change is marked with a digest of the request as received, which detects a reused request id. A digest of the
-//! command would not work, because salts, keys and the base record differ between retries.
+//! The hash is stored with the request id, to distinguish a retry from a different request that reuses the id. It
+//! covers the request as received. The resulting Raft command is unsuitable, because its salts, generated keys and
+//! copied fields differ between retries.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -19,9 +20,9 @@ use crate::error::{ApiError, Code};
 type Hash = [u8; 32];
 
 struct RequestContext {
-    /// The digest of the call and its target.
+    /// The hash of the request's method and path.
     head_digest: Hash,
-    /// The normalized body, or its digest.
+    /// The body's contribution to the request hash: the filtered gRPC message, or the hash of the JSON body.
     body: RefCell<Vec<u8>>,
     holds_password: Cell<bool>,
     hardened: Arc<OnceCell<Hash>>,
@@ -33,7 +34,7 @@ tokio::task_local! {
     static CONTEXT: RequestContext;
 }
 
-/// Runs `serving` in a new request context. `head` identifies the call and its target. `timeout` is the caller's
+/// Runs `serving` in a new request context. `head` holds the request's method and path. `timeout` is the client's
 /// timeout, if it sent one.
 pub(crate) async fn serve<F: Future>(head: &[&[u8]], timeout: Option<Duration>, serving: F) -> F::Output {
     let mut line = Sha256::new();
@@ -66,8 +67,10 @@ fn add(hash: &mut Sha256, part: &[u8]) {
     hash.update(part);
 }
 
-/// Records a JSON body for the digest. Field order is ignored. So are the top-level output-only fields in `made`,
-/// because the client may have read the record again.
+/// Adds a JSON body to the hash that identifies the current request across retries.
+///
+/// Field order is ignored. So are the top-level server-set fields named in `made`, which may change if the client reads
+/// the record again before it retries.
 pub(crate) fn with_json(body: &Value, made: &[&str]) {
     let mut hash = Sha256::new();
     match body {
@@ -102,13 +105,13 @@ fn add_json(hash: &mut Sha256, value: &Value) {
     }
 }
 
-/// Records a gRPC message for the digest.
+/// Adds an encoded gRPC message to the hash that identifies the current request across retries.
 pub(crate) fn with_message(message: Vec<u8>) {
     let _ = CONTEXT.try_with(|context| context.body.replace(message));
 }
 
-/// Notes that the request contains a password. Its digest must be hardened, or it would be cheaper to brute-force than
-/// the password's hash.
+/// Flags the current request as containing a password. The request is then hashed with a slow function, because a
+/// stored fast hash would make the password easy to brute-force.
 pub(crate) fn with_password() {
     let _ = CONTEXT.try_with(|context| context.holds_password.set(true));
 }
@@ -138,7 +141,8 @@ fn plain_digest() -> Option<Hash> {
     CONTEXT.try_with(of).ok()
 }
 
-/// Derives a request mark from a digest. `subject` is the request's target if only the credentials identify it.
+/// Combines a request's hash with `subject` into the 16-byte digest that is stored with its request id. `subject` names
+/// the admin or token concerned when only the credentials identify it, as in a login or logout.
 fn mark(hash: Hash, subject: &str) -> RequestDigest {
     let whole: Hash = Sha256::new_with_prefix(hash).chain_update(subject).finalize().into();
     let mut mark = [0; 16];
@@ -147,10 +151,10 @@ fn mark(hash: Hash, subject: &str) -> RequestDigest {
 }
 
 impl Service {
-    /// Returns the mark for a change of the current request.
+    /// Returns the digest of the current request, which is stored with its id to detect reuse of that id.
     ///
-    /// `is_given` means that the caller chose the id. Otherwise hardening is not worth its cost, and a request with a
-    /// password gets no mark.
+    /// A request with a password needs a slow hash. That cost is paid only if the client chose the id (`is_given`).
+    /// Otherwise such a request gets `None`.
     pub(super) async fn mark(
         &self,
         id: RequestId,
@@ -180,8 +184,8 @@ impl Service {
         Err(ApiError { request_id: Some(id), ..ApiError::from(Refusal::RequestReused).at_state(state) })
     }
 
-    /// Hardens the digest on a blocking thread, once per request. The salt is the upper 96 bits of the id, which all
-    /// parts of a load share.
+    /// Runs the request's hash through a slow password hash, on a blocking thread and only once per request. The salt
+    /// is the upper 96 bits of `id`, so all ids derived for one dump's records give the same result.
     async fn hardened(&self, id: RequestId, plain: Hash) -> Result<Hash, ApiError> {
         let cell = CONTEXT.try_with(|context| Arc::clone(&context.hardened)).unwrap_or_default();
         let salt = (id.0 >> 32).to_be_bytes();

@@ -20,10 +20,10 @@ const BATCH: usize = 500;
 #[derive(Clone, Debug, Default)]
 pub struct SessionUpdate {
     pub log_index: u64,
-    /// The new or changed sessions, each with the reason if it is being cut.
+    /// The new or changed sessions. A session that is being forcibly closed comes with the reason.
     pub sessions: Vec<(Arc<Session>, Option<CutReason>)>,
     pub ended: Vec<SessionId>,
-    /// Set on the last message of the initial list.
+    /// Whether this message completes the initial list of sessions. Later messages report only changes.
     pub complete: bool,
 }
 

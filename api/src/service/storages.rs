@@ -1,4 +1,4 @@
-//! Reports problems with the configured storages, and restores lost markers.
+//! Reports problems with the configured storages, and restores the marker file that identifies a storage if it is lost.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
-    /// Returns a line for each storage that a living node refuses.
+    /// Asks the live nodes which storages they cannot use, and returns one message per node and problem.
     pub(super) async fn storage_problems(&self) -> Vec<String> {
         let (state, away) = (self.local_state(), self.cluster.status().away);
         let asked = state.nodes().filter(|node| node.alive && !away.contains(&node.id)).map(|node| async move {
@@ -27,7 +27,7 @@ impl Service {
         join_all(asked).await.concat()
     }
 
-    /// Rewrites a storage's marker from this node.
+    /// Makes this node rewrite the marker file that identifies a storage, after the file was lost.
     pub async fn restore_marker(&self, caller: &Caller, storage: &str, force: bool) -> Result<(), ApiError> {
         caller.authorize(Verb::RestoreMarker)?;
         let request = StorageRequest::RestoreMarker { name: StorageName::parse(storage)?, force };

@@ -1,4 +1,5 @@
-//! Throttles guesses of admin passwords. Failures are counted by source and by name, each in a bounded table.
+//! Throttles guesses of admin passwords. Failures are counted per client address and per admin name, in two bounded
+//! tables.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -10,12 +11,13 @@ use parking_lot::Mutex;
 
 use crate::peer::network;
 
-/// The capacity of each table. A full table evicts the entry with the oldest last failure.
+/// The maximum number of addresses, and of names, whose failed logins are tracked. At the limit, the entry whose last
+/// failure is oldest is evicted.
 const ROWS: usize = 4096;
 /// How long a failure count is retained after the last failure.
 const RETENTION: Duration = Duration::from_secs(900);
 
-/// The backoff policy of one table.
+/// The backoff applied after repeated failed logins.
 struct Policy {
     /// The number of failures allowed without a delay.
     free: u32,
@@ -24,7 +26,8 @@ struct Policy {
 }
 
 const BY_SOURCE: Policy = Policy { free: 8, max_delay: Duration::from_secs(60) };
-/// A milder policy, because anyone can fail under an admin's name and must not lock that admin out.
+/// The backoff per admin name. It is milder than the backoff per address, so that an attacker's wrong guesses cannot
+/// lock out the real admin.
 const BY_NAME: Policy = Policy { free: 24, max_delay: Duration::from_secs(15) };
 
 #[derive(Clone, Copy)]
@@ -70,7 +73,7 @@ impl Throttle {
         tables.names.remove(&shortened(name));
     }
 
-    /// Takes back the count of an attempt whose password was never verified.
+    /// Undoes the failure that was counted in advance for a login attempt, if its password was never checked.
     pub(crate) fn forgive(&self, source: Option<IpAddr>, name: &str) {
         let mut tables = self.0.lock();
         let less = |row: &mut Failures| row.count = row.count.saturating_sub(1);
@@ -79,7 +82,8 @@ impl Throttle {
     }
 }
 
-/// Covers only bans by source, because a name is delayed for just seconds.
+/// Exposes throttled client addresses as bans. Throttled admin names are omitted, because their delays last only
+/// seconds.
 impl BanList for Throttle {
     fn bans(&self) -> Vec<BannedAddress> {
         let tables = self.0.lock();
@@ -102,7 +106,8 @@ impl BanList for Throttle {
     }
 }
 
-/// An admitted attempt. It does not count if an error or a disconnect drops it before verification.
+/// A login attempt that the throttle let through and provisionally counted as failed. Dropping it before the password
+/// check, on an error or disconnect, undoes that count.
 pub(crate) struct Attempt<'a> {
     throttle: &'a Throttle,
     source: Option<IpAddr>,
@@ -111,7 +116,8 @@ pub(crate) struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
-    /// Makes the attempt count, because verification is starting.
+    /// Keeps this login attempt counted as a failure even if the client disconnects. Call it before checking the
+    /// password.
     pub(crate) fn counts(mut self) {
         self.counts = true;
     }

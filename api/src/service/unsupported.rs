@@ -1,5 +1,5 @@
-//! Refuses users whom this version would lock out or give more rights than they should have.
-//! A stored user may be sent back as it is.
+//! Refuses user settings that rely on unsupported features: two-step logins and inheritance from groups. Accepting them
+//! would lock the user out or grant too many rights. Settings that are already stored are still accepted.
 
 use flotilla_model::command::{CreateUser, ReplaceUser, UserChange};
 use flotilla_model::{Filters, GroupSpec, MemberOf, Membership, Name, State, Username};
@@ -34,7 +34,8 @@ pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), Api
     check_groups(state, change.username(), groups, |_| None)
 }
 
-/// Refuses a user who should inherit a group's settings. `new_group` gives a group that the same request stores.
+/// Refuses a group membership through which the user would be expected to inherit settings, because inheritance is not
+/// supported. `new_group` looks up groups that the same request is about to store.
 pub(crate) fn check_groups<'a>(
     state: &'a State,
     username: &Username,

@@ -26,7 +26,7 @@ pub struct UserFilter {
     pub username: Option<Username>,
 }
 
-/// The fields that a replacement omits. They keep their stored values.
+/// The fields that a request to replace a user left out. They keep their stored values.
 #[derive(Clone, Copy, Debug)]
 pub struct OmittedFields {
     pub status: bool,
@@ -158,7 +158,8 @@ impl Service {
         self.change_user(caller, id, UserChange::Delete(DeleteUser { username, expected_revision }), None).await
     }
 
-    /// Proposes a change to a user. For an admin with a role, apply checks that the change stays within that role.
+    /// Proposes a change to a user. If the caller is restricted to a role, the state machine checks that the change
+    /// affects only that role's users.
     async fn change_user(
         &self,
         caller: &Caller,
@@ -190,7 +191,7 @@ impl Service {
     }
 }
 
-/// Assigns the caller's role, if it has one, and refuses any other role.
+/// If the caller is restricted to a role, sets a user's `role` to that role. Fails if `role` names a different one.
 fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
     match &caller.role {
         None => Ok(()),
@@ -202,7 +203,8 @@ fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
     }
 }
 
-/// Converts a replacement into a patch that keeps the status and, if requested, the password.
+/// Converts full user settings into a patch that overwrites every field except the status and, with `keep_password`,
+/// the password.
 fn all_but_status(spec: UserSpec, keep_password: bool) -> UserPatch {
     let all = UserPatch::from(spec);
     UserPatch { status: None, password_hash: all.password_hash.filter(|_| !keep_password), ..all }

@@ -1,4 +1,5 @@
-//! The interface to the holder of the cluster's keys. Those keys never enter this crate.
+//! The trait for operations that need the cluster's secret keys. The node implements it, so those keys never enter this
+//! crate.
 
 use async_trait::async_trait;
 use flotilla_auth::Secret;
@@ -10,16 +11,16 @@ use crate::error::{ApiError, Code};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostKeyView {
     pub algorithm: String,
-    /// As OpenSSH shows it: `SHA256:…`.
+    /// The key's fingerprint in OpenSSH's format, `SHA256:…`.
     pub fingerprint: String,
-    /// `ALGORITHM BASE64`.
+    /// The public key in OpenSSH's format, `ALGORITHM BASE64`.
     pub public_key: String,
 }
 
 /// Host keys to import from another server.
 pub struct ImportedHostKeys {
     pub private_keys: Vec<Secret>,
-    /// Whether to drop existing keys of other types.
+    /// Whether to also remove the existing host keys whose algorithms are not among the imported keys.
     pub only: bool,
     pub allow_rsa: bool,
 }
@@ -36,16 +37,17 @@ pub trait Vault: Send + Sync + 'static {
     /// Returns the public host keys in this node's applied state.
     fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError>;
 
-    /// Seals the imported host keys, or newly generated ones, and returns the command that installs them.
+    /// Encrypts the given host keys, or newly generated ones, and returns the Raft command that installs them.
     fn new_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError>;
 
-    /// Seals a key for password marks under `name` with the current cluster key. It reuses the key in `before`, or
-    /// generates one.
+    /// Returns the key with which an import computes password digests, encrypted with the current cluster key as the
+    /// secret `name`. It re-encrypts the key in `before` if there is one, and otherwise generates a key.
     fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, VaultError>;
 
     fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<PasswordMarker, VaultError>;
 
-    /// Generates a cluster key, distributes it, and returns the command that stores the secrets sealed with it.
+    /// Generates a new cluster key and sends it to the members. Returns the Raft command that stores the secrets
+    /// re-encrypted with it.
     ///
     /// A majority of the members must have the key first, because losing it loses the secrets.
     async fn rotate_cluster_key(&self) -> Result<Command, VaultError>;
@@ -57,7 +59,7 @@ pub enum VaultError {
     /// The host keys in the request cannot be used.
     #[error("{0}")]
     InvalidKeys(String),
-    /// The node could not read, seal or distribute a key.
+    /// The node could not read, encrypt or distribute a key.
     #[error("{0}")]
     Internal(String),
 }

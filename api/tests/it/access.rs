@@ -1,4 +1,5 @@
-//! Tests that every call requires a token and its permission, and that unlisted calls are refused.
+//! Tests that every API call requires a token with the right permission, and that calls missing from the permission
+//! table are refused.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use tonic::Code;
 
 use crate::fixture::{POWERLESS, ROOT, Server};
 
-/// Every call of the checked-in services.
+/// Returns the path of every gRPC method defined in the .proto files.
 fn calls() -> BTreeSet<String> {
     let set = prost_types::FileDescriptorSet::decode(FILE_DESCRIPTOR_SET).expect("the descriptor set");
     let mut calls = BTreeSet::new();
@@ -49,7 +50,8 @@ pub async fn route(server: &Server, method: &str, route: &str, token: Option<&st
     server.bare(method.parse().expect("a method"), &path, headers, Body::empty()).await.status
 }
 
-/// Returns the calls to test. Reflection is not our service, and a login takes no token.
+/// Returns the gRPC methods whose token permissions are tested. It omits reflection, which is a third-party service,
+/// and login, which takes a password.
 fn judged() -> impl Iterator<Item = &'static (&'static str, Verb)> {
     CALLS.iter().filter(|(path, verb)| path.starts_with("/flotilla.") && *verb != Verb::Login)
 }

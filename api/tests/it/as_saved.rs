@@ -5,7 +5,8 @@ use serde_json::json;
 
 use crate::fixture::Server;
 
-/// The text in UTF-8 with a byte-order mark, and in UTF-16 of both orders with and without one.
+/// Returns five encodings of `text`: UTF-8 with a byte-order mark, and UTF-16 LE and BE, each with and without the
+/// mark.
 fn saved(text: &str) -> Vec<Vec<u8>> {
     let marked = format!("\u{feff}{text}");
     let in_utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();

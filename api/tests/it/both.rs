@@ -1,6 +1,8 @@
-//! Runs every verb over gRPC and REST on identical clusters, and compares the responses, errors and history.
+//! Runs every admin operation over gRPC and REST on identical clusters, and compares the responses, errors and recorded
+//! events.
 //!
-//! The verbs come from the access tables. A verb missing from `rest::of` or `grpc::say` does not compile.
+//! The operations come from the permission tables. Adding a `Verb` without a case in `rest::of` and `grpc::say` is a
+//! compile error.
 
 mod grpc;
 mod rest;
@@ -24,10 +26,10 @@ use crate::http::Answer;
 const THERE: &str = "there";
 const MOVING: &str = "moving";
 const NOWHERE: &str = "nowhere";
-/// The `description` before and after a change.
+/// The `description` that test records have before they are updated.
 const BEFORE: &str = "as it was made";
 const AFTER: &str = "as it was changed";
-/// The password of admin `there`, and the text of one of its logins' tokens.
+/// The password of the test admin, whose name is `there`.
 const SECRET: &str = "correct horse";
 const LOGIN: &str = "login-text";
 
@@ -62,7 +64,8 @@ fn changes(verb: Verb) -> bool {
     }
 }
 
-/// Starts a cluster with one record of each kind, always at the same indices. Also returns its session's id.
+/// Starts a cluster with one record of each kind and one open session, and returns the server and the session's id.
+/// Every call produces the same log indices, so two such clusters can be compared.
 async fn alike() -> (Server, String) {
     let server = Server::start().await;
     fn put<S: Spec>(server: &Server, spec: S) -> u64 {
@@ -132,7 +135,8 @@ async fn alike() -> (Server, String) {
     (server, session)
 }
 
-/// Maps `THERE` to a user with a running move.
+/// Returns the user name for a test of file moves. `THERE`, the name of the existing records, becomes a user whose
+/// files are being moved. Other names are unchanged.
 fn moving(name: &str) -> &str {
     if name == THERE { MOVING } else { name }
 }
@@ -141,12 +145,13 @@ fn new_home(name: &str) -> String {
     format!("/srv/files/cold/{name}")
 }
 
-/// Maps `THERE` to a valid address.
+/// Returns the address for a test of lifting bans. `THERE`, the name of the existing records, becomes a valid IP
+/// address. Other names are unchanged.
 fn address(name: &str) -> &str {
     if name == THERE { "192.0.2.1" } else { name }
 }
 
-/// A response of either interface, in a common form.
+/// A gRPC or REST response, normalized so that the two can be compared.
 #[derive(Debug, PartialEq)]
 enum Said {
     Done(Value),
@@ -203,7 +208,8 @@ async fn under(server: &Server, verb: Verb, name: &str, session: &str, once: &st
     })
 }
 
-/// Reduces a REST response to the fields of the gRPC response `model`. Omitted fields count as empty.
+/// Reduces the REST response `shown` to the fields of the gRPC response `model`, for comparison. A field that REST
+/// omits matches an empty string or list.
 fn like(shown: &Value, model: &Value) -> Value {
     match (shown, model) {
         (Value::Object(_), Value::Object(fields)) => {
@@ -235,7 +241,8 @@ async fn history(server: &Server, after: u64, verb: Verb) -> Vec<Value> {
     page.events.into_iter().map(shown).collect()
 }
 
-/// Excludes the creation of an existing API key, because over REST the server chooses the key's id.
+/// Returns whether gRPC and REST should give the same result for this case. The exception is creating an API key whose
+/// id is taken, because a REST client cannot choose the id.
 fn comparable(verb: Verb, name: &str) -> bool {
     !(verb == Verb::Record(RecordAction::Create, RecordKind::ApiKey) && name == THERE)
 }
@@ -371,7 +378,8 @@ async fn every_change_repeated_under_its_id_answers_the_same_and_does_nothing_tw
     }
 }
 
-/// Over gRPC the caller generates the secrets, so those calls can be repeated too.
+/// Sending any gRPC write twice with one request id returns the same response and applies it once. Unlike in REST, this
+/// includes creating tokens and keys, because the client generates their secrets.
 #[tokio::test]
 async fn every_change_repeated_over_grpc_answers_the_same_and_does_nothing_twice() {
     // Calls that bypass the log have no request id. A logout revokes the token that a retry would need.

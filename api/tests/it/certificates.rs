@@ -14,7 +14,7 @@ use hyper_util::rt::TokioIo;
 use crate::fixture::Server;
 use crate::tls::{Ca, connect};
 
-/// A connection with a certificate, kept over many calls.
+/// An HTTP connection that is authenticated by a client certificate and reused for many requests.
 struct Certified(SendRequest<Empty<bytes::Bytes>>);
 
 impl Certified {
@@ -108,7 +108,8 @@ async fn demoting_disabling_and_deleting_act_on_the_next_call_of_an_open_connect
     assert_eq!(ann.call("GET", "/users").await, StatusCode::UNAUTHORIZED, "deleted");
 }
 
-/// `root` is a token of the fixture that may do everything.
+/// A client certificate named `root` matches both an admin and a token with full access. When the admin is disabled,
+/// the certificate is refused instead of getting the token's rights.
 #[tokio::test]
 async fn a_disabled_admin_does_not_fall_back_on_a_token_of_the_same_name() {
     let (ca, clients) = (Ca::new("ca"), Ca::new("clients"));

@@ -1,4 +1,5 @@
-//! An in-memory cluster with injectable faults: no quorum, lost replies and unconfirmed cuts.
+//! An in-memory cluster with injectable faults: no quorum, lost replies, and nodes that do not confirm closing revoked
+//! sessions.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -14,7 +15,7 @@ use flotilla_cluster::{
 use flotilla_model::{Command, CommandId, LogIndex, NodeId, SessionId, State};
 use tokio::sync::watch;
 
-/// This machine's clock, turned ahead.
+/// A clock that runs ahead of the system clock by an adjustable number of nanoseconds.
 #[derive(Default)]
 pub struct Ahead(pub AtomicU64);
 
@@ -29,30 +30,32 @@ type Door = Box<dyn Fn(LoginQuery) -> Option<LoginReport> + Send>;
 
 pub struct Switched {
     pub local: Arc<LocalCluster>,
-    /// Nanoseconds.
+    /// The cluster's clock, which tests can advance by a number of nanoseconds.
     pub clock: Arc<Ahead>,
     pub no_quorum: AtomicBool,
     /// Simulates an undetected loss of quorum, in which reads wait until their deadline.
     pub silent: AtomicBool,
     /// The number of changes to accept before the quorum is lost.
     pub changes_left: Mutex<Option<u32>>,
-    /// Changes are applied, their answers are lost.
+    /// If set, commands are applied but their replies are lost, so the proposer does not learn the outcome.
     pub lose_answers: AtomicBool,
-    /// Nodes that do not confirm a cut.
+    /// The nodes that never confirm closing revoked sessions.
     pub unconfirmed: Mutex<Vec<NodeId>>,
-    /// The nodes passed to the last `cuts_effective` call.
+    /// The nodes that were most recently asked to confirm closing revoked sessions.
     pub asked: Mutex<Vec<NodeId>>,
     /// The transfers that the node reports, or `None` for no response.
     pub transfers: Mutex<Option<Vec<ActiveTransfer>>>,
-    /// The last request times that the node reports, or `None` if it does not report them.
+    /// The time of each session's last request, as the fake node reports it. `None` simulates no report.
     pub last_requests: Mutex<Option<Vec<flotilla_cluster::LastRequest>>>,
-    /// Each node's login monitor. A node without an entry does not respond.
+    /// For each node, a function that answers queries about refused logins and bans. A node without an entry does not
+    /// respond.
     pub doors: Mutex<BTreeMap<NodeId, Door>>,
-    /// Voters and learners, where they are not this node alone.
+    /// The voters and learners to report in the cluster status. With `None`, this node is the only member.
     pub members: Mutex<Option<(Vec<NodeId>, Vec<NodeId>)>>,
-    /// How many read barriers were waited for.
+    /// The number of read barriers requested so far.
     pub barriers: watch::Sender<u64>,
-    /// A command to apply right after a read of the state, with the number of reads to skip first.
+    /// Simulates a concurrent write. With `(n, command)`, `n` reads of the state pass, and the command is applied right
+    /// after the next one.
     pub behind_look: Mutex<Option<(u32, Command)>>,
 }
 

@@ -12,7 +12,7 @@ use crate::http::Answer;
 
 pub static DOCUMENT: LazyLock<Value> = LazyLock::new(flotilla_api::openapi);
 
-/// Panics if a response, or an accepted request body, does not match the document.
+/// Panics if a response, or the body of a successful request, does not match the OpenAPI document.
 pub fn conforms(method: &Method, path: &str, sent: &[u8], answer: &Answer) {
     let Some(operation) = operation(method, path) else { return };
     let called = format!("{method} {path}: {} {}", answer.status, answer.text);
@@ -71,7 +71,7 @@ fn drop_null(value: &mut Value) {
     }
 }
 
-/// Finds the operation that matches a concrete path.
+/// Finds the OpenAPI operation for a request's method and path.
 fn operation(method: &Method, path: &str) -> Option<&'static Value> {
     let base = DOCUMENT["servers"][0]["url"].as_str().expect("a server");
     let path = path.split('?').next()?.trim_end_matches('/').strip_prefix(base)?;
@@ -97,7 +97,7 @@ pub fn resolved(schema: &Value) -> &Value {
     }
 }
 
-/// Keywords that do not constrain a value.
+/// The JSON Schema keywords that are only annotations, which the validator skips.
 const WORDS: [&str; 6] = ["description", "title", "default", "format", "readOnly", "writeOnly"];
 
 pub fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
@@ -143,7 +143,8 @@ pub fn check(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     fields(schema, value, at)
 }
 
-/// Checks one alternative of a union. The enclosing schema checks the other fields.
+/// Validates `value` against one branch of an `anyOf` or `oneOf`. Fields that the branch does not declare are left to
+/// the enclosing schema.
 fn loose(schema: &Value, value: &Value, at: &str) -> Result<(), String> {
     let schema = resolved(schema);
     match (schema.get("properties"), value) {

@@ -212,7 +212,8 @@ async fn a_node_that_is_not_there_is_not_found_whatever_is_asked_of_it() {
     }
 }
 
-/// Client authors rely on the comments in `errors.proto`.
+/// Every error code must appear in `errors.proto`, with a comment that gives its correct gRPC and HTTP status. Client
+/// authors rely on those comments.
 #[test]
 fn every_reason_stands_in_the_proto_with_its_codes() {
     let files = FileDescriptorSet::decode(flotilla_proto::FILE_DESCRIPTOR_SET).expect("descriptors").file;

@@ -1,4 +1,5 @@
-//! Tests the history over both interfaces: event contents, resumption, and that gaps are always reported.
+//! Tests the event history over gRPC and REST: the events' contents, resuming a read, and that missed events are always
+//! reported.
 
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
@@ -214,7 +215,8 @@ async fn sessions_are_watched_from_a_complete_view_on() {
     assert!(!ended.ended.contains(&other.to_string()), "only those asked for");
 }
 
-/// Starts a server and lets it raise the feature level, so that it retains changes separately.
+/// Starts a server and waits until it enables the newest feature level. From then on, it retains administrative changes
+/// separately from other events.
 async fn that_keeps_changes() -> Server {
     let server = Server::without_tokens(([127, 0, 0, 1], 0).into(), None).await;
     server.give_tokens();
@@ -230,7 +232,8 @@ async fn that_keeps_changes() -> Server {
     server
 }
 
-/// Evicts all retained events by generating events that are not changes.
+/// Re-registers the node until the resulting events have pushed all earlier ones out of the bounded history. The
+/// separate list of administrative changes is unaffected.
 fn crowd_out(server: &Server) {
     let epoch = || server.cluster.state().node(NodeId(1)).expect("a node").last_epoch;
     let last = server.cluster.state().last_event_number();

@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use crate::cluster::Switched;
 
 pub const ROOT: &str = "root-token";
-/// Holds no permission that any verb asks for.
+/// A valid token whose only permission is `manage_folders`, for testing that other calls are forbidden.
 pub const POWERLESS: &str = "powerless-token";
 
 #[derive(Default)]
@@ -141,7 +141,7 @@ impl Server {
         Server { cluster, readiness, address, channel, running, stop }
     }
 
-    /// Makes a token with a text and permissions, named like its text.
+    /// Creates a token with the secret `text` and the given permissions. Its name is `token {text}`.
     pub fn token(&self, text: &str, permissions: &[&str]) {
         let token = PutToken {
             name: format!("token {text}"),
@@ -209,13 +209,13 @@ impl Server {
         self.users().create_user(request).await.expect("created").into_inner().user.expect("the record")
     }
 
-    /// Drops the quorum after `count` more changes. `None` restores it for good.
+    /// Makes the cluster accept `count` more writes and then lose its quorum. With `None`, it accepts all writes again.
     pub fn changes_left(&self, count: Option<u32>) {
         *self.cluster.changes_left.lock().expect("no panic while held") = count;
         self.cluster.no_quorum.store(false, std::sync::atomic::Ordering::Release);
     }
 
-    /// The end of a session, as its front end would propose it.
+    /// Closes a session in the replicated state, as if its SFTP client had disconnected.
     pub fn close(&self, session: SessionId) {
         let id = self.cluster.lease().expect("a lease").number();
         let close = Command::CloseSession(CloseSession {
@@ -227,7 +227,7 @@ impl Server {
         self.cluster.local.apply_as(id, "node 1", close).reply.expect("closed");
     }
 
-    /// A login of the user, as a front end would propose it.
+    /// Opens a session in the replicated state, as if the user had logged in over SFTP.
     pub fn log_in(&self, username: &str) -> SessionId {
         let name = Username::parse(username).expect("a name");
         let state = self.cluster.state();

@@ -45,7 +45,7 @@ impl Lines {
         tokio::time::timeout(Duration::from_secs(30), reached).await.expect(text);
     }
 
-    /// Returns the lines logged so far with this `sender`.
+    /// Returns the lines logged so far whose `sender` field has the given value.
     pub fn of(&mut self, sender: &str) -> Vec<&str> {
         self.read.extend(std::iter::from_fn(|| self.coming.try_recv().ok()));
         let sender = format!("sender={sender:?} ");
@@ -53,7 +53,7 @@ impl Lines {
     }
 }
 
-/// Writes the fields of each line as text.
+/// A `tracing` subscriber that formats each event's fields as a line, and sends it to the test on the current thread.
 struct Writer;
 
 struct Line(String);

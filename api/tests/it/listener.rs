@@ -1,4 +1,4 @@
-//! Health, readiness, metrics and reflection on the admin listener, and where it may listen.
+//! Tests the admin listener's health, metrics and reflection endpoints, and which addresses it may bind to.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -68,7 +68,8 @@ async fn a_watcher_does_not_keep_a_stopping_listener() {
     (&mut server.running).await.expect("no panic").expect("no error");
 }
 
-/// `curl --unix-socket DATA/admin.sock http://localhost/api/v2/users`
+/// A REST request over the Unix socket succeeds without a token, as in
+/// `curl --unix-socket DATA/admin.sock http://localhost/api/v2/users`.
 #[tokio::test]
 async fn the_local_socket_speaks_rest_too_and_asks_for_no_token() {
     let folder = tempfile::tempdir().expect("a folder");
@@ -129,7 +130,8 @@ async fn connect_from(last: u8, to: SocketAddr) -> TcpStream {
     socket.connect(to).await.expect("connected")
 }
 
-/// The answer to `/readyz` on a connection of its own.
+/// Requests `/readyz` over a new connection from the loopback address that ends in `last`, and returns the raw
+/// response.
 async fn ready_from(last: u8, to: SocketAddr) -> String {
     let ask = async {
         let mut stream = connect_from(last, to).await;
@@ -142,7 +144,8 @@ async fn ready_from(last: u8, to: SocketAddr) -> String {
     tokio::time::timeout(Duration::from_millis(1_500), ask).await.expect("in time")
 }
 
-/// One source opens more connections than the limit, some silent and some with half a request.
+/// One client opens more connections than the limit, and sends nothing or half a request on them. A new connection must
+/// still get a prompt response.
 #[tokio::test]
 async fn whoever_holds_all_connections_keeps_nobody_out() {
     let limit = getrlimit(Resource::Nofile);

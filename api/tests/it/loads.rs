@@ -1,4 +1,4 @@
-//! Tests that a load with a request id is applied once, however often it is sent.
+//! Tests that a dump sent to `/loaddata` with a request id is applied once, however often it is sent.
 
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster;
@@ -146,7 +146,8 @@ async fn a_load_passes_over_scans_of_users_who_are_gone_meanwhile() {
     assert_eq!(server.get("/users/u").await.status, StatusCode::NOT_FOUND, "it was written once");
 }
 
-/// The table of replies holds 10,000.
+/// The cluster retains 10,000 replies for retried requests. After a dump of 10,001 records is loaded, a retry of an
+/// earlier request must still get its original reply.
 #[tokio::test]
 async fn a_load_of_any_size_leaves_the_answers_of_others_in_the_table() {
     let server = Server::start().await;

@@ -24,7 +24,8 @@ fn login(at: u64, username: &str, address: &str, cause: &str) -> RefusedLogin {
     }
 }
 
-/// Starts three nodes, of which the third does not respond. Also returns the ranges that the others released.
+/// Starts a server with three simulated nodes, of which the third does not respond. Also returns a list that collects
+/// the address ranges that the other two are asked to unban.
 async fn cluster() -> (Server, Arc<Mutex<Vec<String>>>) {
     let server = Server::start().await;
     for node in [2, 3] {

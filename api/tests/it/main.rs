@@ -1,4 +1,5 @@
-//! Administration over a real listener: gRPC and REST against an in-memory cluster.
+//! Integration tests of the admin API. They send gRPC and REST requests to a real listener, backed by an in-memory
+//! cluster.
 
 mod access;
 mod admins;

@@ -12,7 +12,7 @@ use crate::fixture::Server;
 
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "DELETE", "PATCH"];
 
-/// Methods by path.
+/// Returns the HTTP methods that the OpenAPI document lists for each path.
 fn described() -> BTreeMap<String, BTreeSet<String>> {
     let methods = |item: &Value| item.as_object().expect("operations").keys().map(|name| name.to_uppercase()).collect();
     let paths = DOCUMENT["paths"].as_object().expect("paths");
@@ -93,7 +93,7 @@ fn the_document_is_sound() {
     refs(&DOCUMENT, &mut |holder| assert!(resolved(holder).is_object(), "{holder}"));
 }
 
-/// Checks for constructs that break client generators.
+/// The OpenAPI document must avoid constructs that break client generators, such as unsigned formats and null defaults.
 #[test]
 fn the_document_says_nothing_that_generators_do_not_know() {
     let formats = BTreeSet::from(["int32", "int64", "uuid"]);
@@ -121,7 +121,8 @@ fn the_document_says_nothing_that_generators_do_not_know() {
     assert_eq!((of("UserInput"), of("GroupInput")), (json!(["username", "permissions"]), json!(["name"])));
 }
 
-/// Visits every object, except the maps from names to schemas.
+/// Calls `see` on every JSON object in `value`, recursively. For maps such as `properties`, whose keys are not schema
+/// keywords, it visits only the values.
 fn each(value: &Value, see: &mut impl FnMut(&Value)) {
     if let Value::Object(fields) = value {
         see(value);
@@ -137,7 +138,9 @@ fn each(value: &Value, see: &mut impl FnMut(&Value)) {
     value.as_array().into_iter().flatten().for_each(|item| each(item, see));
 }
 
-/// An ignored filter would return every row, and scripts often delete the rows of a list.
+/// A misspelled query parameter gets a 400 that names it, while SFTPGo's extra parameters are accepted.
+///
+/// If a misspelled filter were ignored, a script that deletes the listed rows would delete all of them.
 #[tokio::test]
 async fn an_unknown_parameter_is_refused_by_name_on_every_route_and_sftpgos_are_not() {
     let server = Server::start().await;
@@ -178,7 +181,7 @@ fn refs(value: &Value, see: &mut impl FnMut(&Value)) {
     }
 }
 
-/// Checks that the response validator can fail.
+/// The tests' own schema validator must reject wrong types, invalid values, and unknown or missing fields.
 #[test]
 fn what_is_not_as_described_is_found() {
     let schema = json!({"$ref": "#/components/schemas/Error"});
@@ -203,7 +206,8 @@ fn what_is_not_as_described_is_found() {
     assert!(check(&roles, &json!([{"name": 5}]), "").is_err(), "within a list");
 }
 
-/// Documented headers and parameters are accepted. Undocumented ones are refused where ignoring them would do harm.
+/// Each route honors `consistency`, `Flotilla-Request-Id` and `If-Match` exactly where the OpenAPI document lists them.
+/// A write that does not support `If-Match` refuses it instead of ignoring it.
 #[tokio::test]
 async fn headers_and_parameters_are_taken_where_the_document_says_so_and_nowhere_else() {
     let server = Server::start().await;

@@ -12,10 +12,10 @@ use serde_json::{Value, json};
 
 use crate::fixture::{Server, user};
 
-/// One of each kind: name, kind, password, hash.
+/// A table with a sample of each password hash format. The tab-separated columns are name, format, password and hash.
 const HASHES: &str = include_str!("../../../node/auth/tests/it/hashes.tsv");
 
-/// Passwords and their hashes.
+/// Returns a `(password, hash)` pair for each sample hash format.
 fn hashes() -> impl Iterator<Item = (&'static str, &'static str)> {
     HASHES.lines().skip(1).map(|line| {
         let columns: Vec<_> = line.split('\t').collect();
@@ -24,7 +24,7 @@ fn hashes() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 impl Server {
-    /// The stored hashes of user and admin `ann`.
+    /// Returns the stored password hashes of the user `ann` and of the admin `ann`.
     fn stored(&self) -> [Option<String>; 2] {
         let state = self.cluster.state();
         let user = state.user(&Username::parse("ann").expect("a name")).and_then(|user| user.password_hash.clone());
@@ -172,7 +172,8 @@ async fn who_says_what_the_text_is_is_believed() {
     assert_eq!(flotilla_auth::verify_password(&stored.expect("a hash"), unverified.as_bytes()), Ok(true));
 }
 
-/// Apply must accept every hash that the API stores, now or in a version that verifies more formats.
+/// The state machine accepts known password hash formats and refuses plain passwords. It must accept every format that
+/// the API stores, including those that only a later version can verify.
 #[tokio::test]
 async fn apply_takes_hashes_of_known_kinds_and_nothing_else() {
     let server = Server::start().await;
@@ -190,7 +191,8 @@ async fn apply_takes_hashes_of_known_kinds_and_nothing_else() {
     }
 }
 
-/// Covers password columns that were copied into a dump.
+/// When a dump is loaded, a locked-account placeholder leaves the user without a password. A value that could be either
+/// a hash or a password is refused. Both occur in password columns copied from other systems.
 #[tokio::test]
 async fn a_dump_leaves_locked_users_without_a_password_and_guesses_at_nothing() {
     let server = Server::start().await;
@@ -221,7 +223,8 @@ async fn a_dump_leaves_locked_users_without_a_password_and_guesses_at_nothing() 
     }
 }
 
-/// `dump.json` was written before hashes were told from passwords by their form.
+/// A dump from an older version still loads, and its passwords still work. `dump.json` predates the detection of
+/// password hashes by their format.
 #[tokio::test]
 async fn an_old_dump_loads_and_its_passwords_log_in() {
     let server = Server::start().await;

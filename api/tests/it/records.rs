@@ -16,7 +16,8 @@ impl Server {
         made.json()
     }
 
-    /// Creates a record through a dump, the only way to store settings that have no effect.
+    /// Creates a record through `/loaddata` and returns it. Unlike the other routes, that one accepts settings that
+    /// this version does not enforce.
     async fn load(&self, section: &str, body: Value) -> Value {
         let name = body["name"].as_str().expect("a name").to_owned();
         let loaded = self.send(Method::POST, "/loaddata", &json!({section: [body]})).await;

@@ -44,7 +44,8 @@ async fn a_repeated_change_names_the_index_at_which_it_was_made() {
     assert_eq!(server.call(Method::GET, "/users/eve", &[], "").await.json()["description"], "changed since");
 }
 
-/// Another caller changes the record between the read and the write, and again after the write.
+/// A partial update races with another write, and the record is changed again afterwards. Retrying the update with the
+/// same request id must not undo that last change.
 #[tokio::test]
 async fn a_repeated_partial_change_undoes_nothing_that_was_changed_behind_it() {
     let server = Server::start().await;

@@ -14,7 +14,7 @@ use tonic_types::StatusExt;
 use crate::fixture::{Server, user};
 use crate::http::Answer;
 
-/// A call under a request id.
+/// Sends a REST request with `id` as its `Idempotency-Key`.
 async fn under(server: &Server, id: &str, method: &str, path: &str, body: Option<Value>) -> Answer {
     let once = [("idempotency-key", id)];
     let body = body.map_or_else(Body::empty, |body| body.to_string().into());
@@ -125,7 +125,8 @@ async fn another_password_is_another_change_and_its_mark_gives_nothing_away() {
     is_reused(&under(&server, &id, "POST", "/admins", Some(admin)).await, "an admin's");
 }
 
-/// Only the credentials identify the token to log out.
+/// Two tokens log out with the same request id. The second logout is refused as a reuse of the id, although the
+/// requests differ only in their credentials.
 #[tokio::test]
 async fn the_logout_of_another_token_is_another_change() {
     let server = Server::start().await;

@@ -1,4 +1,5 @@
-//! Tests that a revoking change waits for the affected nodes and lists those that did not confirm.
+//! Tests that a change that revokes access waits for nodes to close the affected sessions, and lists the nodes that did
+//! not confirm.
 
 use axum::body::Body;
 use axum::http::Method;
@@ -55,7 +56,8 @@ async fn rest_names_the_nodes_too_for_replacing_deleting_and_killing() {
     assert_eq!(deleted.json()["unconfirmed_nodes"], json!([1]), "a session cut before is still one to wait for");
 }
 
-/// An earlier command's cut needs confirmation until the node closes the session, regardless of later changes.
+/// Lowering `max_sessions` ends a session, but its node does not confirm. Setting the same limit again must still list
+/// that node as unconfirmed, until it confirms.
 #[tokio::test]
 async fn the_same_lower_limit_again_names_the_node_that_has_not_confirmed_the_first() {
     let server = Server::start().await;

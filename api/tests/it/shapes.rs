@@ -1,4 +1,4 @@
-//! The JSON that SFTPGo's clients read, and the exact shapes of our own.
+//! Tests the exact JSON of REST responses, both the SFTPGo-compatible ones and Flotilla's own.
 
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::{ActiveTransfer, LastRequest};
@@ -113,7 +113,8 @@ async fn a_connection_shows_its_own_transfers_and_says_when_its_node_does_not_te
     assert_eq!(row(busy).await["transfers_unknown"], true);
 }
 
-/// Scripts use this field to end idle sessions, so unknown activity must not look idle.
+/// `last_activity` is the time of the session's last request, or the current time if its node reports none. Scripts use
+/// the field to end idle sessions, so unknown activity must not look idle.
 #[tokio::test]
 async fn the_last_activity_of_a_connection_is_its_last_request_or_now() {
     let server = Server::start().await;

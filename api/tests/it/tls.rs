@@ -36,7 +36,7 @@ impl Ca {
         Ca { issuer: Issuer::from_ca_cert_pem(&pem, key).expect("a CA"), pem }
     }
 
-    /// Certificate and key; the name is the common name and, for servers, the DNS name.
+    /// Issues a certificate with `name` as its common name and DNS name. Returns the certificate and its key as PEM.
     pub fn sign(&self, name: &str) -> (String, String) {
         let key = KeyPair::generate().expect("a key");
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
@@ -74,7 +74,7 @@ pub async fn connect(
     TlsConnector::from(Arc::new(config)).connect(ServerName::try_from("admin.test").expect("a name"), tcp).await
 }
 
-/// Status of a GET over an open connection.
+/// Sends a GET request over an open TLS connection and returns the response's status.
 async fn get(io: TlsStream<TcpStream>, path: &str, token: Option<&str>) -> Result<StatusCode, hyper::Error> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(io)).await?;
     tokio::spawn(connection);

@@ -1,4 +1,4 @@
-//! Users whose restrictions this version cannot serve.
+//! Tests that users are refused if they rely on unsupported features: inheritance from groups, or two-step logins.
 
 use axum::http::Method;
 use serde_json::json;

@@ -39,7 +39,8 @@ async fn stale_reads_answer_and_others_are_refused() {
     assert_eq!(removed.status, StatusCode::SERVICE_UNAVAILABLE);
 }
 
-/// The node may apply the revocation between checking the token and responding.
+/// Revokes a token at each possible point during a stale read that uses it. The read must either fail or return data
+/// from before the revocation.
 #[tokio::test]
 async fn no_answer_is_taken_from_a_state_in_which_the_token_is_revoked() {
     let server = Server::start().await;

@@ -27,7 +27,7 @@ pub(crate) trait OperationPart {
     fn describe(_operation: &mut Operation<'_>) {}
 }
 
-/// A handler whose argument and return types all describe themselves.
+/// A route handler whose OpenAPI description can be derived from its argument and return types.
 pub(crate) trait DocumentedHandler<Parts> {
     fn describe(operation: &mut Operation<'_>);
 }
@@ -108,8 +108,9 @@ impl<'a> Operation<'a> {
         self.body = Some(json!({"required": true, "content": {"application/json": {"schema": schema}}}));
     }
 
-    /// Adds a successful response, or another media type to it. Status 201 adds `Location`, and a schema with a
-    /// `revision` adds `ETag`.
+    /// Documents a successful response with a body of type `T`. Repeated calls for one status add media types.
+    ///
+    /// It also documents the `Location` header for status 201, and `ETag` if `T` has a `revision` field.
     pub(crate) fn answer<T: JsonSchema>(&mut self, status: u16, media: &str) {
         let schema = schema::<T>(self.response_schemas);
         let name = schema.get("$ref").and_then(Value::as_str).and_then(|name| name.rsplit('/').next());

@@ -27,7 +27,8 @@ pub(super) fn simplify_schema(schema: &mut Schema) {
     }
 }
 
-/// Removes the null type from a request schema. `ABOUT` states once that null counts as an omitted field.
+/// Removes the null type from a request schema. The API's general description already says that a null field counts as
+/// omitted.
 pub(super) fn remove_null_type(schema: &mut Schema) {
     let Some(fields) = schema.as_object_mut() else { return };
     if let Some(Value::Array(types)) = fields.get_mut("type") {

@@ -1,4 +1,4 @@
-//! `/loaddata`. The whole dump is validated before anything is written.
+//! The REST handler for `/loaddata`, which imports a JSON dump. The whole dump is validated before anything is written.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,9 +42,10 @@ pub(in crate::rest) struct LoadQuery {
     home: String,
 }
 
-/// A user, and the fields that the dump omits.
+/// A user parsed from a dump, with flags for the fields that the dump omits.
 type UserRow = (Username, crate::WithSecret<UserSpec>, OmittedFields);
-/// Any other record, and whether the dump omits a field that then keeps its stored value.
+/// An admin, group, folder or role parsed from a dump. The flag is true if the dump omits a field whose stored value
+/// must be kept.
 type Row<S> = (Name, (S, bool));
 
 /// The validated records of a dump, in write order.
@@ -144,7 +145,7 @@ pub(in crate::rest) struct LoadBody {
     /// The version of SFTPGo's dump format.
     #[schemars(range(max = 17))]
     version: Option<u64>,
-    /// Only Flotilla's own dumps have it. Its value is ignored.
+    /// Present only in dumps written by Flotilla, where it lists the omitted data. Its content is ignored.
     left_out: Value,
     /// Ignored.
     hash_unknown_to_sftpgo: Value,
@@ -167,7 +168,7 @@ impl LoadBody {
 }
 
 impl FromJsonBody for LoadBody {
-    /// The same limit as SFTPGo's.
+    /// The maximum size of a dump, the same as in SFTPGo.
     const MAX_BYTES: usize = 20 << 20;
 
     fn from_json(body: Value) -> Result<Self, ApiError> {
@@ -206,7 +207,7 @@ impl ValidatedDump {
     }
 }
 
-/// The maximum number of records that a response lists in `without_effect`.
+/// The maximum number of records that the response reports as having settings without effect.
 const MAX_LISTED: usize = 100;
 
 impl ValidatedDump {
@@ -287,7 +288,8 @@ struct Writer<'a> {
     numbered: bool,
 }
 
-/// The request ids for creating and for replacing a record, if the caller gave the load an id.
+/// Two request ids for writing one record: the first to create it, the second to replace it if it exists. Both are
+/// `None` if the caller sent no request id.
 type Ids = (Option<RequestId>, Option<RequestId>);
 
 impl Writer<'_> {

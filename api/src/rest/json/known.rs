@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
 
-/// The output-only fields.
+/// The user fields that the server sets. They are ignored in requests.
 pub(crate) const OUTPUT_ONLY: [&str; 17] = [
     "id",
     "has_password",
@@ -30,7 +30,8 @@ pub(crate) const OUTPUT_ONLY: [&str; 17] = [
     "unconfirmed_nodes",
 ];
 
-/// The unsupported fields. Accepting a value would suggest that it is enforced.
+/// SFTPGo's user fields that this server does not implement. They must be empty, because accepting a value would
+/// suggest that it is enforced.
 const UNSUPPORTED: [&str; 4] =
     ["virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"];
 
@@ -68,7 +69,7 @@ pub(crate) fn of_settings(schema: &mut Schema) {
     add_ignored_fields(schema, &[&OUTPUT_ONLY[..], &["filesystem"]].concat(), &UNSUPPORTED);
 }
 
-/// Adds the extra fields that [`strip`] accepts to the user schema.
+/// Adds the output-only and unsupported fields to the schema of user requests, because requests may contain them.
 pub(crate) fn of_users(schema: &mut Schema) {
     add_ignored_fields(schema, &OUTPUT_ONLY, &UNSUPPORTED);
 }
@@ -77,11 +78,12 @@ pub(crate) fn of_filters(schema: &mut Schema) {
     add_ignored_fields(schema, &[], &UNSUPPORTED_FILTERS);
 }
 
-/// An output-only field that is not a schema property. In Go clients it would clash with the generated method that
-/// tests for `password`.
+/// The name of a field that request schemas allow by pattern instead of declaring it as a property. In generated Go
+/// clients, the property would clash with the method `HasPassword`.
 const HAS_PASSWORD: &str = "has_password";
 
-/// Adds the extra fields that [`strip_of`] accepts to a schema.
+/// Adds fields that are accepted but ignored to a request schema. `made` names the output-only fields, and `unserved`
+/// the unsupported ones.
 pub(crate) fn add_ignored_fields(schema: &mut Schema, made: &[&str], unserved: &[&str]) {
     let whole = schema.ensure_object();
     if made.contains(&HAS_PASSWORD) {
@@ -106,13 +108,14 @@ pub(crate) fn strip(body: Value) -> Result<Value, ApiError> {
     strip_of(body, &OUTPUT_ONLY, &UNSUPPORTED, &UNSUPPORTED_FILTERS)
 }
 
-/// Like [`strip`], for a group's settings. A group cannot set a storage.
+/// Removes the output-only and empty unsupported fields from a group's settings. Refuses a non-local `filesystem`.
 pub(crate) fn strip_settings(mut body: Value) -> Result<Value, ApiError> {
     local_only(body.get_mut("filesystem").map(Value::take).as_ref(), "filesystem.provider")?;
     strip(body)
 }
 
-/// Like [`strip`], with the given output-only fields, unsupported fields and unsupported filters.
+/// Removes the output-only fields (`made`) and the unsupported fields and filters from a request body. Fails if an
+/// unsupported one is not empty.
 pub(crate) fn strip_of(
     body: Value,
     made: &[&str],
@@ -134,7 +137,8 @@ pub(crate) fn strip_of(
     Ok(Value::Object(fields))
 }
 
-/// Refuses any provider but the local one. Ignoring it would store files in the wrong place.
+/// Refuses a `filesystem` whose storage provider is not 0 (local). Silently ignoring the provider would store files in
+/// the wrong place.
 pub(crate) fn local_only(filesystem: Option<&Value>, field: &str) -> Result<(), ApiError> {
     let provider = filesystem.and_then(|filesystem| filesystem.get("provider"));
     match provider {
@@ -155,7 +159,8 @@ fn drop_empty(object: &mut Map<String, Value>, prefix: &str, names: &[&str]) -> 
     Ok(())
 }
 
-/// Returns whether Go encodes an unset field as this value. An unset `tls_username` is the string `None`.
+/// Returns whether `value` is how SFTPGo encodes an unset field: a Go zero value, or the string `None`, which it uses
+/// for `tls_username`.
 fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,

@@ -1,4 +1,4 @@
-//! A user in responses. It never includes a hash or a secret.
+//! The JSON representation of a user in responses. It never includes a password hash or a secret.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(crate) struct UserShown {
     username: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     email: String,
-    /// Milliseconds since 1970; 0: never.
+    /// When the user expires, in milliseconds since 1970. 0 means never.
     expiration_date: u64,
     has_password: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -35,7 +35,7 @@ pub(crate) struct UserShown {
     quota_files: u64,
     #[schemars(with = "BTreeMap<String, Vec<PermissionName>>")]
     permissions: BTreeMap<String, Vec<&'static str>>,
-    /// Bytes that are counted as stored.
+    /// The bytes currently counted against the user's quota.
     used_quota_size: i64,
     used_quota_files: i64,
     upload_bandwidth: u64,
@@ -165,11 +165,12 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
-/// The storage that holds the files. SFTPGo's seven configuration objects are always present.
+/// The storage that holds the files. For compatibility, the configuration objects of SFTPGo's seven providers are
+/// always present, even if empty.
 #[derive(Clone, Default, Serialize, serde::Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Filesystem {
-    /// 0: a storage of the nodes, 1: S3, 100: Swift, 101: Tahoe-LAFS.
+    /// The kind of storage: 0 for one in the nodes' configuration, 1 for S3, 100 for Swift, 101 for Tahoe-LAFS.
     provider: u8,
     osconfig: Nothing,
     s3config: Settings,

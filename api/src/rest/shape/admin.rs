@@ -26,9 +26,9 @@ pub(crate) struct AdminBody {
     /// 0 is disabled and 1 is enabled. If omitted, a new admin is enabled and a replaced admin keeps its status.
     #[schemars(range(max = 1))]
     status: Option<u32>,
-    /// A plain password, or a hash in a supported format. A replacement that omits it keeps the stored password.
+    /// A plain password, or a hash in a supported format. If a PUT omits it, the stored password is kept.
     password: Option<String>,
-    /// How to interpret `password`, as for users.
+    /// Whether `password` is plain text (`clear`), a hash (`hash`), or classified by its format (`auto`).
     password_kind: PasswordKind,
     email: String,
     #[schemars(with = "Vec<AdminPermission>")]
@@ -51,7 +51,7 @@ fn fields(schema: &mut Schema) {
 struct AdminFiltersBody {
     /// The addresses and networks that the admin may connect from. Empty means all.
     allow_list: Vec<String>,
-    /// Whether an API key that names no admin may act for this one.
+    /// Whether API keys that are not bound to a particular admin may act as this admin.
     allow_api_key_auth: bool,
 }
 

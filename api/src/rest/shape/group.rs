@@ -43,12 +43,12 @@ struct SettingsBody {
     permissions: BTreeMap<String, Vec<String>>,
     upload_bandwidth: u64,
     download_bandwidth: u64,
-    /// Days.
+    /// The number of days from a member's creation to its expiry.
     expires_in: u32,
     filters: FiltersBody,
 }
 
-/// A mounted folder. Fields that describe the folder itself are ignored.
+/// A folder that the group mounts, identified by name. The folder's own fields, such as `mapped_path`, are ignored.
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "MountInput", extend("additionalProperties" = true))]
@@ -93,7 +93,7 @@ pub(crate) struct GroupShown {
     user_settings: SettingsShown,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     virtual_folders: Vec<MountShown>,
-    /// Names of its members.
+    /// The names of the group's members.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     users: Vec<String>,
 }

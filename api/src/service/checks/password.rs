@@ -26,7 +26,7 @@ pub(crate) enum Password {
     Hashed(String),
 }
 
-/// A shorter password gets a warning.
+/// The recommended minimum password length, in characters. A shorter password causes a warning.
 const ADVISED_LENGTH: usize = 8;
 
 const CLEAR_HINT: &str = "if it is the password itself, say so with password_kind \"clear\"";
@@ -64,10 +64,10 @@ pub(crate) fn password_length(password: &str, minimum: usize) -> Result<(), ApiE
     Ok(())
 }
 
-/// Returns whether a password in a dump is a lock marker, which means that the record has no password.
+/// Returns whether a password field in a dump is a placeholder for a locked account, which has no password.
 ///
-/// A text that could be either a hash or a password is refused, because dumps are bulk exports whose rows are not
-/// reviewed.
+/// Fails if the text could be either a hash or a plain password, because a wrong guess would go unnoticed in a bulk
+/// load.
 pub(crate) fn is_lock(text: Option<&str>, kind: PasswordKind) -> Result<bool, ApiError> {
     match text.filter(|_| kind == PasswordKind::Auto).map(stored::read) {
         Some(PasswordForm::Ambiguous) => {

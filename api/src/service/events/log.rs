@@ -1,5 +1,5 @@
-//! Writes each administrative change to every node's log output. The history is bounded, and incidents are usually
-//! investigated in collected logs.
+//! Writes each administrative change to every node's `tracing` output. This gives operators a lasting audit trail in
+//! their collected logs, whereas the replicated history drops old events.
 
 use flotilla_model::{Event, EventsError, FieldChange};
 
@@ -7,8 +7,8 @@ use super::{BATCH, EventScope, EventText, split_actor};
 use crate::service::{Service, wall_ms};
 
 impl Service {
-    /// Logs each change that this node applies, until the future is dropped. Changes dated before the start are
-    /// skipped, because they are replays that an earlier process logged.
+    /// Logs each administrative change that this node applies, until the future is dropped. Changes older than this
+    /// call are skipped, because they are replayed after a restart and were already logged.
     pub(crate) async fn log_changes(&self) {
         let started = wall_ms();
         let mut applied = self.cluster.applied();

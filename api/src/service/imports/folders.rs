@@ -1,4 +1,5 @@
-//! Checks that the node can access the home folders of a plan. Paths outside the storages are never touched.
+//! Checks that the node can access the home folders of users about to be imported. Paths outside the configured
+//! storages are never touched.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;

@@ -19,7 +19,10 @@ pub(crate) enum Verdict {
 }
 
 impl Service {
-    /// Returns the base of a new plan. A new source's key is sealed into the plan, and enters the log with the run.
+    /// Returns the cluster id, previous import and password digest key that a new import plan is based on.
+    ///
+    /// For a new source, the key is generated. The plan carries it encrypted, and it is stored in the cluster only when
+    /// the import starts.
     pub(crate) fn plan_base(&self, state: &State, source: Name) -> Result<PlanBase, ApiError> {
         let last = state.source(&source);
         if last.is_some_and(|last| last.is_open()) {
@@ -40,7 +43,8 @@ impl Service {
     }
 }
 
-/// Decides how importing `user` would change the state. With `overwrite`, the row overrides manual edits.
+/// Decides how importing `user` would change the state. With `overwrite`, the imported data replaces manual edits
+/// instead of conflicting with them.
 pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwrite: bool) -> Result<Verdict, ApiError> {
     let standing = state.import_state(source, &user.username);
     let wins = overwrite && !matches!(standing, ImportState::OfSource(_));
@@ -55,8 +59,8 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
     })
 }
 
-/// Returns a conflict if a new name differs from an existing one only by case. An unedited user from the same source is
-/// no conflict, because it was renamed there.
+/// Returns a conflict message if `username` differs from an existing user's name only by case. If that user came from
+/// the same import source and was not edited since, it counts as renamed in the source, which is no conflict.
 pub(super) fn case_conflict(state: &State, source: &Name, username: &Username) -> Option<String> {
     let mut twins = name::case_variants(state, username).into_iter();
     let twin = twins.find(|twin| state.import_state(source, &twin.username) != ImportState::InStep)?;

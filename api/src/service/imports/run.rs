@@ -1,4 +1,5 @@
-//! Proposes the steps of an import run. Each step is conditional, so it needs no request id or stored reply.
+//! Executes an import plan as a series of Raft commands. Each command has a precondition that makes it safe to repeat,
+//! so none needs a request id for deduplication.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, reques
 
 #[derive(Default)]
 pub(crate) struct StepsOutcome {
-    /// The users that no longer match the plan, each with the reason.
+    /// Maps each user whose planned import can no longer be applied to the reason.
     pub misfits: BTreeMap<String, String>,
     pub unconfirmed: Vec<NodeId>,
 }
@@ -46,14 +47,16 @@ impl Service {
         Ok(())
     }
 
-    /// Batches users into staging steps, skipping those that an earlier attempt staged.
+    /// Splits an import's new users into batches, one per Raft command. Skips users that an earlier attempt already
+    /// wrote.
     pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<ImportedUser>) -> Vec<RunStep> {
         let state = self.local_state();
         users.retain(|user| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
         users.chunks(MAX_STAGED_USERS).map(|users| RunStep::Stage(users.to_vec())).collect()
     }
 
-    /// Proposes steps concurrently, and waits for the nodes that must cut sessions.
+    /// Proposes the steps of an import concurrently. If they end sessions, also waits for the nodes to confirm closing
+    /// them.
     pub(crate) async fn advance_run(
         &self,
         caller: &Caller,
@@ -102,7 +105,8 @@ impl Service {
 
 const CHANGED: &str = "it was changed or deleted here";
 
-/// Finds new users whose names now differ from an existing one only by case. Apply does not check this.
+/// Finds users about to be imported whose names differ from an existing user's only by case. The state machine does not
+/// check this.
 fn case_conflicts(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<String, String> {
     let new = steps.iter().flat_map(|step| if let RunStep::Stage(users) = step { &users[..] } else { &[] });
     new.filter_map(|user| Some((user.username.to_string(), case_conflict(state, source, &user.username)?))).collect()

@@ -1,4 +1,4 @@
-//! Every verb as a gRPC call.
+//! Performs each admin operation over gRPC, for comparison with REST.
 #![allow(clippy::needless_update, reason = "what a message holds besides differs by kind")]
 
 use flotilla_api::access::{RecordAction, Verb};
@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 use super::{AFTER, LOGIN, SECRET, THERE, basic};
 use crate::fixture::Server;
 
-/// Converts a gRPC status to REST's number.
+/// Converts a gRPC `UserStatus` to REST's 0 (disabled) or 1 (enabled).
 fn status(status: i32) -> i32 {
     status - 1
 }
@@ -32,7 +32,7 @@ fn with<T>(message: T, credential: &str) -> Request<T> {
     request
 }
 
-/// The fields of a row that both interfaces show under one name.
+/// Builds a JSON object from the listed fields of a gRPC message. Use it for fields that have the same name in REST.
 macro_rules! row {
     ($row:expr; $($field:ident),*) => { json!({ $(stringify!($field): $row.$field),* }) };
 }
@@ -64,8 +64,8 @@ fn event(row: &v1::Event) -> Value {
     event
 }
 
-/// Calls a verb and returns the response in REST's form, or `None` if gRPC lacks the verb. `once` is the request id,
-/// which may be empty.
+/// Performs the operation `verb` over gRPC, and returns the response as REST-style JSON. Returns `None` if gRPC lacks
+/// the operation. `once` is the request id, which may be empty.
 pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) -> Option<Result<Value, Status>> {
     use Verb::*;
     let named = || name.to_owned();
@@ -258,7 +258,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
     Some(answer)
 }
 
-/// The five calls of a kind of record.
+/// Makes the create, get, list, update or delete call for one type of record, as selected by `$act`.
 macro_rules! five {
     ($server:ident, $act:ident, $name:ident, $once:ident, $client:ident, $record:expr, $field:ident, $key:ident, $show:expr;
      $create:ident $Create:ident, $get:ident $Get:ident, $list:ident $List:ident $rows:ident,

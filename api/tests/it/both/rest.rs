@@ -1,4 +1,4 @@
-//! Every verb as a REST call.
+//! Builds the REST request for each admin operation, for comparison with gRPC.
 
 use axum::http::Method;
 use flotilla_api::access::{RecordAction, Verb};
