@@ -1,4 +1,5 @@
-//! Conversions between the model's records and gRPC messages. Validation belongs to the service layer.
+//! Conversions between the state machine's records and gRPC messages. They do not validate, which is the `api` crate's
+//! job.
 
 mod quota;
 mod record;

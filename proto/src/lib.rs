@@ -5,7 +5,7 @@
 
 pub mod convert;
 
-/// `flotilla.admin.v1`.
+/// The generated messages, clients and servers of the protobuf package `flotilla.admin.v1`.
 pub mod admin {
     #[allow(clippy::all, rust_2018_idioms, missing_docs)]
     pub mod v1 {

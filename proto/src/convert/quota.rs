@@ -4,7 +4,7 @@ use flotilla_model as model;
 
 use crate::admin::v1;
 
-/// Returns a user's limits and usage. The usage is zero before the home's first use, when it has no account.
+/// Returns a user's quota limits and storage usage. The usage is zero if the home folder has never been used.
 pub fn quota(state: &model::State, user: &model::User, home_dir: String) -> v1::Quota {
     let limits = v1::Quota {
         username: user.username.to_string(),
@@ -40,7 +40,8 @@ fn with_ledger(state: &model::State, account: &model::Account, limits: v1::Quota
     }
 }
 
-/// Describes why a requested scan is waiting. Returns an empty string if nothing blocks it.
+/// Describes why a requested scan of a folder's storage usage has not run yet. Returns an empty string if nothing
+/// blocks it.
 fn waits_for(state: &model::State, account: &model::Account) -> String {
     let obstacle = match state.scan_obstacle(account, account.forced) {
         Some(model::reply::AccountRefusal::InUse) if state.scan_is_urgent(account) => None,

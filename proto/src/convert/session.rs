@@ -4,7 +4,8 @@ use flotilla_model as model;
 
 use crate::admin::v1;
 
-/// Converts a session. `cut` comes from `State::session_cut`.
+/// Converts a session to its gRPC message. If the session is being forcibly closed, `cut` is the reason, from
+/// `State::session_cut`.
 pub fn session(session: &model::Session, cut: Option<model::CutReason>) -> v1::Session {
     v1::Session {
         id: session.id.to_string(),

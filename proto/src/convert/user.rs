@@ -4,7 +4,8 @@ use flotilla_model as model;
 
 use crate::admin::v1;
 
-/// Converts a user. `home_dir` is the absolute path of its root on this node.
+/// Converts a user to its gRPC message. `account` holds the usage of the user's home folder, and `home_dir` is that
+/// folder's absolute path on this node.
 pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: String) -> v1::User {
     let used = account.map(|account| account.used.at_least_zero()).unwrap_or_default();
     v1::User {
