@@ -1,4 +1,5 @@
-//! An admin client for REST and gRPC. Each failure states whether it is definite or the call may have taken effect.
+//! An admin client for REST and gRPC. Each failure states whether the call certainly had no effect, or may have had
+//! one.
 
 mod grpc;
 mod stream;
@@ -16,7 +17,8 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::Value;
 
-/// A client of one node's admin listener. Each call opens a new connection, so that no pool hides a partition.
+/// A client of one node's admin API. Each call opens a new connection, because a pooled connection could hide a network
+/// partition.
 #[derive(Clone)]
 pub struct Admin {
     address: SocketAddr,
@@ -70,7 +72,8 @@ impl Admin {
         self.call(AdminRequest { method: "POST", path, body: Some(body), ..AdminRequest::default() }, limit).await
     }
 
-    /// Sends a request. A status of 500 or above is an error, which is definite only if the server marks it so.
+    /// Sends a REST request. A status of 500 or above is an error. The request may then still have taken effect, unless
+    /// the server's response rules that out.
     pub async fn call(&self, ask: AdminRequest<'_>, limit: Duration) -> Result<AdminResponse, AdminCallError> {
         let unsure = |text: String| AdminCallError { definite: false, text };
         let request = self.request(&ask).map_err(|error| AdminCallError { definite: true, text: error.to_string() })?;

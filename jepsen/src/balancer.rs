@@ -1,4 +1,5 @@
-//! Runs HAProxy in front of a lab's nodes, with the configuration from `deploy/`, and OpenSSH sessions through it.
+//! Runs HAProxy in front of a test cluster, with the configuration from `deploy/`, and opens OpenSSH sessions through
+//! it.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;

@@ -44,7 +44,8 @@ pub struct Findings {
 /// The maximum number of violations that a checker reports for one history.
 const MAX_VIOLATIONS: usize = 50;
 
-/// The counter of refusals checked after the last fault. A run needs some, because only they reveal lasting damage.
+/// The name of the counter of refused logins or uploads that were checked after the last fault. A run needs some,
+/// because only they reveal session slots or quota that leaked for good.
 pub const JUDGED_AT_REST: &str = "refusals judged after the recovery";
 
 impl Findings {
@@ -68,7 +69,7 @@ impl Findings {
         self.violations.is_empty() && self.unknown.is_empty()
     }
 
-    /// Marks the result as unknown if the named counter is below `min`, because the test was then vacuous.
+    /// Marks the result as undecided if the counter `what` is below `min`, because the run then tested too little.
     pub fn require(&mut self, what: &str, min: u64) {
         let seen = self.counts.get(what).copied().unwrap_or(0);
         if seen < min {

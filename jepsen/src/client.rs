@@ -115,7 +115,7 @@ impl SshClient {
         }
     }
 
-    /// Opens the subsystem.
+    /// Opens a channel and starts the SFTP subsystem on it.
     pub async fn sftp(mut self) -> Result<Sftp, SshLoginError> {
         // A refusal directly follows a successful login. russh may never answer a request made as the connection ends.
         let opened = tokio::select! {

@@ -34,7 +34,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug)]
 pub struct Options {
     pub nodes: usize,
-    /// Runs the nodes in network namespaces, instead of on loopback behind the switch.
+    /// Runs each node in its own network namespace. Otherwise the nodes share loopback, and TCP relays simulate
+    /// partitions.
     pub namespaces: bool,
     /// The product's binary.
     pub binary: PathBuf,
@@ -44,17 +45,18 @@ pub struct Options {
     pub port_offset: u16,
     /// The number of entries between snapshots. The log is purged too, so a lagging node needs a snapshot.
     pub snapshot_entries: Option<u64>,
-    /// Puts the storage and data folders on small disks that can be filled, unless they are on fault disks.
+    /// Puts the shared storage and the nodes' data folders on small tmpfs mounts that a test can fill. Folders that are
+    /// on simulated disks stay there.
     pub small_disks: bool,
     /// Routes peer traffic through relays that can delay and corrupt it.
     pub wires: bool,
     /// Makes the nodes' wall clocks adjustable.
     pub wall_clocks: bool,
-    /// Makes the rates of the nodes' lease clocks adjustable.
+    /// Lets a test change the speed of the monotonic clocks with which the nodes time their leases.
     pub clock_rates: bool,
-    /// Puts the data folders on fault disks, which can lose power, slow down and fail.
+    /// Puts the nodes' data folders on simulated disks, which can lose power, slow down and fail.
     pub fault_disks: bool,
-    /// Puts the storage on a fault disk.
+    /// Puts the shared storage on a simulated disk, which can lose power.
     pub fault_storage: bool,
 }
 
@@ -73,7 +75,7 @@ pub struct FaultCluster {
     disks: Vec<disk::FaultDisk>,
     /// The storage's disk, if [`Options::fault_storage`] is set.
     storage: Option<disk::FaultDisk>,
-    /// The current node id of each [`Place`].
+    /// The current node id at each position in the test network. Replacing a machine changes its id.
     ids: parking_lot::Mutex<Vec<u64>>,
 }
 
@@ -196,7 +198,8 @@ impl FaultCluster {
         (process.life(), process.starts)
     }
 
-    /// Returns whether the node accepts peer connections. On loopback the switch hides that, so any reply counts.
+    /// Returns whether the node accepts connections from other nodes. On loopback a relay accepts them even while the
+    /// node is down, so a reply from the node's admin API counts instead.
     pub async fn hears_peers(&self, node: Place) -> bool {
         match &self.network {
             Network::Bridge(_) => {
@@ -324,7 +327,10 @@ impl FaultCluster {
     pub async fn exit_code(&self, node: Place) -> Option<i32> {
         self.nodes[node - 1].lock().await.exit_code()
     }
-    /// Forbids restarting the node on its damaged disk. Moves its logs aside, so the caller must check how it exited.
+    /// Marks the node's disk as damaged, so that the node cannot be started until its machine is replaced.
+    ///
+    /// Also renames its logs, which hides them from the final search for panics. The caller must therefore check how
+    /// the node exited.
     pub async fn condemn(&self, node: Place) -> Result<()> {
         self.nodes[node - 1].lock().await.condemned = true;
         for log in self.logs(node).into_iter().filter(|log| log.exists()) {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 pub enum ObservedContent {
     Absent,
-    /// The whole content of this id.
+    /// The complete, intact content of the upload with this id.
     Whole(u64),
     /// Content that is too short to identify.
     Short(Vec<u8>),

@@ -1,7 +1,7 @@
-//! The history of a run: every client's requests and replies, ordered by the controller's clock.
+//! The history of a test run: every client's requests and replies, ordered by the test harness's clock.
 //!
-//! Each record is one line of JSON. `invoke` opens an operation, and one of `ok`, `fail` and `info` closes it. An
-//! operation that is never closed counts as `info`.
+//! Each record is one line of JSON. `invoke` opens an operation, and `ok`, `fail` or `info` (outcome unknown) closes
+//! it. An operation that is never closed counts as `info`.
 
 mod pair;
 mod recorder;
@@ -26,7 +26,7 @@ pub enum Kind {
     Ok,
     /// The operation certainly has no effect, now or later.
     Fail,
-    /// Anything else. The operation may take effect at any later time, or never.
+    /// The outcome is unknown. The operation may take effect at any later time, or never.
     Info,
 }
 
@@ -39,7 +39,8 @@ pub struct Record {
     pub kind: Kind,
     /// The operation's name: `W1.update`, `nemesis.kill`.
     pub f: String,
-    /// The client process. It has at most one open operation, and an `info` retires it.
+    /// The number of the logical client, which has at most one open operation. The number is retired after an operation
+    /// with an unknown outcome.
     pub process: u64,
     /// Nanoseconds on the controller's monotonic clock since the run began.
     pub time: u64,

@@ -21,7 +21,7 @@ use crate::rest::Rest;
 /// A running cluster. Dropping it ends `dev`, which ends its nodes.
 pub struct Lab {
     dev: Dev,
-    /// The small file systems under the folder, by their path in the plan.
+    /// The small tmpfs mounts, each with its path relative to the test cluster's folder.
     mounts: Vec<(String, Mount)>,
     site: Site,
 }
@@ -44,19 +44,20 @@ impl Lab {
         Lab::plan(nodes).start().await
     }
 
-    /// Starts with further arguments for `dev`.
+    /// Starts a test cluster with extra arguments for `flotilla dev`.
     pub async fn start_with(nodes: usize, arguments: &[&str]) -> Result<Lab> {
         Lab::plan(nodes).arguments(arguments).start().await
     }
 
-    /// Plans a lab with a `conf.d` fragment for each node. `config` receives the node's number and the port offset.
+    /// Returns a builder for a test cluster with extra settings for each node. `config` receives the node's number and
+    /// the port offset, and returns TOML for the node's `conf.d`.
     pub fn plan_configured(nodes: usize, config: impl Fn(u16, u16) -> String) -> Result<Plan> {
         let ports = Ports::claim()?;
         let settings = (1..=nodes).map(|node| (node, config(node as u16, ports.offset))).collect();
         Ok(Lab::plan(nodes).on(ports, settings))
     }
 
-    /// The file system that the plan put at `path`.
+    /// Returns the tmpfs that [`Plan::mount`] added at `path`.
     pub fn mounted(&self, path: &str) -> Result<&Mount> {
         let found = self.mounts.iter().find(|(own, _)| own == path);
         found.map(|(_, mount)| mount).with_context(|| format!("nothing is mounted at {path}"))
@@ -166,7 +167,8 @@ impl Lab {
         launch::run(Command::new(&line[0]).args(&line[1..])).await?.refused()
     }
 
-    /// Waits until the cluster lists `wanted` sessions. A session is removed only after its last settlement.
+    /// Waits until the cluster lists `wanted` sessions. A closed session leaves the list only after its quota usage is
+    /// committed.
     pub async fn sessions_left(&self, wanted: usize) -> Result<()> {
         self.until(Duration::from_secs(10), "the other sessions are closed", async || {
             let (_, sessions) = self.rest(1)?.get("/api/v2/connections").await?;

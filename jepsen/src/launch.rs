@@ -1,4 +1,4 @@
-//! Starts, signals and awaits `flotilla` processes for labs, fleets and fault runs.
+//! Starts, signals and awaits `flotilla` processes for all kinds of test cluster.
 
 mod dev;
 mod ports;

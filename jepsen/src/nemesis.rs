@@ -121,8 +121,8 @@ impl Fault {
         }
     }
 
-    /// Returns the snapshot interval that the fault needs, in log entries: a few seconds' worth, or less than a
-    /// lease's.
+    /// Returns the number of log entries between snapshots that this fault needs, or `None` for the default.
+    /// `Snapshots` needs one every few seconds, and `Behind` needs one before a lease can expire.
     pub fn snapshot_entries(self) -> Option<u64> {
         match self {
             Fault::Behind => Some(20),
@@ -160,15 +160,17 @@ pub fn plan(wanted: &[Fault], machine: &Machine, namespaces: bool) -> (Vec<Fault
     (made, skipped)
 }
 
-/// The fault injector of one lane.
+/// A fault injector, which injects one fault at a time. Process faults and network faults each have their own.
 pub struct Nemesis {
     pub world: Arc<World>,
     pub random: StdRng,
-    /// The cuts in force. They need no sharing, because only the network lane cuts.
+    /// The network links that are currently blocked. Only the injector of network faults blocks links, so this set is
+    /// not shared.
     cuts: Cuts,
 }
 
-/// Injects faults until the fault phase ends. Each lane cycles through its faults in an order chosen by the seed.
+/// Injects faults until the fault phase ends. Process faults and network faults run concurrently, and each group
+/// repeats in an order chosen by the seed.
 pub async fn run(world: Arc<World>, faults: Vec<Fault>) {
     let mut lanes: BTreeMap<Lane, Vec<Fault>> = BTreeMap::new();
     // Snapshots are set up with the cluster.

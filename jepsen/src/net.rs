@@ -28,10 +28,10 @@ pub enum Plane {
     Admin,
 }
 
-/// A position in the network. The clients and the controller are at 0, and node `n` is at `n`.
+/// A position in the test network. The test harness and its clients are at 0, and node `n` is at `n`.
 pub type Place = usize;
 
-/// A one-way partition that drops the packets of one plane.
+/// A one-way partition that drops one class of traffic (client, peer or admin) between two machines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Cut {
     pub plane: Plane,
@@ -39,10 +39,10 @@ pub struct Cut {
     pub to: Place,
 }
 
-/// The cuts in force at one time.
+/// The set of one-way partitions that are active at one time.
 pub type Cuts = BTreeSet<Cut>;
 
-/// Returns the cuts for both directions between `a` and `b`.
+/// Returns the two one-way partitions that block a class of traffic between `a` and `b`.
 pub fn both(plane: Plane, a: Place, b: Place) -> [Cut; 2] {
     [Cut { plane, from: a, to: b }, Cut { plane, from: b, to: a }]
 }
@@ -53,7 +53,7 @@ pub enum Network {
 }
 
 impl Network {
-    /// Replaces the cuts in force with `cuts`.
+    /// Replaces the active network partitions with `cuts`.
     pub async fn cut(&self, cuts: &Cuts) -> Result<()> {
         match self {
             Network::Bridge(bridge) => bridge.cut(cuts).await,
@@ -80,7 +80,7 @@ impl Network {
         }
     }
 
-    /// Returns the address at which the controller reaches a node's plane.
+    /// Returns the address at which the test harness reaches a node's listener for one class of traffic.
     pub fn address(&self, plane: Plane, node: Place) -> SocketAddr {
         match self {
             Network::Bridge(_) => Bridge::address(plane, node),

@@ -23,9 +23,11 @@ use crate::workload::{FinalViolation, Phase, Workload, World};
 /// How long clients may take to finish after the stop: the longest operation timeout plus a margin.
 const LAST_OPERATIONS: Duration = Duration::from_secs(60);
 
-/// The fault-free period before the faults. Every refusal in it is checked.
+/// How long clients run before the first fault. No fault can explain a refused login or upload in this period, so each
+/// one is checked.
 const CALM_BEFORE: Duration = Duration::from_secs(6);
-/// The fault-free period after the recovery. It is longer, because lingering effects explain refusals at first.
+/// How long clients keep running after the cluster has recovered. It is longer than [`CALM_BEFORE`], because refused
+/// requests can be checked only once the effects of the faults have worn off.
 const CALM_AFTER: Duration = Duration::from_secs(16);
 
 /// How often the history is checked with [`Plan::stop_at_violation`].
@@ -37,7 +39,7 @@ pub struct Plan {
     pub workloads: Vec<Workload>,
     pub faults: Vec<Fault>,
     pub cluster: Options,
-    /// See `World::filesystem`.
+    /// Every user's `filesystem` setting as JSON, with `{user}` for the name. `None` selects the nodes' shared folder.
     pub filesystem: Option<String>,
     /// The duration of the fault phase.
     pub time: Duration,
@@ -209,7 +211,8 @@ async fn watch(world: Arc<World>) {
     }
 }
 
-/// Polls all nodes often enough to catch several at the same log index, which advances with every renewal.
+/// Records all nodes' state hashes, which can be compared only at the same log index. Lease renewals keep advancing the
+/// index, so this polls many times.
 async fn compare_states(world: &World) {
     for _ in 0..30 {
         futures::future::join_all(world.fleet.places().map(|node| world.fleet.view(node))).await;

@@ -18,7 +18,8 @@ pub struct Plan {
     pub time: Duration,
     /// The arguments of each run, except for its seed and folder.
     pub arguments: Vec<String>,
-    /// Faults that affect a whole run. Each run gets the next one, and one run per cycle gets none.
+    /// Extra faults that affect a whole run. The runs take turns: each gets one of these faults, and one run per cycle
+    /// gets none.
     pub in_turn: Vec<String>,
     pub first_seed: u64,
     /// `summary.json` and the folders of runs that were not valid are kept here.
@@ -27,8 +28,8 @@ pub struct Plan {
     pub results: Option<PathBuf>,
 }
 
-/// The minimum number of slot-holder pauses in a valid soak. A run has about four, because each lasts until a lease has
-/// expired and other sessions hold all slots.
+/// How often a valid soak test must freeze a node until its lease has expired and other sessions have replaced its
+/// session. Each such freeze is long, so a single run has only about four.
 const MIN_PAUSES: u64 = 50;
 
 /// The sums over all runs.

@@ -1,6 +1,6 @@
 //! Measures stalls of the test machine, in which threads are not scheduled or the disk does not respond.
 //!
-//! Timing rules skip these periods. Safety rules do not.
+//! The checkers ignore missed deadlines during a stall, but still report safety violations.
 
 use std::io::{Seek, Write};
 use std::path::Path;
@@ -19,14 +19,14 @@ pub const STALL: &str = "machine.stall";
 
 const EVERY: Duration = Duration::from_millis(20);
 const DISK_EVERY: Duration = Duration::from_millis(500);
-/// Shorter stalls are not reported.
+/// The length above which a delay is reported as a stall.
 pub const SLOW: Duration = Duration::from_millis(250);
 
 /// A period in which the machine made no progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stall {
     pub length: Duration,
-    /// `threads` or `disk`.
+    /// The part of the machine that stalled: `threads` or `disk`.
     pub what: &'static str,
 }
 
@@ -39,8 +39,8 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Starts to report stalls. The disk is measured with a file in `folder`. With `fault_disks` that file is on a FUSE
-    /// disk like the nodes', which gets no faults.
+    /// Starts measuring, and calls `report` for each stall. Disk stalls are measured by syncing a file in `folder`.
+    /// With `fault_disks`, that file is on a simulated FUSE disk like those of the nodes, but without injected faults.
     pub fn start(folder: &Path, fault_disks: bool, report: impl Fn(Stall) + Clone + Send + 'static) -> Result<Meter> {
         let over = Arc::new(AtomicBool::new(false));
         let folder = folder.join("stall");

@@ -27,7 +27,8 @@ use crate::history::Recorder;
 use crate::net::Place;
 use crate::net::balancer::Balancer;
 
-/// The phase of a run. In the calm phases clients disconnect cleanly, so that no lost session can explain a refusal.
+/// The phase of a run. In the fault-free ("calm") phases clients always disconnect cleanly, so that a refused request
+/// cannot be blamed on a dropped session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     CalmBefore,
@@ -64,7 +65,8 @@ pub struct World {
     phase: watch::Sender<Phase>,
     /// The active sessions of users with a session limit. The nemesis picks its victims from them.
     pub serving: Mutex<BTreeMap<u64, ServedSession>>,
-    /// Excludes network faults during a slot takeover, which needs a quorum for longer than a lease.
+    /// A lock that is held during each network fault. The fault that freezes a node until its session is replaced holds
+    /// it too, because the other nodes then need a quorum for longer than a lease.
     pub network_fault: tokio::sync::Mutex<()>,
 }
 
@@ -76,7 +78,8 @@ pub struct ServedSession {
     pub since_ns: u64,
 }
 
-/// How long mandatory operations are retried after the recovery. On a busy machine, ready nodes may lose their leader.
+/// How long to retry an operation that must succeed after all faults are undone. Retries are needed because even a
+/// healthy cluster may lose its leader on a busy machine.
 pub const AFTER_RECOVERY: Duration = Duration::from_secs(20);
 
 /// The delay between retries of a mandatory operation.

@@ -30,7 +30,8 @@ impl From<GrpcFailure> for AdminCallError {
 }
 
 impl GrpcFailure {
-    /// Converts a status. One without details comes from tonic and is not definite: the request may have arrived.
+    /// Converts a gRPC status into a failure. A status without error details comes from tonic instead of the server, so
+    /// the request may still have taken effect.
     fn of(status: &Status) -> GrpcFailure {
         let details = status.get_error_details();
         let fact = |name: &str| details.error_info().and_then(|info| info.metadata.get(name).cloned());
@@ -76,7 +77,7 @@ impl Admin {
         Ok(self.ask(request, limit, call).await?.quota.unwrap_or_default())
     }
 
-    /// Connects and makes one call. A failure to connect is definite.
+    /// Connects and makes one gRPC call. If connecting fails, the error states that the call certainly had no effect.
     async fn ask<Q, A>(
         &self,
         ask: Q,

@@ -8,17 +8,17 @@ use serde::{Deserialize, Serialize};
 use super::Findings;
 use crate::history::Record;
 
-/// The name of `View` records.
+/// The name of the history records that hold a [`View`], the cluster status that a node reported.
 pub const VIEW: &str = "cluster.view";
-/// The name of `Resources` records.
+/// The name of the history records that hold a node's [`Resources`].
 pub const RESOURCES: &str = "cluster.resources";
-/// The name of records that hold a suspicious line of a node's log.
+/// The name of the history records that hold a panic message from a node's log.
 pub const PANIC: &str = "cluster.panic";
 
 /// The name of the record that counts installed snapshots.
 pub const SNAPSHOTS: &str = "cluster.snapshots";
 
-/// The name of `Exit` records.
+/// The name of the history records that hold the [`Exit`] of a node's process.
 pub const EXIT: &str = "cluster.exit";
 
 /// The exit of a node's process that the suite did not kill.
@@ -29,7 +29,7 @@ pub struct Exit {
     pub status: String,
     /// Whether the exit code was 0.
     pub well: bool,
-    /// `asked` for a requested shutdown, or the disk fault that may have caused the exit.
+    /// Why the exit was allowed, if it was: `asked` for a requested shutdown, or the name of an injected disk fault.
     pub excuse: Option<String>,
 }
 
@@ -42,7 +42,7 @@ pub struct View {
     pub term: u64,
     pub leader: Option<u64>,
     pub applied: u64,
-    /// The state's hash at `applied`.
+    /// The hash of the replicated state at the log index `applied`.
     pub hash: Option<String>,
     /// The time of the request, in nanoseconds since the run began. Replies to overlapping requests may be reordered.
     #[serde(default)]
@@ -57,7 +57,8 @@ struct RunningMax {
 }
 
 impl RunningMax {
-    /// Records a value. If a higher one was reported before this request began, returns the highest.
+    /// Records a value that a node reported. If the value is below the maximum that the node had reported before the
+    /// time `asked`, returns that maximum.
     fn take(&mut self, asked: u64, answered: u64, value: u64) -> Option<u64> {
         let before = self.steps.partition_point(|(at, _)| *at < asked);
         let max = before.checked_sub(1).map(|at| self.steps[at].1);
@@ -77,7 +78,8 @@ pub struct Resources {
     pub resident_kib: u64,
 }
 
-/// The number of descriptors allowed above the baseline, because peer connections come and go.
+/// How many more file descriptors an idle node may hold after a run than before it. Some slack is needed because peer
+/// connections come and go.
 const MAX_EXTRA_DESCRIPTORS: u64 = 10;
 /// The allowed growth of an idle node's memory, in KiB.
 ///
@@ -85,7 +87,7 @@ const MAX_EXTRA_DESCRIPTORS: u64 = 10;
 /// allocator overhead. The measured growth was 92 MiB after 170 s of all workloads, plus 3 MiB a minute.
 const MAX_GROWTH_KIB: u64 = 256 << 10;
 
-/// Checks all observations of a history.
+/// Checks the cluster statuses, resource usage, exits and panics that a history records.
 pub fn check(records: &[Record]) -> Findings {
     let mut findings = Findings::new("C0 always");
     let mut views = Vec::new();
@@ -165,9 +167,10 @@ fn check_views(views: &[(u64, View)], findings: &mut Findings) {
     findings.count("terms", leaders.len() as u64);
 }
 
-/// Checks for leaks against a baseline, which is the maximum of the nodes' first records, taken before the workloads.
+/// Checks the nodes for leaked file descriptors and memory.
 ///
-/// The maximum is needed because any node may end as the leader, which has more connections.
+/// The baseline is the highest usage of any node before the workloads began. A node's own earlier usage would not do,
+/// because it may have become the leader, which has more connections.
 fn check_resources(resources: &[Resources], findings: &mut Findings) {
     let mut first: BTreeMap<u64, &Resources> = BTreeMap::new();
     for one in resources {

@@ -1,4 +1,4 @@
-//! Checks promise P6 (one history) on the events that subscribers received.
+//! Checks that all subscribers received the same events in the same order, without gaps or duplicates (promise P6).
 
 use std::collections::BTreeMap;
 
@@ -41,9 +41,9 @@ pub struct Change {
 /// Events by number, each with the name of the first subscription that saw it.
 type EventsByNumber<'a> = BTreeMap<u64, (&'a Event, &'a str)>;
 
-/// Checks all rules for events.
+/// Checks the events that subscribers received against each other and against the requested `changes`.
 ///
-/// Every subscription must reach event number `last`. `ours` returns whether an event id can come only from `changes`.
+/// Every subscription must reach event number `last`. An event whose id satisfies `ours` must match one of `changes`.
 pub fn check(
     subscriptions: &[Subscription],
     changes: &[Change],
@@ -105,7 +105,7 @@ fn gapless(subscription: &Subscription, last: u64, findings: &mut Findings) {
     }
 }
 
-/// The counts of the changes that share an id.
+/// How many of the changes with the same event id were acknowledged, and how many have an unknown outcome.
 #[derive(Default)]
 struct ChangeCounts {
     acknowledged: usize,

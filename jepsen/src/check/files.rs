@@ -1,4 +1,4 @@
-//! Checks promise P5 (closed means stored) on the writes and reads of one path.
+//! Checks that an upload is stored once its close is acknowledged (promise P5), using the writes and reads of one path.
 
 use super::Findings;
 
@@ -12,8 +12,8 @@ pub struct Write {
     pub returned: u64,
     /// Whether the write certainly had no effect.
     pub failed: bool,
-    /// Whether the session held the user's only slot. Such writes cannot overlap, so an older one must not appear after
-    /// a newer one, even if it was never acknowledged.
+    /// Whether the user is limited to one session. Such writes cannot overlap, so a reader must never see an older
+    /// write after a newer one, even if the older write was never acknowledged.
     pub exclusive: bool,
 }
 
@@ -66,7 +66,8 @@ fn whole(path: &str, content: u64, writes: &[Write], read: &Read, findings: &mut
     explain(path, write, Some(content), writes, read, findings);
 }
 
-/// Checks a read that found no file. Either a removal or the initial state must possibly be the latest.
+/// Checks a read that found no file. That is legal only if a removal may have been the latest write, or if no write had
+/// been acknowledged yet.
 fn absent(path: &str, writes: &[Write], read: &Read, findings: &mut Findings) {
     let may_be_last = writes.iter().any(|write| write.content.is_none() && covered_by(write, writes, read).is_none());
     let acknowledged = writes.iter().find(|write| !write.failed && write.returned < read.invoked);

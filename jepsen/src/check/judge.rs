@@ -18,13 +18,15 @@ use super::linear::Budget;
 use super::{Findings, JUDGED_AT_REST, cluster, users};
 use crate::history::{Operation, Record, pair};
 
-/// The name of records that make a run unknown: it could not continue, or the cluster did not recover.
+/// The name of the history records which report that the run could not continue, or that the cluster did not recover.
+/// Such a record makes the run's verdict "unknown".
 pub const PROBLEM: &str = "run.problem";
-/// The name of records of a rule that was violated after the recovery: `{"rule", "text"}`.
+/// The name of the history records that report a violation found after all faults were undone. Their value has the
+/// fields `rule` and `text`.
 pub const BROKEN: &str = "run.broken";
 /// The name of the record that marks a run on an object store, where no file grows in place.
 pub const ON_A_STORE: &str = "run.store";
-/// The rules of `BROKEN` records.
+/// The rules that a [`BROKEN`] record may name. The workloads check them after all faults are undone.
 const FINAL_RULES: [&str; 2] = ["S-live", "R-live"];
 
 /// Runs all checkers on a history. Workloads that did not run get no findings.
@@ -95,7 +97,8 @@ pub fn check_history(records: &[Record], budget: Budget) -> Result<Vec<Findings>
     Ok(all)
 }
 
-/// Checks the final operations. A failure of the suite itself makes the result unknown.
+/// Collects the violations that the workloads recorded after all faults were undone. A recorded failure of the test
+/// harness itself makes the result undecided.
 fn recovery(records: &[Record]) -> Findings {
     let mut findings = Findings::new("recovery");
     findings.checked = 1;

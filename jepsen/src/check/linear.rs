@@ -175,7 +175,7 @@ impl List {
         }
     }
 
-    /// Undoes the last `lift`, in the opposite order.
+    /// Puts the most recently removed call and its return back into the list. This undoes `lift`.
     fn unlift(&mut self, call: usize) {
         for slot in [self.return_at[call], self.call_at[call]] {
             if slot != 0 {

@@ -8,15 +8,15 @@ use super::{Findings, JUDGED_AT_REST};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Default)]
 pub struct Sample {
     pub at_ns: u64,
-    /// The size of the published and staged files. This is a lower bound on the stored bytes.
+    /// The total size of the user's visible files and temporary files. This is a lower bound on the stored bytes.
     pub bytes: u64,
     pub files: u64,
-    /// The staged share of `bytes` and `files`.
+    /// How many of `bytes` and `files` belong to temporary files, such as unfinished uploads.
     #[serde(default)]
     pub staged: (u64, u64),
 }
 
-/// An account's counted and stored usage after all activity has ended.
+/// A user's usage after all activity has ended, both as the cluster counts it and as found on the storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdleUsage {
     pub at_ns: u64,
@@ -49,7 +49,8 @@ pub struct Quota {
     pub files: u64,
 }
 
-/// An upload that may have replaced a file: the period in which both may exist, and a bound on the smaller one's size.
+/// An upload that may have replaced a file. It gives the period in which the old and the new file may both exist, and
+/// an upper bound on the size of the smaller one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overlap {
     pub during: std::ops::RangeInclusive<u64>,
@@ -78,7 +79,8 @@ pub fn samples(user: &str, quota: Quota, samples: &[Sample], overlaps: &[Overlap
     }
 }
 
-/// An account's used plus granted amounts, read while all files of `sample` existed.
+/// The bytes and files that the cluster reported as used or reserved for a user, at a time when all files in `sample`
+/// existed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UsageSample {
     pub sample: Sample,
@@ -86,7 +88,8 @@ pub struct UsageSample {
     pub files: u64,
 }
 
-/// Checks `Q-counted`: the used plus granted amounts are never less than the stored ones.
+/// Checks the rule `Q-counted`: the quota that the cluster reports as used or reserved always covers the files on the
+/// storage.
 pub fn counted(user: &str, all: &[UsageSample], findings: &mut Findings) {
     findings.count("times that the ledger was read beside the storage", all.len() as u64);
     for UsageSample { sample, bytes, files } in all {

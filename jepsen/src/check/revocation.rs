@@ -1,14 +1,16 @@
-//! Checks promise P3 (revocation): no request sent after the reply is acknowledged.
+//! Checks that once a revocation is acknowledged, no new request of a revoked session succeeds (promise P3).
 //!
-//! Nodes that the reply names as unconfirmed may continue for one lease time.
+//! The acknowledgement may list nodes that did not confirm the revocation. Those may keep serving for the duration of
+//! one lease.
 
 use std::collections::BTreeMap;
 
 use super::Findings;
 
-/// How long an unconfirmed node may keep serving, in nanoseconds.
+/// How long a node that did not confirm a revocation may keep serving the revoked sessions, in nanoseconds.
 const TTL: u64 = 6_000_000_000;
-/// How long a reply may wait for confirmations. Without faults, the change itself adds almost nothing.
+/// How long a revocation may take without faults, in nanoseconds. The server waits this long for all nodes to confirm
+/// it, and the commit takes almost no time.
 const REPLY: u64 = 1_000_000_000;
 
 /// An acknowledged revocation of a user.
@@ -44,7 +46,7 @@ pub struct AcknowledgedOp {
     pub login: bool,
 }
 
-/// The bytes that a stalled reader received after a revocation's reply.
+/// The bytes that a client with a stalled download received after its revocation was acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LateBytes {
     pub user: String,

@@ -1,7 +1,7 @@
-//! Checks promise P1 (sessions).
+//! Checks that a user's session limit holds across the cluster (promise P1).
 //!
-//! Sessions that are certainly alive never exceed the limit. Sessions that are possibly alive must explain each
-//! refusal.
+//! The sessions that are certainly alive must never exceed the limit. A login may be refused only if enough sessions
+//! may have been alive to reach the limit.
 
 use super::{Findings, JUDGED_AT_REST};
 
@@ -15,9 +15,9 @@ pub struct Session {
     pub served: Option<u64>,
     /// When the last acknowledged request was sent. A dead session never serves again, so it was alive until then.
     pub last_asked: u64,
-    /// The latest time at which it holds its slot, given a clean disconnect and no fault.
+    /// The latest time at which the session would count against the limit, given a clean disconnect and no fault.
     pub left_by: u64,
-    /// The latest time at which it may still hold its slot.
+    /// The latest time at which the session may count against the limit, allowing for faults and a dropped connection.
     pub gone_by: u64,
 }
 
@@ -34,7 +34,7 @@ pub struct Limit {
     pub max_sessions: u64,
     /// When the command that set the limit was sent.
     pub from: u64,
-    /// When the next limit bound every node, or `u64::MAX` for the last limit.
+    /// When the next limit had replaced this one on every node, or `u64::MAX` for the last limit.
     pub until: u64,
 }
 
@@ -78,9 +78,11 @@ pub fn safe(user: &str, sessions: &[Session], limits: &[Limit], findings: &mut F
     }
 }
 
-/// Checks `S-spurious`: at some instant of a refused login, sessions may have filled the lowest limit in force.
+/// Checks the rule `S-spurious`: a login may be refused only if the user may have been at the session limit at some
+/// instant of that login.
 ///
-/// A refusal counts as fully checked only if no departed session could still have held a slot.
+/// A refusal counts as fully checked only if it cannot be explained by a lost session that the cluster had not yet
+/// noticed.
 pub fn spurious(user: &str, refusals: &[Refusal], sessions: &[Session], limits: &[Limit], findings: &mut Findings) {
     findings.count("refusals", refusals.len() as u64);
     let changes = sweep(sessions.iter().map(|session| (session.asked, session.gone_by)));

@@ -9,10 +9,11 @@ use super::linear::{self, Budget, Call, Model, Verdict};
 use super::witness::{self, IndexedCall};
 use crate::history::{Kind, Operation};
 
-/// The `node` of a login that goes through a balancer.
+/// The placeholder node number for a login that goes through the load balancer.
 pub const BALANCER: usize = 0;
 
-/// A client's request. Each `value` is written once per run, and determines the password.
+/// A client's request about a user record. `value` identifies one version of the record: it is written only once per
+/// run, and the password is derived from it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum UserOp {
@@ -63,7 +64,7 @@ pub enum UserReply {
     },
     /// The user already exists.
     Exists,
-    /// `expect` is not the record's revision.
+    /// The change was refused, because the record does not have the revision that the request expected.
     Stale,
     LoggedIn,
     Denied,
@@ -80,7 +81,8 @@ pub struct RegisterState {
 /// A request with its reply, if that is known.
 pub type Step = (UserOp, Option<UserReply>);
 
-/// The model of one user record. It knows the revision of a change with a lost reply if a later read returned it.
+/// The sequential model of one user record, for the linearizability checks. If a change got no reply, the model takes
+/// its revision from a later read of the written value.
 #[derive(Default)]
 pub struct Users {
     revisions: HashMap<u64, u64>,
@@ -150,7 +152,8 @@ fn fits(now: &RegisterState, expect: Option<u64>) -> bool {
     expect.is_none_or(|expect| now.revision == Some(expect))
 }
 
-/// Steps over a change without effect. It was either refused for a valid reason, or its reply was lost.
+/// Returns the unchanged state if an update or delete may have had no effect, because it was rightly refused or got no
+/// reply. Returns `None` otherwise.
 fn unchanged(
     state: &Option<RegisterState>,
     expect: Option<u64>,
@@ -165,12 +168,13 @@ fn unchanged(
     legal.then(|| state.clone())
 }
 
-/// The counters of the access paths. A run must use each, because they are separate front ends.
+/// The name of the counter of operations answered over REST. A run must use each of REST, gRPC and the load balancer,
+/// because they are separate front ends.
 pub const OVER_REST: &str = "answered over REST";
 pub const OVER_GRPC: &str = "answered over gRPC";
 pub const BALANCED: &str = "logins answered through the balancer";
 
-/// An operation of W1 with its times.
+/// A request about a user record, with its reply and its start and end times.
 struct TimedStep {
     step: Step,
     invoked: u64,
@@ -189,7 +193,8 @@ fn timed(operation: &Operation) -> Result<Option<TimedStep>, String> {
     Ok(Some(TimedStep { step: (ask, reply), invoked: operation.invoked, returned: operation.returned }))
 }
 
-/// Runs the witness check and the black-box check on every user in a history.
+/// Checks that each user's operations are linearizable, in two ways: by replaying them in the order of their log
+/// indices, and by searching for a legal order.
 pub fn check(operations: &[Operation], budget: Budget) -> Findings {
     let mut findings = Findings::new("W1 users and logins");
     let mut keys: BTreeMap<String, Vec<TimedStep>> = BTreeMap::new();
@@ -215,7 +220,8 @@ pub fn check(operations: &[Operation], budget: Budget) -> Findings {
     findings
 }
 
-/// Maps the value of each definitely failed change to its index in the history.
+/// Finds the changes that certainly failed. Maps the value that each tried to write to the change's index in the
+/// history.
 fn failed_values(operations: &[Operation]) -> BTreeMap<u64, u64> {
     let failed =
         operations.iter().filter(|operation| operation.outcome == Kind::Fail && operation.f.starts_with("W1."));
@@ -288,7 +294,8 @@ fn check_key(user: &str, calls: &[TimedStep], budget: Budget, findings: &mut Fin
     }
 }
 
-/// Returns the operation with its log index, if known. Only the black-box check covers refusals and logins.
+/// Returns the operation with its Raft log index, or `None` if the index is unknown, as for refused changes and logins.
+/// Only the black-box linearizability search checks those.
 fn witness_of(call: &TimedStep, model: &Users) -> Option<IndexedCall<Step>> {
     let (at, writes) = match &call.step {
         (_, Some(UserReply::Done { index })) => (*index, true),

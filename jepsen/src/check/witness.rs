@@ -16,14 +16,16 @@ pub struct IndexedCall<Op> {
     pub at: u64,
     pub writes: bool,
     pub invoked: u64,
-    /// `u64::MAX` for a change whose answer was lost, but whose index is known from a later read.
+    /// The time of the reply, or `u64::MAX` for a change that got no reply but whose log index is known from a later
+    /// read.
     pub returned: u64,
 }
 
 /// The maximum number of changes to one key in one log entry. Their order is unknown, so all orders are tried.
 const MAX_CHANGES_PER_ENTRY: usize = 6;
 
-/// Checks one key. `key` and `show` are used to describe violations.
+/// Checks that the calls on one key are linearizable in the order of their log indices. `key` and `show` are used to
+/// describe violations.
 pub fn check<M: Model>(
     model: &M,
     key: &str,

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-/// The stream that the SSH client is given.
+/// The SSH client's TCP stream. A [`Valve`] can pause its reads and count the received bytes.
 pub(super) struct Tap {
     shared: Arc<Shared>,
 }

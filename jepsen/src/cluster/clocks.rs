@@ -9,9 +9,10 @@ use tokio::process::Command;
 use super::Options;
 use crate::probe::faketime;
 
-/// The source of a library that scales `CLOCK_BOOTTIME` and `CLOCK_MONOTONIC_RAW`.
+/// The C source of a preloaded library that changes the speed of `CLOCK_BOOTTIME` and `CLOCK_MONOTONIC_RAW`.
 ///
-/// libfaketime can only scale all monotonic clocks together, which also changes how long threads sleep.
+/// libfaketime is not used for this, because it scales all monotonic clocks together, which also changes how long
+/// threads sleep.
 const RATES: &str = include_str!("clocks.c");
 
 /// The file with the wall clock's offset. libfaketime reads it at every clock query.
@@ -32,7 +33,8 @@ impl Clocks {
         Ok(Clocks { wall: options.wall_clocks.then(faketime).flatten(), rates })
     }
 
-    /// Makes `command` preload the libraries, with control files in `folder`. Resets the offset, but not the rate.
+    /// Makes `command` preload the libraries that fake its clocks, with their control files in `folder`. Resets the
+    /// wall clock's offset to zero, but keeps any clock speed that was set earlier.
     pub fn load(&self, folder: &Path, command: &mut Command) -> Result<()> {
         if self.wall.is_some() {
             set_wall(folder, 0)?;

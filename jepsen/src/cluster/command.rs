@@ -12,7 +12,8 @@ use crate::net::{Network, Place, Plane};
 const COMMAND: Duration = Duration::from_secs(35);
 
 impl FaultCluster {
-    /// Returns the node id at `place`. The two are equal until the machine is replaced.
+    /// Returns the id of the node at a position in the test network. The id equals the position until that machine is
+    /// replaced.
     pub fn id_of(&self, place: Place) -> u64 {
         self.ids.lock()[place - 1]
     }

@@ -12,9 +12,10 @@ use super::FaultCluster;
 use crate::disk::DataLoss;
 use crate::net::Place;
 
-/// The capacity of a node's data folder, in MiB. It exceeds the needs of a run without `disk-full`.
+/// The capacity of a node's data folder, in MiB. It is large enough that only the `disk-full` fault fills it.
 pub(super) const NODE_DISK_MIB: u32 = 384;
-/// The capacity of the storage, in MiB. W10 retains every upload, about 400 MiB in five minutes.
+/// The capacity of the shared storage, in MiB. It must hold all uploads of the load balancer workload (W10), which
+/// writes about 400 MiB in five minutes.
 pub(super) const STORAGE_DISK_MIB: u32 = 3_072;
 const BALLAST: &str = ".ballast";
 
@@ -59,7 +60,8 @@ impl FaultCluster {
         }
     }
 
-    /// Returns the fault disk for `disk`, if any. Its capacity is unlimited unless it is set to be full.
+    /// Returns the simulated disk that backs `disk`, if there is one. A simulated disk never runs out of space unless a
+    /// test marks it as full.
     fn can_fail(&self, disk: Disk) -> Option<&crate::disk::Disk> {
         match disk {
             Disk::Node(place) => self.fault_disk(place).ok(),
@@ -67,7 +69,7 @@ impl FaultCluster {
         }
     }
 
-    /// Returns the node's fault disk, or an error if the run has none.
+    /// Returns the simulated disk that holds the node's data folder, or an error if the run does not simulate disks.
     pub fn fault_disk(&self, place: Place) -> Result<&crate::disk::Disk> {
         let found = self.disks.get(place - 1).context("this run's nodes have no disks that can fail")?;
         Ok(&found.disk)
@@ -79,12 +81,13 @@ impl FaultCluster {
         Ok(self.fault_disk(place)?.cut_power(random))
     }
 
-    /// Cuts the power of the storage, which must be on a fault disk and have no open files.
+    /// Simulates a power cut of the shared storage, which must be on a simulated disk and have no open files.
     pub fn cut_storage(&self, random: &mut StdRng) -> Result<DataLoss> {
         Ok(self.storage.as_ref().context("this run's storage has no power to cut")?.disk.cut_power(random))
     }
 
-    /// Fills the disk. Returns the number of bytes written, or `None` for a fault disk.
+    /// Fills the disk and returns the number of bytes written. A simulated disk is only marked as full, and the result
+    /// is then `None`.
     pub fn fill(&self, disk: Disk) -> Result<Option<u64>> {
         if let Some(disk) = self.can_fail(disk) {
             disk.be_full(true);

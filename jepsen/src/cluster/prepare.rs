@@ -18,7 +18,8 @@ pub struct PreparedCluster {
 }
 
 impl PreparedCluster {
-    /// Returns the address that `flotilla dev` gave a listener. The admin listener always stays there.
+    /// Returns the loopback address that `flotilla dev` gave one of a node's listeners. The admin listener keeps this
+    /// address even if the others are moved to the test network.
     pub fn listener(&self, plane: Plane, node: Place) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], launch::port(self.offset, plane, node)))
     }

@@ -35,7 +35,7 @@ pub struct Process {
     recorder: Recorder,
     /// Whether the exit has been recorded.
     noted: bool,
-    /// Why it may end without being killed.
+    /// The reason why the process is currently allowed to exit by itself, if any.
     excuse: Option<ExpectedExit>,
     clocks: Clocks,
     /// The length of the stderr file before the last start.

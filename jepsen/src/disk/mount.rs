@@ -68,13 +68,14 @@ fn kind(stat: &Stat) -> FileType {
 }
 
 impl FuseDisk {
-    /// Returns the disk, blocking while the client's link is frozen.
+    /// Returns the simulated disk. Blocks while a test has frozen this mount.
     fn disk(&self) -> &Disk {
         self.line.pass();
         &self.disk
     }
 
-    /// Returns the open flags. Pages are cached only if attributes are.
+    /// Returns the FUSE flags for an opened file. The kernel may cache file contents only if this mount also caches
+    /// attributes.
     fn opened(&self) -> FopenFlags {
         if self.client.believes.is_zero() { FopenFlags::FOPEN_DIRECT_IO } else { FopenFlags::empty() }
     }

@@ -47,7 +47,8 @@ impl ShareLink {
         }
     }
 
-    /// Returns whether to lose this reply. The request then fails as its retransmission would, having already run.
+    /// Returns whether to simulate a lost reply for the current request. The request then takes effect, but reports the
+    /// error that a retransmission would get.
     pub fn loses_answer(&self) -> bool {
         self.lost.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| left.checked_sub(1)).is_ok()
     }
@@ -84,7 +85,8 @@ impl ShareMount {
         self.line.asked.load(Ordering::Relaxed)
     }
 
-    /// Blocks all requests for up to `at_most`. Without a bound, a program with all threads blocked would deadlock.
+    /// Makes all requests to this mount hang until it is thawed or `at_most` has passed. The time limit prevents a
+    /// deadlock if all of the test's threads block on the mount.
     pub fn freeze(&self, at_most: Duration) {
         *self.line.frozen.lock() = Some(Instant::now() + at_most);
     }
@@ -96,7 +98,8 @@ impl ShareMount {
         until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Makes the next `times` renames and links take effect but report failure. Returns the number still pending.
+    /// Makes the next `times` renames and hard links take effect but report failure. Returns how many such failures
+    /// were left over from the previous call.
     pub fn lose_answers(&self, times: u32) -> u32 {
         self.line.lost.swap(times, Ordering::AcqRel)
     }

@@ -223,7 +223,9 @@ fn programs_see_an_ordinary_folder() {
     session.umount_and_join().unwrap();
 }
 
-/// On this disk, unlike ext4, a synced file can be lost if its folder was not synced.
+/// One writer creates a file without a sync, and another writes to it and syncs it. The file must survive a power cut.
+///
+/// This requires a sync of the folder too, because the simulated disk, unlike ext4, may otherwise lose the file's name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_was_synced_in_place_keeps_its_name_whoever_made_it() {
     use flotilla_vfs::{LocalOptions, LocalStorage, Marker, NoGuard, OpenHow};

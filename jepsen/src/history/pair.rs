@@ -19,7 +19,7 @@ pub struct Operation {
     pub invoked: u64,
     /// `Kind::Info` for an operation that was never answered.
     pub outcome: Kind,
-    /// The time of the reply, or `u64::MAX` for `info`, which may still take effect.
+    /// The time of the reply, or `u64::MAX` if the outcome is unknown and the operation may still take effect.
     pub returned: u64,
     /// When the client got a reply or gave up, or `u64::MAX` if neither happened.
     pub answered: u64,
@@ -31,15 +31,17 @@ impl Operation {
         self.outcome == Kind::Ok
     }
 
-    /// Returns the process that logged in. A pipelining session uses one more process for each request in flight.
+    /// Returns the id of the operation's SFTP session, which is the process number of its login. It can differ from
+    /// `process`, because each pipelined request has its own process number.
     pub fn session(&self) -> u64 {
         self.asked["session"].as_u64().unwrap_or(self.process)
     }
 }
 
-/// Pairs invocations with replies, in the order of invocation. Skips observations, which have process 0.
+/// Pairs requests with their replies, in the order of the requests. Skips the records of process 0, which are the test
+/// harness's own observations.
 ///
-/// Fails if a process has two open operations, or a reply matches no invocation.
+/// Fails if a process has two open operations, or a reply matches no request.
 pub fn pair(records: &[Record]) -> Result<Vec<Operation>> {
     let mut operations: Vec<Operation> = Vec::new();
     let mut open: BTreeMap<u64, usize> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! OpenSSH's server on loopback, with the demo key, on the same file system.
+//! Runs OpenSSH's server on loopback next to a test cluster. It accepts the demo user's key, and stores files on the
+//! same file system as the cluster.
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};

@@ -1,4 +1,4 @@
-//! Gives each lab its own ports. They are below 32768, where the kernel's ephemeral range begins.
+//! Gives each test cluster its own ports. They are below 32768, where the kernel's ephemeral range begins.
 
 use std::fs::{File, OpenOptions};
 
@@ -7,8 +7,8 @@ use rustix::fs::{FlockOperation, flock};
 
 use crate::net::Plane;
 
-/// The number of port blocks. An offset is `10_000 + 1_000 * block + 10 * slot`, so the ports of five slots with up to
-/// seven nodes never collide.
+/// The number of port blocks, each of which has slots for five test clusters. A cluster's port offset is
+/// `10_000 + 1_000 * block + 10 * slot`, so clusters of up to seven nodes never collide.
 const BLOCKS: u16 = 14;
 const SLOTS: u16 = 5;
 

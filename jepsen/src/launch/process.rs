@@ -14,7 +14,7 @@ use crate::rest::Rest;
 /// A handle to a process. A direct child is killed when its handle is dropped.
 pub struct Process {
     pub pid: Pid,
-    /// `None` for a child of `flotilla dev`.
+    /// The child handle, or `None` if `flotilla dev` spawned the process instead of the test.
     pub(super) child: Option<Child>,
 }
 

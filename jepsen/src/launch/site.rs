@@ -32,7 +32,8 @@ impl Site {
         Ok(Site { meter: Some(meter), longest_stall, is_kept: false, folder, ports })
     }
 
-    /// Keeps the folder. A failed start calls this, because its error drops the site before the test panics.
+    /// Keeps the test's folder on drop, for debugging. A panic does that too, but if a cluster fails to start, this
+    /// value is dropped before the test panics.
     pub fn keep(&mut self) {
         self.is_kept = true;
     }

@@ -9,13 +9,15 @@ use serde_json::{Value, json};
 use super::Nemesis;
 
 const HOUR_MS: i64 = 3_600_000;
-/// The smallest jump that can be distinguished from elapsed time.
+/// The smallest jump of the wall clock that a node's log timestamps reliably show. A smaller jump could be mistaken for
+/// elapsed time.
 const FAR_MS: i64 = 30_000;
 const DAY_S: i64 = 86_400;
 
-/// The maximum rate error. The protocol assumes less than 1 %.
+/// The largest relative error given to a node's clock speed. The lease protocol assumes less than 1 %.
 const DRIFT: f64 = 0.0099;
-/// A rate that a node must detect. It compares its clocks with the leader's at each renewal, every 1.5 s.
+/// A clock speed so wrong that a node must detect it. A node compares its clocks with the leader's at each lease
+/// renewal, every 1.5 s.
 const HALF_SPEED: f64 = 0.5;
 const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 

@@ -87,7 +87,8 @@ impl Nemesis {
         Ok(what)
     }
 
-    /// Removes a node and kills it. A running node lingers from `removed_ns` to `killed_ns`, and must serve nothing.
+    /// Removes a node from the cluster and kills it. If it is running, it first stays alive briefly, to test that it
+    /// serves nothing. The result gives that period as `removed_ns` and `killed_ns`.
     async fn remove_machine(&mut self, node: Place) -> Result<Value> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let old = fleet.id_of(node);

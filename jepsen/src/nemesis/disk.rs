@@ -13,8 +13,8 @@ use crate::net::Place;
 
 /// How long to wait for an injected sync failure. A busy node syncs several times a second.
 const FAILS_WITHIN: Duration = Duration::from_secs(20);
-/// The log events of a node that abandons a file after a failed sync. It retries the snapshot or log move in a new
-/// file.
+/// The events that a node logs when it survives a failed sync by abandoning the file. It then receives the snapshot
+/// again, or moves its Raft log again, into a new file.
 const ABANDONED_FILE_EVENTS: [&str; 2] = ["snapshot_not_received", "log_move_failed"];
 
 /// How long a node may still exit after its full disk was emptied.

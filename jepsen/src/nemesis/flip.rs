@@ -14,14 +14,14 @@ use super::Nemesis;
 
 /// The exit reason for a node with flipped bits.
 const FLIPPED: &str = "flipped-bits";
-/// How long to wait for a node to refuse its files.
+/// How long to wait for a restarted node to detect its damaged files and exit.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(8);
 
 impl Nemesis {
-    /// Damages a node's files, restarts it, and records its reaction.
+    /// Damages a node's files, restarts the node, and records its reaction.
     ///
-    /// The machine is always replaced afterwards. Restoring the files could undo acknowledgements that it sent in the
-    /// meantime, and the damage may surface at any later time.
+    /// A new node always replaces it afterwards, because the damage could surface at any later time. Restoring the old
+    /// files would be unsafe: the node could forget entries that it acknowledged in the meantime.
     pub(super) async fn flipped_bits(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         let node = self.target().await;

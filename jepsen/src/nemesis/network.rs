@@ -14,20 +14,22 @@ use crate::net::{Cut, Place, Plane, both};
 
 /// The lag in entries at which a node needs a snapshot. It exceeds the number retained for followers.
 const MIN_LAG_ENTRIES: u64 = 60;
-/// The minimum isolation. The leader retains sent entries for two seconds while it waits for a reply.
+/// The minimum time to isolate a follower so that it needs a snapshot. The leader retains the entries that it sent for
+/// two seconds, while it waits for a reply.
 const MIN_ISOLATION: Duration = Duration::from_millis(2_400);
-/// The maximum isolation. The last renewal may be a quarter of a lease old, and the snapshot must beat the expiry.
+/// The maximum time to isolate a follower so that it still gets a snapshot before its lease expires. A quarter of the
+/// lease may already have passed at the start.
 const MAX_ISOLATION: Duration = Duration::from_millis(3_200);
-/// The user whose changes fill the log meanwhile.
+/// The user that is updated repeatedly to grow the Raft log while a follower is isolated.
 const FILLER_USER: &str = "fills-the-log";
 
 #[derive(Clone, Copy, Debug)]
 enum Shape {
-    /// One node from all others.
+    /// One node is cut off from all others.
     One,
     /// Two groups, the larger one with a majority.
     Halves,
-    /// The leader alone, or with as few as a minority allows.
+    /// The leader is in a minority group that is cut off from the other nodes.
     LeaderInMinority,
     /// Two groups that do not see each other, and one node that sees both.
     Bridge,
@@ -152,7 +154,8 @@ impl Nemesis {
         Ok(Some(json!({"nodes": nodes, "quality": quality, "ms": time.as_millis() as u64})))
     }
 
-    /// Applies `cuts` for a random time. One time in four, the cuts flap.
+    /// Blocks the network links in `cuts` for a random time between `from` and `to` seconds. One time in four, the
+    /// links go down and up repeatedly.
     async fn hold(&mut self, cuts: Vec<Cut>, from: f64, to: f64, mut what: Value) -> Result<Option<Value>> {
         let flaps = if self.random.random_ratio(1, 4) { self.random.random_range(3..12) } else { 1 };
         let time = self.seconds(from, to) / flaps;

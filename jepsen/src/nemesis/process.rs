@@ -10,11 +10,13 @@ use super::Nemesis;
 use crate::net::Place;
 use crate::workload::ServedSession;
 
-/// The earliest time at which a lease's expiry may be proposed: TTL(1 + 2ρ) + margin.
+/// How long after a node's last lease renewal the leader may expire the lease: the 6 s lease, plus 2 % for clock drift,
+/// plus a margin of 500 ms.
 const EXPIRY: Duration = Duration::from_millis(6_620);
-/// How long the other sessions work before the thaw, so that the frozen session's client sends a request meanwhile.
+/// How long a node stays frozen after other sessions have replaced its session. This gives its client time to send a
+/// request while the other sessions are working.
 const OVERLAP: Duration = Duration::from_millis(350);
-/// Three lease times.
+/// The longest time for which a node is frozen, which is three times the duration of a lease.
 const MAX_PAUSE: Duration = Duration::from_secs(18);
 const STOPS_WITHIN: Duration = Duration::from_secs(30);
 
@@ -34,8 +36,8 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "leader": Some(node) == leader, "down_ms": down_ms, "killed_ns": killed_ns})))
     }
 
-    /// Kills and immediately restarts the leader. Records the downtime and the terms, which show whether it beat the
-    /// election timeout. Nodes report no term while there is no leader.
+    /// Kills and immediately restarts the leader. Records the downtime and the Raft term before and after, which show
+    /// whether it was back within the election timeout. A term is missing if there was no leader to report.
     pub(super) async fn fast_restart(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let Some(leader) = fleet.leader().await else { return Ok(None) };
@@ -94,10 +96,11 @@ impl Nemesis {
         Ok(Some(json!({"nodes": nodes, "leader": leads, "paused_ms": time.as_millis() as u64})))
     }
 
-    /// Freezes a node that serves a user with few slots. The client keeps sending, so a request waits in the socket.
+    /// Freezes a node that serves a user with a low session limit. The client keeps sending, so a request waits in the
+    /// node's socket.
     ///
-    /// The node is thawed once its lease has expired and a new session of that user works elsewhere. Only then does the
-    /// pause count.
+    /// The node is thawed once its lease has expired and a new session of that user works on another node. A freeze
+    /// that ends earlier does not count towards the run's required coverage.
     pub(super) async fn pause_holder(&mut self) -> Result<Option<Value>> {
         let mut held = self.world.sessions();
         // Prefer users with one slot, because any takeover then fills all their slots.

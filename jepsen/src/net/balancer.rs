@@ -1,6 +1,7 @@
 //! A round-robin TCP balancer over the nodes whose `/readyz` returns 200.
 //!
-//! It also has one port per node, for clients whose checker must know the node.
+//! It also has one port per node that forwards only to that node, for workloads that must record which node served
+//! them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,7 +26,8 @@ pub struct Balancer {
 }
 
 impl Balancer {
-    /// Listens on ports that the kernel chooses: one for all nodes, one for each.
+    /// Starts the balancer on ephemeral ports. One port balances over all nodes, and each node has another that
+    /// forwards only to it.
     pub async fn start(fleet: Arc<FaultCluster>) -> Result<Balancer> {
         let ready: Arc<Vec<AtomicBool>> = Arc::new(fleet.places().map(|_| AtomicBool::new(true)).collect());
         let mut tasks = JoinSet::new();
@@ -47,7 +49,7 @@ impl Balancer {
         Ok(Balancer { address, toward, tasks })
     }
 
-    /// Returns the address at which the balancer chooses the node.
+    /// Returns the address that spreads connections over all ready nodes.
     pub fn address(&self) -> SocketAddr {
         self.address
     }

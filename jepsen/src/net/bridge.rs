@@ -1,4 +1,6 @@
-//! Network namespaces on one bridge. They are nested in a private namespace, which hides them and ends with the run.
+//! A test network in which each node has its own network namespace, joined by a Linux bridge.
+//!
+//! All of it is inside a private namespace, so it is invisible to the host and disappears when the run ends.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -10,7 +12,7 @@ use tokio::process::Command;
 
 use super::{Cuts, Place, Plane};
 
-/// Set in the process that runs inside the namespace.
+/// The environment variable which shows that this program has already restarted itself in private namespaces.
 const INSIDE: &str = "FLOTILLA_JEPSEN_INSIDE";
 
 /// The bridge, its rules and the nodes' namespaces.
@@ -40,7 +42,7 @@ fn name(node: Place) -> String {
     format!("f{node}")
 }
 
-/// The port of a plane, the same on every node.
+/// Returns the port for a class of traffic, which is the same on every node.
 pub fn port(plane: Plane) -> u16 {
     match plane {
         Plane::Clients => 2022,
@@ -49,7 +51,8 @@ pub fn port(plane: Plane) -> u16 {
     }
 }
 
-/// The address of a place; the controller has the last one.
+/// Returns the IP address of a position in the test network. The test harness, at position 0, has the subnet's last
+/// host address.
 pub fn ip(place: Place) -> Ipv4Addr {
     Ipv4Addr::new(10, 77, 0, if place == 0 { 254 } else { place as u8 })
 }
@@ -98,7 +101,8 @@ impl Bridge {
         command
     }
 
-    /// Replaces the cuts in one transaction, so the kernel never sees a mixture of old and new.
+    /// Replaces the active network partitions in one nftables transaction, so the kernel never sees a mixture of old
+    /// and new.
     pub async fn cut(&self, cuts: &Cuts) -> Result<()> {
         let mut script = String::new();
         for plane in [Plane::Clients, Plane::Peers, Plane::Admin] {
@@ -143,7 +147,8 @@ fn set(plane: Plane) -> &'static str {
     }
 }
 
-/// Returns the nftables rules. Frames between nodes pass `forward`, and the controller's pass `input` and `output`.
+/// Returns the nftables rules that implement partitions and packet loss. The `forward` hook filters traffic between
+/// nodes, and `input` and `output` filter the test harness's traffic.
 fn rules() -> String {
     let mut text = String::from("add table bridge lab\n");
     for plane in [Plane::Clients, Plane::Peers, Plane::Admin] {

@@ -1,4 +1,5 @@
-//! A TCP relay that lets the controller reach an admin listener on a node's loopback.
+//! A TCP relay that lets the test harness reach a node's admin API, which listens on loopback inside the node's network
+//! namespace.
 
 use std::net::SocketAddr;
 

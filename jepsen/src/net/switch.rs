@@ -14,7 +14,8 @@ use tokio::sync::watch;
 
 use super::{Cut, Cuts, Place, Plane};
 
-/// Relays between each two nodes for the peers, and from the controller to each node for the other planes.
+/// The TCP relays that simulate partitions on loopback. They carry the traffic between nodes, and the SFTP and admin
+/// traffic from the test harness to each node.
 pub struct Switch {
     cuts: watch::Sender<Arc<Cuts>>,
     doors: BTreeMap<(Plane, Place, Place), SocketAddr>,
@@ -22,7 +23,7 @@ pub struct Switch {
 }
 
 impl Switch {
-    /// Opens the relays. `listeners` returns the real address of a node's plane.
+    /// Starts the relays. `listeners` returns the address on which a node really listens for a class of traffic.
     pub async fn build(
         nodes: usize,
         first_port: u16,
@@ -49,7 +50,7 @@ impl Switch {
         self.cuts.send_replace(Arc::new(cuts.clone()));
     }
 
-    /// Returns the address of the controller's relay to a node.
+    /// Returns the address of the relay that carries the test harness's SFTP or admin traffic to a node.
     pub fn address(&self, plane: Plane, node: Place) -> SocketAddr {
         self.doors[&(plane, 0, node)]
     }

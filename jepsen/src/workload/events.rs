@@ -1,6 +1,7 @@
-//! W6 and W7: subscribers follow the event stream from node to node while writers change records.
+//! The workloads for events (W6) and repeated requests (W7). Subscribers follow the event stream and keep switching
+//! nodes, while writers change records.
 //!
-//! Writers repeat changes with a lost reply under the same request id, and also some acknowledged ones.
+//! Writers resend unanswered changes under the same request id. They also resend some changes that were acknowledged.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +21,8 @@ const ADMIN: Duration = Duration::from_secs(1);
 const OPEN: Duration = Duration::from_secs(3);
 /// The maximum number of retries under one request id.
 const MAX_RETRIES: usize = 40;
-/// The time after the stop in which the last change must reach every subscriber, including any recovery.
+/// How long subscribers wait for the final event after the run has stopped. This includes any time that the cluster
+/// needs to recover.
 const END_WITHIN: Duration = Duration::from_secs(58);
 /// The folder whose creation is the last event that all subscribers must see.
 const END: &str = "w6-end";

@@ -1,6 +1,7 @@
-//! W5: several clients compete for one session slot, and write the same few names through any node.
+//! Workload W5: several clients share a user that is limited to one session, and write the same few files through any
+//! node.
 //!
-//! A lost session's write must not replace an acknowledged write of a later session.
+//! A late write from a broken session must not replace an acknowledged write of a later session.
 
 mod grown;
 

@@ -1,6 +1,7 @@
-//! W4: clients on all nodes upload more than fits the quota to the same names, and change files in place.
+//! The quota workload (W4). Clients on all nodes try to upload more than the quota allows, overwrite each other's
+//! files, and change files in place.
 //!
-//! A sampler measures the storage directly.
+//! Meanwhile, a background task measures the real usage directly on the storage.
 
 mod resumed;
 mod scans;
@@ -33,24 +34,26 @@ const USERS: [(&str, Quota); 3] = [
 const CLIENTS: u64 = 3;
 /// The maximum number of private files per client.
 const MAX_PRIVATE_FILES: usize = 2;
-/// The folder for private files. It is rarely synced, so a power cut can expose an unsynced removal.
+/// The folder for files that only one client uses. Other operations rarely sync this folder, so a power cut can reveal
+/// that the server did not sync a removal.
 const PRIVATE_FOLDER: &str = "/apart";
 /// The number of names that a user's clients share.
 const NAMES: u64 = 8;
 const STEP: Duration = Duration::from_secs(20);
 const LOGIN: Duration = Duration::from_secs(10);
-/// The unique size of the probe upload that locates a staging folder. Each further user adds a byte, because the probes
-/// run concurrently.
+/// The size of an upload that is left open, so that the user's folder for temporary files can be found by searching for
+/// that size. All users do this concurrently, so each further user adds one byte.
 const PROBE: usize = 54_321;
 fn probe_size(user: &str) -> Option<usize> {
     Some(PROBE + USERS.iter().position(|(name, _)| *name == user)?)
 }
 
-/// An upper bound on the size of a probe upload.
+/// An upper bound on the size of the upload that locates a user's folder for temporary files.
 pub const MAX_PROBE_BYTES: u64 = (PROBE + USERS.len()) as u64;
-/// How long clients provoke refusals at the end.
+/// How long clients run without faults at the very end, to provoke quota errors that can be checked.
 const CALM: Duration = Duration::from_secs(5);
-/// How long usage may take to become exact after the last session: closes, settlements, an expiry and an idle scan.
+/// How long the reported usage may take to match the storage after the last session. This allows for sessions to close,
+/// nodes to report their usage, a lease to expire, and a quota scan.
 const AT_REST: Duration = Duration::from_secs(60);
 
 pub async fn prepare(world: &World) -> Result<()> {
@@ -94,7 +97,8 @@ struct Client<'a> {
     /// The id of the current session in the history.
     login: u64,
     next_content: u64,
-    /// The private files, each with its original name and its possible current names.
+    /// The files that only this client uses. Each has its original name and its possible current names, of which there
+    /// are several after an unanswered rename.
     own: Vec<(String, Vec<String>)>,
     /// The original and final names of the private file that was removed last.
     gone: Option<(String, String)>,
@@ -285,8 +289,8 @@ async fn sample(world: &World, user: &'static str) {
     }
 }
 
-/// Records the reported usage with the files that existed both before and after it was read. The used plus granted
-/// amounts must cover those files.
+/// Records the usage that the cluster reports, and the files that were on the storage both before and after that query.
+/// The used plus reserved quota must cover those files.
 async fn compare(world: &World, user: &'static str, account: &Arc<Account>, node: usize) {
     let own = Arc::clone(account);
     let Ok(first) = tokio::task::spawn_blocking(move || own.walk()).await else { return };
@@ -297,7 +301,8 @@ async fn compare(world: &World, user: &'static str, account: &Arc<Account>, node
     world.recorder.observe("W4.counted", json!({"user": user, "sample": sample, "said": said}));
 }
 
-/// Finds the account's staging folder by writing a probe of unique size, which is never closed.
+/// Finds the folder that holds the user's unfinished uploads, by starting an upload of a unique size and searching the
+/// storage for it. The upload is never closed.
 async fn find_account(world: &World, user: &'static str) -> Option<Account> {
     for node in world.fleet.places() {
         if let Some(account) = find_account_at(world, user, world.fleet.sftp(node)).await {
@@ -348,7 +353,8 @@ async fn waits_for_scan(world: &World, user: &str) -> Result<bool> {
     bail!("no node answers about scans after the recovery")
 }
 
-/// Records each idle account's counted and stored usage, reads its files through every node, and fills its quota.
+/// Runs the final checks for each user: records the reported and the real usage, reads the files through every node,
+/// and fills the quota.
 pub async fn settle(world: &World) -> Result<()> {
     let all = futures::future::join_all(USERS.map(|(user, quota)| settle_one(world, user, quota))).await;
     all.into_iter().collect()
@@ -380,7 +386,8 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
     refuse_in_calm(world, user).await
 }
 
-/// Empties the account and runs the clients again. No dead node holds quota now, so uploads must explain each refusal.
+/// Deletes the user's files and runs the clients again without faults. No quota is reserved for dead nodes by now, so
+/// every quota error must be explained by the clients' own uploads.
 async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
     let session = super::login_after_recovery(world, 1, user).await?;

@@ -1,6 +1,7 @@
-//! W3: revokes a user, a credential, a permission, slots or one connection while the user is active.
+//! The revocation workload (W3). It disables or deletes an active user, takes away a credential or permission, lowers
+//! the session limit, or ends one connection.
 //!
-//! The user has a busy session on every node, and one session that has stopped reading.
+//! The user has a busy session on every node, and one session that has stopped reading its download.
 
 mod reader;
 
@@ -22,16 +23,19 @@ use crate::client::Sftp;
 use crate::net::Network;
 
 const LOGIN: Duration = Duration::from_secs(6);
-/// The timeout of a request. It exceeds a lease, so that a session that outlives the reply is observed to its end.
+/// The timeout of an SFTP request. It is longer than a node's lease, so that a session which survives its revocation is
+/// observed until it ends.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of a revocation. It may wait for an election, and then up to a second for confirmations.
 const REVOKE: Duration = Duration::from_secs(8);
-/// How long sessions are observed after the reply. An unconfirmed node may serve for one lease time.
+/// How long sessions are observed after a revocation is acknowledged. A node that did not confirm the revocation may
+/// serve them until its lease expires.
 const OBSERVE_TIME: Duration = Duration::from_secs(8);
-/// How long surviving sessions are observed if every node has confirmed.
+/// How long to observe the sessions that a revocation leaves open, if every node has confirmed the revocation.
 const SURVIVOR_TIME: Duration = Duration::from_millis(500);
 
-/// The hash of a different password. Hashing takes a second on a busy machine, which would distort the reply time.
+/// The precomputed hash that replaces a user's password. Letting the server hash a password takes a second on a busy
+/// machine, which would distort the measured revocation time.
 const OTHER_PASSWORD_HASH: &str =
     "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$5TZ+mW+AO1BlZwUWNl8M0gQQ6hY4rPpr0rT3zpMmWXk";
 
@@ -97,7 +101,8 @@ impl RevocationKind {
     }
 }
 
-/// Returns the kinds that this run supports. A relay hides the client address that a kick needs.
+/// Returns the kinds of revocation that this run can test. Ending a single connection is left out on loopback, where
+/// relays hide the client address that identifies it.
 fn ways(world: &World) -> Vec<RevocationKind> {
     let direct = matches!(world.fleet.network, Network::Bridge(_));
     ALL.into_iter().filter(|how| direct || *how != RevocationKind::Kick).collect()

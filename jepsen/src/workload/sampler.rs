@@ -18,14 +18,15 @@ pub struct SampledFile {
     is_staged: bool,
 }
 
-/// Files by inode.
+/// The files that one directory walk found, by inode number.
 pub type Walk = BTreeMap<u64, SampledFile>;
 
-/// An account's root and staging folders.
+/// The folders that count against one quota: the user's home, and the staging folder for temporary files.
 pub struct Account {
     pub root: PathBuf,
     pub staging: PathBuf,
-    /// Whether staged files only grow. This is false if a client may truncate an open file after its capture.
+    /// Whether files in the staging folder never shrink. Deleted and replaced files are moved there too, so this is
+    /// false if a client may truncate one through a handle that is still open.
     pub staged_grow: bool,
 }
 

@@ -19,13 +19,14 @@ const LIMITS: [u64; 3] = [1, 2, 5];
 const MIN_CLIENTS: u64 = 5;
 /// The timeout of a login, which may wait 8 s for a dead session's slot and 5 s for an election.
 const LOGIN: Duration = Duration::from_secs(16);
-/// The timeout of a request. It outlasts any pause, because closing the connection would discard the request in the
-/// frozen node's socket, which the pause is meant to test.
+/// The timeout of an SFTP request. It is longer than any node freeze, because the test needs the request to be still
+/// waiting in the node's socket when the node resumes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// The maximum number of requests in flight per session. Pipelining keeps requests arriving at a frozen node until the
 /// pause ends, even after another session has taken the slot.
 const MAX_IN_FLIGHT: usize = 72;
-/// The number of requests in flight that are sent 40 ms apart. More follow every 300 ms, to span the longest pause.
+/// Until this many requests are unanswered, a session sends one every 40 ms. It then slows to one every 300 ms, so that
+/// it can keep sending through the longest node freeze.
 const QUICK: usize = 8;
 const SLOW: Duration = Duration::from_millis(300);
 
@@ -176,7 +177,8 @@ async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<S
     }
 }
 
-/// Returns the error for a slot that should be free. A refusal is a violation, but unavailability is only unknown.
+/// Returns the error for a login that failed although the user was below the session limit. A refusal is a violation,
+/// whereas an unavailable cluster only leaves the run undecided.
 fn slot_error(refused: &ConnectFailure, number: u64, limit: u64) -> anyhow::Error {
     let text = format!("slot {number} of {limit}: {refused:?}");
     match refused {

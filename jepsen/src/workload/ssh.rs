@@ -1,4 +1,5 @@
-//! SFTP operations for workloads. Each has a timeout, and reports whether a failure is definite.
+//! SFTP operations for workloads. Each has a timeout, and reports whether a failed operation may still have taken
+//! effect.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -27,9 +27,11 @@ use crate::client::PreAuthClient;
 const KEYS: u64 = 2;
 /// The number of clients per user.
 const CLIENTS: u64 = 3;
-/// The number of rounds per client and user. It keeps the black-box search small.
+/// The number of rounds of operations that each client runs on one user. It is small to keep the linearizability check
+/// fast.
 const ROUNDS: usize = 20;
-/// The number of lost replies beyond which a client abandons a user. Each open operation doubles the search.
+/// The number of unanswered changes beyond which a client stops working on a user. Each one doubles the search space of
+/// the linearizability check.
 const MAX_LOST_REPLIES: usize = 2;
 /// The timeout of an admin call. It is short, so that replies are often lost under faults.
 const ADMIN: Duration = Duration::from_secs(1);
@@ -128,7 +130,8 @@ struct Client<'a> {
     next_value: u64,
     lost: usize,
     balancer: Option<SocketAddr>,
-    /// A node and an open connection for the next login. A thawed node then gets the login before it has caught up.
+    /// A node and a connection to it that was opened in advance for the next login. If the node is frozen, it then
+    /// receives the login as soon as it resumes, before it has caught up with the Raft log.
     greeted: Option<(usize, PreAuthClient)>,
 }
 

@@ -18,7 +18,7 @@ use crate::grpc::Grpc;
 const SOON: Duration = Duration::from_secs(20);
 const MIB: u64 = 1 << 20;
 
-/// `boss:correct horse`, as basic authentication writes it.
+/// The HTTP Basic `Authorization` value for the admin `boss` with the password `correct horse`.
 const BASIC: &str = "Basic Ym9zczpjb3JyZWN0IGhvcnNl";
 
 /// Requests a token from a node with the admin's password.

@@ -12,7 +12,8 @@ const MIB: u64 = 1 << 20;
 const PARAMIKO: &str = "paramiko==5.1.0";
 const ASYNCSSH: &str = "asyncssh==2.24.1";
 
-/// A prelude that opens the session `sftp` for the user in the arguments, with a timeout of one minute.
+/// The start of a Paramiko script. It logs in as the user given on the command line, and opens the session `sftp` with
+/// a timeout of one minute.
 const CONNECT: &str = r#"
 import io, os, sys, paramiko
 port, user, password = int(sys.argv[1]), sys.argv[2], sys.argv[3]
@@ -22,7 +23,8 @@ sftp = paramiko.SFTPClient.from_transport(transport)
 sftp.get_channel().settimeout(60)
 "#;
 
-/// `putfo` sends all WRITEs at once, and matches each reply to its oldest request.
+/// A Paramiko script that uploads large files, some of them over the quota. It depends on ordered replies, because
+/// `putfo` sends all WRITEs at once and matches each reply to its oldest request.
 const PUTS: &str = r#"
 content = os.urandom(20 << 20)
 for n in range(8):
@@ -73,7 +75,8 @@ while resident() - before > (flooded - before) / 2:
 print("right")
 "#;
 
-/// A client that gives the link before its target unless the server calls itself OpenSSH.
+/// An AsyncSSH script that creates a symlink and reads it back. AsyncSSH sends the link's path before its target,
+/// unless the server identifies itself as OpenSSH.
 const LINKS: &str = r#"
 import asyncio, asyncssh, sys
 async def links():
@@ -86,7 +89,7 @@ asyncio.run(links())
 print("right")
 "#;
 
-/// Extensions for which OpenSSH's client has no command.
+/// A Paramiko script that tests the SFTP extensions for which OpenSSH's client has no command.
 const EXTENSIONS: &str = r#"
 import hashlib
 from paramiko.sftp import CMD_EXTENDED, int64
@@ -154,6 +157,7 @@ async fn paramiko_gets_checksums_and_copies_of_ranges_but_none_onto_itself() {
     drive(&lab, PARAMIKO, "sums", &[CONNECT, EXTENSIONS].concat()).await;
 }
 
+/// Opening a missing file with READ and CREATE creates it, and needs upload permission and quota like any new file.
 /// flock(1) over sshfs opens its lock file this way.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_open_to_read_and_create_makes_the_file_with_the_rights_and_quota_of_any() {

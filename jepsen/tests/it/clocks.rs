@@ -1,6 +1,8 @@
-//! Tests that no lease or slot depends on the wall clock, and that boot clocks are never compared between machines.
+//! Tests that leases and session limits do not depend on the wall clock, and that one machine's time since boot is
+//! never compared with another's.
 //!
-//! Clock rates are covered by the fault `clock-rates`, and by the tests in `raft/` that use the `Clock` trait.
+//! Clocks that run at the wrong speed are covered by the fault `clock-rates`, and by the tests in `raft/` that use the
+//! `Clock` trait.
 
 use std::time::Duration;
 
@@ -17,7 +19,8 @@ pub fn library() -> String {
     found.to_str().expect("a path that is text").to_owned()
 }
 
-/// One node's wall clock, whose offset is read from a file. The node's other clocks start at shifted values.
+/// A fake wall clock for one node, whose offset the test sets through a file. A node that is restarted with it also
+/// gets shifted boot and monotonic clocks.
 struct Wall {
     file: std::path::PathBuf,
 }
@@ -61,7 +64,7 @@ async fn a_wall_clock_that_jumps_costs_no_session_no_lease_and_no_file() {
     jumps(&lab, &wall, follower, "leader").await;
 }
 
-/// Lets `wanted` lead: the others are stopped one after the other until it does.
+/// Restarts the current leader repeatedly until node `wanted` is elected.
 async fn lead(lab: &mut Lab, wanted: usize) {
     for _ in 0..20 {
         let leader = lab.leader().await.unwrap();

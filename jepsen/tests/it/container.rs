@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 const SOON: Duration = Duration::from_secs(60);
 
-/// A machine of a fleet that is run like a container.
+/// A test node that is started through the Docker image's entrypoint script, but outside a container.
 struct Container<'a> {
     fleet: &'a Fleet,
     machine: usize,
@@ -35,7 +35,7 @@ impl Container<'_> {
         self.fleet.admin_port(self.machine) + 1
     }
 
-    /// The image's configuration on this machine's ports and folders.
+    /// Writes the Docker image's configuration file with this test node's ports and folders, and returns its path.
     fn configured(&self) -> PathBuf {
         let deploy = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../deploy/docker/flotilla.toml");
         let mut text = std::fs::read_to_string(deploy).unwrap();

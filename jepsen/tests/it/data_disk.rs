@@ -8,10 +8,12 @@ use futures::future::join_all;
 
 const SOON: Duration = Duration::from_secs(30);
 const AT_ONCE: usize = 16;
-/// Some 50 MiB of users: more than a log has room for.
+/// The maximum number of batches of users to create. They total about 50 MiB, which is more than fits on a node's disk
+/// in this test.
 const MAX_BATCHES: usize = 400;
 
-/// Once on a follower, once on the leader.
+/// Fills the data disk of a follower, and then of the leader. Each time the node must exit and log the reason, while
+/// the others keep accepting changes and nothing acknowledged is lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_goes_on() {
     let plan = Lab::plan(3).mount("node1/data", 32).mount("node2/data", 32).mount("node3/data", 32);
@@ -61,7 +63,7 @@ async fn a_node_without_room_for_its_log_ends_with_the_reason_and_the_cluster_go
     }
 }
 
-/// All users, as the node itself has them.
+/// Returns the names of all users in the node's local state, which may be stale.
 async fn users(lab: &Lab, node: usize) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     loop {

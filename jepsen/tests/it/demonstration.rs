@@ -11,7 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-/// Uploads, lists, downloads, renames and removes in a folder of its own, and lists what is left.
+/// Returns an `sftp` batch that creates `folder`, and uploads, lists, renames and downloads a file in it. The batch
+/// then removes both and lists the home.
 fn round(folder: &str, source: &Path, back: &Path) -> String {
     format!(
         "mkdir {folder}\nput {} {folder}/a.bin\nls -l {folder}\nrename {folder}/a.bin {folder}/b.bin\nls {folder}\n\
@@ -141,7 +142,7 @@ impl Dev {
         found.unwrap_or_else(|| panic!("{word:?} is not printed: {:#?}", self.lines)).trim()
     }
 
-    /// Ctrl-C.
+    /// Sends SIGINT to the process group of `make dev`, as Ctrl-C does.
     fn interrupt(&self) {
         if let Some(group) = self.make.id().and_then(|id| Pid::from_raw(id as i32)) {
             let _ = rustix::process::kill_process_group(group, Signal::INT);
@@ -224,7 +225,8 @@ async fn dev_started_again_goes_on_with_what_is_there() {
     assert_eq!(secrets[0], secrets[1]);
 }
 
-/// The error message suggests using other ports.
+/// `flotilla dev` fails on an occupied port and leaves its folder empty. It then starts in the same folder on other
+/// ports, as its error message suggests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dev_goes_on_at_other_ports_where_one_was_occupied() {
     let folder = tempfile::tempdir().unwrap();

@@ -1,4 +1,5 @@
-//! Ways around a quota, and ways to lose a file.
+//! Tests that clients cannot get around a quota, and that an interrupted upload does not destroy the file it would
+//! replace.
 
 use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::lab::Lab;

@@ -1,4 +1,4 @@
-//! Scripted tests of kills, restarts and a minority, including promise P8 (honest failure).
+//! Tests killed and restarted nodes, and that a node without a quorum reports its failure honestly (promise P8).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -10,7 +10,8 @@ use tokio::sync::watch;
 
 use crate::order;
 
-/// A lease, the leader's margin, an election, and room for a slow machine.
+/// A timeout that covers the expiry of a node's lease, the leader's safety margin and an election, with slack for a
+/// slow machine.
 const LEASE: Duration = Duration::from_secs(12);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_leader_is_survived_and_rejoins() {

@@ -1,4 +1,5 @@
-//! A node frozen past its lease, thawed while another session serves in the freed slot.
+//! Freezes a node until its lease has expired and the user has logged in elsewhere. After it resumes, the node must
+//! neither acknowledge old requests nor overwrite the new session's file.
 
 use std::time::{Duration, Instant};
 

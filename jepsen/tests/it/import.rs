@@ -23,7 +23,7 @@ const HASH: &str = "$1$NgSPkLGY$gZ252iwevZ5HctmL5GVPi.";
 const PASSWORD: &str = "clear-md5crypt-1";
 const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIATvjuDuhhc5AiZMPRsxZ6L0M05YrfSQArop2dLyub2Q";
 
-/// Runs commands in the lab's folder as an operator would.
+/// A test cluster, with helpers that run `flotilla` commands in its folder as an operator would.
 struct Operator(Lab);
 
 impl Operator {
@@ -35,7 +35,8 @@ impl Operator {
         std::fs::write(self.0.folder().join(name), text).unwrap();
     }
 
-    /// Builds a `flotilla` command from shell words. It tries node `first`, then the others.
+    /// Builds a `flotilla` command whose arguments `words` are parsed by a shell. The command contacts node `first`,
+    /// and falls back to the other nodes.
     fn command(&self, first: usize, words: &str) -> Command {
         let nodes =
             (first..=self.0.size()).chain(1..first).map(|node| format!("127.0.0.1:{}", self.0.admin_port(node)));
@@ -53,7 +54,7 @@ impl Operator {
         command
     }
 
-    /// Standard output and standard error of a command that must end with this code.
+    /// Runs a `flotilla` command, asserts that it exits with `code`, and returns its stdout and stderr.
     async fn run(&self, code: i32, words: &str) -> (String, String) {
         let done =
             tokio::time::timeout(Duration::from_secs(180), self.command(1, words).output()).await.unwrap().unwrap();
@@ -93,7 +94,7 @@ impl Operator {
     }
 }
 
-/// The names with a verdict in a plan, sorted.
+/// Returns the sorted usernames to which an import plan gives this verdict, such as `create` or `refused`.
 fn with_verdict<'a>(plan: &'a Value, verdict: &str) -> Vec<&'a str> {
     let rows = plan["rows"].as_array().unwrap().iter().filter(|row| row["verdict"] == verdict);
     let mut names: Vec<&str> = rows.map(|row| row["username"].as_str().unwrap()).collect();

@@ -75,7 +75,7 @@ async fn three_machines_become_a_cluster_and_every_wrong_token_is_told_why() {
     assert!(text.contains("is node 2 of cluster"), "{} {text}", config.display());
 }
 
-/// The configuration of a machine under another node's name.
+/// Returns a configuration with this machine's ports and folders, but with `name` as the node's name.
 fn named_like(fleet: &Fleet, machine: usize, name: &str) -> String {
     format!(
         "[node]\nname = \"{name}\"\ndata = \"{}\"\n[peers]\nlisten = \"{}\"\n[[sftp.listen]]\naddress = \"127.0.0.1:{}\"\n\

@@ -18,7 +18,7 @@ async fn login(fleet: &Fleet, machine: usize) -> Sftp {
     session.unwrap_or_else(|no| panic!("login on machine {machine}: {no:?}\n{}", fleet.log(machine)))
 }
 
-/// An upload that has begun: its first 32 KiB are written.
+/// Starts an upload, writes its first 32 KiB, and returns the open handle.
 async fn begun(session: &Sftp, path: &str) -> String {
     let handle = session.create(path).await.unwrap();
     session.raw.write(handle.clone(), 0, pattern(0, 32_768)).await.unwrap();

@@ -18,7 +18,7 @@ async fn members(fleet: &Fleet, through: usize) -> BTreeSet<(u64, String)> {
     view["nodes"].as_array().unwrap().iter().map(row).collect()
 }
 
-/// Data folder without an identity: the machine belongs to no cluster.
+/// Returns whether the machine has not joined any cluster, which means that its data folder has no `identity`.
 fn belongs_nowhere(fleet: &Fleet, machine: usize) -> bool {
     !fleet.data(machine).join("identity").exists()
 }

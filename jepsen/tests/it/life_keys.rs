@@ -28,7 +28,7 @@ async fn upload_on(session: Sftp, name: String, stored: Arc<AtomicU64>, stop: Ar
     session
 }
 
-/// All nodes' wall clocks, moved together.
+/// A fake wall clock that all nodes share, and that the test can move.
 struct Time {
     folder: tempfile::TempDir,
 }

@@ -13,7 +13,7 @@ async fn login(fleet: &Fleet, machine: usize) -> Sftp {
     session.unwrap_or_else(|no| panic!("login on machine {machine}: {no:?}\n{}", fleet.log(machine)))
 }
 
-/// Local and remote port of each connection of this process to or from a peer port.
+/// Returns the local and remote port of each established TCP connection between this machine's node and other nodes.
 fn peer_connections(fleet: &Fleet, machine: usize) -> BTreeSet<(u16, u16)> {
     let peers: BTreeSet<u16> = (1..=3).map(|machine| fleet.peer_port(machine)).collect();
     let inodes: BTreeSet<String> =

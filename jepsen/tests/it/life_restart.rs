@@ -17,7 +17,7 @@ pub struct ClientResults {
     pub denied: AtomicU64,
     /// Connections that were refused.
     pub refused: AtomicU64,
-    /// There was no session yet.
+    /// The number of attempts that failed before an SFTP session was established.
     pub without_session: AtomicU64,
     /// Client errors caused by a shutdown.
     pub going: Mutex<Vec<String>>,
@@ -27,13 +27,14 @@ pub struct ClientResults {
 
 /// The messages that a client may print when its node shuts down.
 const GOING: [&str; 4] = ["this node is shutting down", "Connection closed", "Connection reset", "Broken pipe"];
-/// The attempts per upload. Only one node is down at a time, so two rounds are enough.
+/// The maximum number of attempts per upload. Only one node is down at a time, so trying each of the three nodes twice
+/// is enough.
 const ATTEMPTS: usize = 6;
 const ONE_UPLOAD: Duration = Duration::from_secs(60);
 
 pub struct Client {
     pub number: usize,
-    /// Tried in turn.
+    /// The SFTP ports that the client connects to in rotation.
     pub ports: Vec<u16>,
     pub user: &'static str,
     pub key: PathBuf,
@@ -88,7 +89,7 @@ impl Client {
     }
 }
 
-/// A key pair made by OpenSSH, and its public line.
+/// Generates a key pair with `ssh-keygen`. Returns the private key's path and the public key's text.
 fn key_pair(folder: &Path) -> (PathBuf, String) {
     let key = folder.join("roller.key");
     let made = std::process::Command::new("ssh-keygen")

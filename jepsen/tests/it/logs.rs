@@ -1,4 +1,5 @@
-//! Tests the logs during failures. Each line is JSON, and each event names its subject, place and reason.
+//! Tests the nodes' logs during failures. Each line must be JSON, and events must carry details such as the user, the
+//! address and the reason.
 
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use flotilla_jepsen::lab::Lab;
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// Waits until a node has a line in which `key` is `value` and each field has its value.
+/// Waits until the node logs a JSON line in which `key` equals `value`, and each field named in `fields` contains the
+/// given text.
 async fn tells(lab: &Lab, node: usize, key: &str, value: &str, fields: &[(&str, &str)]) {
     let what = format!("node {node} logs {key}={value} with {fields:?}");
     lab.until(SOON, &what, async || {

@@ -9,7 +9,8 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Longer than the grace time of 30 s, which bounds the wait for a client that sends nothing valid.
+/// How long to wait for the server to react. It exceeds the login grace time of 30 s, after which the server drops a
+/// client that has sent nothing valid.
 const SOON: Duration = Duration::from_secs(40);
 
 /// Sends bytes instead of an SSH handshake; returns when the server has closed the connection.
@@ -23,7 +24,7 @@ async fn is_closed_on(port: u16, what: &str, bytes: &[u8]) {
     assert!(rest.len() < 64 << 10, "{what}: {} bytes came back", rest.len());
 }
 
-/// An SSH packet as it stands on the wire before encryption: length, padding length, rest.
+/// Returns an SSH version line, followed by an unencrypted packet with the given length field, padding length and body.
 fn packet(length: u32, padding: u8, body: &[u8]) -> Vec<u8> {
     [b"SSH-2.0-test\r\n".as_slice(), &length.to_be_bytes(), &[padding], body].concat()
 }

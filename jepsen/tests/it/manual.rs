@@ -20,7 +20,8 @@ fn code(page: &str, language: &str) -> String {
     text.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
-/// Runs a script in a folder like the reader's after `make dev`, and returns its output and errors.
+/// Runs a script in a folder that is set up as if a user had just run `make dev`. Returns its stdout and stderr
+/// combined.
 async fn shell(lab: &Lab, script: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     symlink(lab.folder(), folder.path().join("dev-data")).unwrap();
@@ -31,7 +32,7 @@ async fn shell(lab: &Lab, script: &str) -> String {
     run("the example", Command::new("bash").args(["-c", &script]).current_dir(&folder)).await.unwrap().replace('\r', "")
 }
 
-/// `…` in the pattern matches any text.
+/// Returns whether `text` matches `pattern`, in which `…` stands for any text.
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('…') else { return pattern == text };
     let Some(text) = text.strip_prefix(start) else { return false };

@@ -38,7 +38,7 @@ pub async fn last_number(rest: &Rest) -> u64 {
     events(rest, 0).await.last().map_or(0, |event| event.number)
 }
 
-/// Checks whether the log has ended an epoch of `node` after the event `since`.
+/// Returns whether the cluster has recorded the end of `node`'s lease (a `node_down` event) after event number `since`.
 pub async fn went_down(rest: &Rest, since: u64, node: impl ToString + Copy) -> bool {
     events(rest, since).await.iter().any(|event| event.is_of_node("node_down", node))
 }

@@ -12,7 +12,7 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags, Packet, StatusCode};
 const MIB: u64 = 1 << 20;
 const SERVER: &str = "/usr/lib/openssh/sftp-server";
 
-/// OpenSSH's server in a folder, spoken to over its pipes.
+/// Starts OpenSSH's `sftp-server` in `folder`. Returns the process and an SFTP session over its stdin and stdout.
 async fn openssh(folder: &Path) -> (tokio::process::Child, RawSftpSession) {
     let mut server = tokio::process::Command::new(SERVER)
         .args(["-e", "-l", "QUIET", "-d"])
@@ -30,7 +30,8 @@ async fn openssh(folder: &Path) -> (tokio::process::Child, RawSftpSession) {
     (server, raw)
 }
 
-/// A transcript of requests and results that does not depend on the server's folder.
+/// A list of SFTP requests and their results, for comparing two servers. It omits details that depend on the folder
+/// that a server runs in.
 #[derive(Default)]
 struct ReplyTranscript(Vec<(String, String)>);
 

@@ -27,19 +27,20 @@ async fn race(lab: &Lab, user: &str, sizes: &[u64], nodes: &[usize]) -> Vec<Uplo
     join_all(uploads).await
 }
 
-/// The staging folders of all accounts.
+/// Returns the names of the per-user folders in `.flotilla`, which hold unfinished uploads.
 fn staging(lab: &Lab) -> BTreeSet<OsString> {
     let accounts = std::fs::read_dir(lab.files().join(".flotilla")).unwrap();
     accounts.map(|entry| entry.unwrap()).filter(|entry| entry.path().is_dir()).map(|entry| entry.file_name()).collect()
 }
 
-/// Samples a user's published and staged files to find the peak usage.
+/// A background task that keeps measuring a user's files and unfinished uploads on the storage, to find the peak usage.
 struct Watch {
     over: Arc<AtomicBool>,
     most: tokio::task::JoinHandle<PeakUsage>,
 }
 
-/// The peak usage, the number of samples, and the two walks that found the most bytes.
+/// The highest usage seen on the storage, and the number of samples. For failure messages, `walks` holds the two file
+/// listings of the sample with the most bytes.
 #[derive(Default)]
 struct PeakUsage {
     bytes: u64,
@@ -49,7 +50,8 @@ struct PeakUsage {
 }
 
 impl Watch {
-    /// Starts sampling. Call this before the user's first upload, because it watches the next new staging folder.
+    /// Starts measuring the user's usage. Call this before the user's first upload, because it takes any newly created
+    /// folder of unfinished uploads to be this user's.
     fn begin(lab: &Lab, user: &str) -> Watch {
         let (files, root, before) = (lab.files(), lab.files().join(user), staging(lab));
         let over = Arc::new(AtomicBool::new(false));

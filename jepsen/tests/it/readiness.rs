@@ -18,7 +18,8 @@ async fn says(lab: &Lab, node: usize, why: &str) {
         .unwrap();
 }
 
-/// Node 3 is alone, and its lease over.
+/// Checks that node 3 still serves stale reads and the cluster status, but immediately refuses a consistent read. The
+/// other nodes must be down, and node 3's lease must have expired.
 async fn tells_what_it_knows_and_refuses_the_rest_at_once(lab: &Lab) {
     let mut said = Vec::new();
     for path in ["/users/ready?consistency=stale", "/users/ready", "/cluster"] {

@@ -70,7 +70,8 @@ async fn guesses_are_counted(lab: &Lab) -> Result<()> {
     Ok(())
 }
 
-/// Debian's package, unpacked and not installed: that would start a service.
+/// Downloads and unpacks Debian's fail2ban package, and returns its folder. The package is not installed, because that
+/// would start a service.
 async fn fail2ban() -> Result<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fail2ban");
     if folder.join("usr/bin/fail2ban-regex").exists() {

@@ -37,7 +37,8 @@ impl Crowd {
         crowd
     }
 
-    /// Asks for 16 MiB and reads nothing of it, until the server's kernel takes no more.
+    /// Requests 16 MiB on the `stalled` connection without reading the replies, and waits until the socket buffers are
+    /// full.
     async fn stop_reading(&self) {
         let raw = &self.stalled.raw;
         let handle = raw.open("/big", OpenFlags::READ, FileAttributes::empty()).await.unwrap().handle;
@@ -49,7 +50,7 @@ impl Crowd {
         self.stalled.valve.stalled(Duration::from_secs(30)).await.unwrap();
     }
 
-    /// Returns when writes have been acknowledged.
+    /// Starts an endless upload in the background, and returns once its first writes are acknowledged.
     async fn upload_for_ever(&self, node: usize) {
         let raw = self.uploading.raw.clone();
         let handle = self.uploading.create(&format!("/endless{node}")).await.unwrap();
@@ -69,12 +70,13 @@ impl Crowd {
         [&self.stalled.valve, &self.uploading.valve, &self.idle.valve, &self.bare.valve]
     }
 
-    /// Captures the state of the client sockets at the reply.
+    /// Returns the state of the four client sockets. Call this as soon as the command that revokes access has returned.
     fn at_the_answer(&self, now: &Connections) -> [AtAnswer; 4] {
         self.valves().map(|valve| AtAnswer { closed: now.closed(valve), arrived: valve.arrived().unwrap() })
     }
 
-    /// Asserts that every connection, and so every channel, was reset before the reply, and that no byte came later.
+    /// Asserts that all four connections were reset before the command that revokes access returned, and that no byte
+    /// arrived later.
     async fn is_cut(&self, answered: [AtAnswer; 4], what: &str) {
         for (at, which) in answered.iter().zip(WHICH) {
             assert!(at.closed, "broken promise P3: {what}: the {which} connection was still there at the answer");
@@ -94,14 +96,15 @@ impl Crowd {
 
 const WHICH: [&str; 4] = ["stalled", "uploading", "idle", "bare"];
 
-/// A client's end of a connection when a command had answered.
+/// The state of a client's socket at the moment when the command that revokes access returned.
 #[derive(Clone, Copy)]
 struct AtAnswer {
     closed: bool,
     arrived: u64,
 }
 
-/// Runs a command through node 2 while the user has a crowd on each node.
+/// Creates a user with four connections to each node, and runs the command `verb` through node 2. Asserts that all
+/// connections were reset before the command returned.
 async fn cuts_everything(lab: &Lab, user: &str, verb: &[&str]) {
     lab.user(user, 0, 0, 0).await.unwrap();
     lab.seed(user, "big", 16 * MIB).unwrap();
@@ -212,10 +215,11 @@ async fn a_kick_and_a_lowered_limit_end_just_the_sessions_concerned() {
     );
 }
 
-/// The ways to take something away from a user.
+/// The names of the test cases. Each is a different admin change that must end a user's session.
 const WAYS: [&str; 9] = ["fewer", "status", "password", "key", "kick", "quota", "rights", "owner", "gone"];
 
-/// A user with a session on the node that will be frozen, and two commands that must both name that node.
+/// A test case with a session on a node that will be frozen, and two admin commands. Both commands must report that
+/// this node has not confirmed the revocation.
 struct Case {
     way: &'static str,
     commands: [String; 2],
@@ -277,7 +281,8 @@ impl Case {
         Case { way, commands, cut, _older }
     }
 
-    /// Runs both commands. Returns false if the frozen node's epoch ended first, since the case then shows nothing.
+    /// Runs both commands, and asserts that each reports the frozen node as unconfirmed. Returns `false` if that node's
+    /// lease expired first, which makes the case inconclusive.
     async fn is_named(&self, lab: &Lab, through: usize, frozen: usize, since: u64) -> bool {
         for (turn, line) in self.commands.iter().enumerate() {
             let (ok, text) = lab.cli(through, &Vec::from_iter(line.split(' '))).await.unwrap();
@@ -292,8 +297,10 @@ impl Case {
     }
 }
 
-/// A frozen node confirms nothing, and its sessions may last until its lease ends. So a repeated command must name it
-/// too. On a slow machine, cases that do not fit into one lease get another round.
+/// Revokes sessions on a frozen node, where they may last until its lease expires. Until then, even a repeated command
+/// must report that the node has not confirmed the revocation.
+///
+/// On a slow machine, cases that do not finish before the lease expires are retried.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_node_is_named_by_each_answer_until_its_lease_is_over() {
     let lab = Lab::start(3).await.unwrap();

@@ -11,7 +11,7 @@ use flotilla_jepsen::rest::Rest;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
-/// A lab node that runs as our child, with a socket that stands in for systemd.
+/// A node that runs as a child process of the test, with a socket that receives its systemd notifications.
 struct Service {
     process: Child,
     told: UnixDatagram,
@@ -19,7 +19,7 @@ struct Service {
 }
 
 impl Service {
-    /// Takes over the one node of a lab.
+    /// Kills node 1 of the test cluster, and starts it again with the environment that systemd would give it.
     async fn take_over(lab: &mut Lab) -> Service {
         lab.kill(1).unwrap();
         lab.gone(1).await.unwrap();
@@ -73,7 +73,7 @@ impl Service {
     }
 }
 
-/// The last line of a node's log that has this sender.
+/// Returns the last JSON line of a node's log whose `sender` field has the given value.
 fn last_line(lab: &Lab, log: &Path, sender: &str) -> serde_json::Value {
     let text = std::fs::read_to_string(log).unwrap_or_default();
     let mut lines = text.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());

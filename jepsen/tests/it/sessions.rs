@@ -1,4 +1,4 @@
-//! Scripted tests of promise P1 (sessions) with one slot and three nodes.
+//! Tests that a limit of one session per user holds across three nodes (promise P1).
 
 use flotilla_jepsen::client::{Sftp, SshLoginError};
 use flotilla_jepsen::lab::Lab;

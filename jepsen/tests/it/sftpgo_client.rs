@@ -1,4 +1,4 @@
-//! SFTPGo's client from PyPI drives two nodes, unchanged.
+//! Tests that the unmodified `sftpgo-client` package from PyPI works against the REST API of two different nodes.
 
 use std::path::{Path, PathBuf};
 

@@ -15,11 +15,11 @@ use flotilla_jepsen::disk::Disk;
 use flotilla_jepsen::disk::share::{Client, ShareMount};
 use flotilla_vfs::{LocalOptions, LocalStorage, Marker, NoGuard, Root, Storage};
 
-/// Longer than any test takes.
+/// A cache lifetime that is longer than any test, so that cached entries never expire.
 const FOR_LONG: Duration = Duration::from_secs(600);
 const MIB: u64 = 1 << 20;
 
-/// A share with its clients. If it cannot be mounted, the test fails instead of being skipped.
+/// A network share that is mounted once per client. If it cannot be mounted, the test fails instead of being skipped.
 struct Share {
     /// Each client's path to the share.
     paths: Vec<PathBuf>,
@@ -50,7 +50,7 @@ impl Share {
         Share { paths: mounts.iter().map(|mount| mount.join(name)).collect(), lines: Vec::new(), _folder: folder }
     }
 
-    /// Nodes are numbered from 1.
+    /// Returns the path at which a node has mounted the share. Nodes are numbered from 1.
     fn path(&self, node: usize) -> PathBuf {
         self.paths[node - 1].clone()
     }
@@ -59,7 +59,7 @@ impl Share {
         LocalStorage::open("files", self.path(node), LocalOptions::default()).await.unwrap()
     }
 
-    /// The storage as each client sees it, with its marker.
+    /// Opens the share as a storage through each mount, and writes the marker file that identifies the storage.
     async fn storages(&self) -> Vec<Arc<dyn Storage>> {
         let mut storages = Vec::new();
         for node in 1..=self.paths.len() {
@@ -71,12 +71,13 @@ impl Share {
     }
 }
 
-/// Returns a caching client. With `plain` it has only the features of NFS, and otherwise those of a local file system.
+/// Returns the settings of a mount that caches names and attributes for the whole test. With `plain`, the mount rejects
+/// `RENAME_EXCHANGE` and `RENAME_NOREPLACE`, as NFS does.
 fn remembering(plain: bool) -> Client {
     Client { believes: FOR_LONG, plain, ..Client::default() }
 }
 
-/// Uploads `size` bytes as a session does. Returns the bytes credited for a replaced file.
+/// Uploads `size` bytes as a session does. If that replaces a file and frees its quota, returns the freed bytes.
 async fn upload(root: &Arc<dyn Root>, path: &str, size: usize, epoch: u64) -> Option<u64> {
     let guard = NoGuard::shared();
     let staged = root.stage(path.as_bytes(), 0o644, epoch, &guard).await.unwrap();

@@ -1,7 +1,7 @@
-//! Tests that slots on a killed node are freed.
+//! Tests that sessions on a killed node stop counting against the user's session limit.
 //!
-//! Clients request one such slot through all other nodes, from before the kill until they get it. Another test frees
-//! the newest slots of a user with more sessions than a refusal lists.
+//! In one test, clients keep trying to log in through the other nodes, from before the kill until one succeeds. In
+//! another, the user has so many sessions that the error for a refused login does not list the dead ones.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,8 @@ use tokio::sync::watch;
 
 use crate::order;
 
-/// The earliest end of a lease after the kill: TTL(1 - ρ) = 5.94 s after a renewal that is at most 1.5 s old.
+/// The minimum time from killing a node until its lease ends. A lease lasts 5.94 s (6 s less 1 % for clock drift) from
+/// its last renewal, which is at most 1.5 s old.
 const NO_LEASE_YET: Duration = Duration::from_millis(4_440);
 /// The number of clients per node.
 const ASKERS: usize = 2;
@@ -28,7 +29,7 @@ struct Attempt {
     outcome: Result<Sftp, String>,
 }
 
-/// Retries logins until any client has the slot, and publishes the number of refusals.
+/// Retries logins until this client or another one succeeds, and counts the failures in `refused`.
 async fn ask(port: u16, refused: watch::Sender<usize>, over: Arc<AtomicBool>) -> Vec<Attempt> {
     let mut attempts = Vec::new();
     while !over.load(Ordering::Acquire) {
@@ -49,7 +50,8 @@ async fn ask(port: u16, refused: watch::Sender<usize>, over: Arc<AtomicBool>) ->
     attempts
 }
 
-/// Kills the slot holder's node and optionally restarts it. Returns the next session and its delay after the kill.
+/// Opens the user's only allowed session on node `victim`, and kills that node while other clients keep trying to log
+/// in. Optionally restarts the node. Returns the next session and its delay after the kill.
 async fn asked_all_the_time(lab: &mut Lab, victim: usize, restart: bool) -> (Sftp, Duration) {
     let rest = lab.rest(victim % 3 + 1).unwrap();
     let since = order::last_number(&rest).await;
@@ -131,7 +133,10 @@ async fn further_channel(sftp: &Sftp) -> bool {
     }
 }
 
-/// A refusal lists only the oldest sessions, but all of them are probed.
+/// A user is at the limit of 20 sessions when the node with the newest four is killed. New sessions must wait for the
+/// dead ones to end, instead of being refused.
+///
+/// The error for a refused login lists only the oldest sessions, but the server must check all of them for liveness.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_newest_four_of_twenty_sessions_are_on_a_killed_node_and_the_next_ones_wait_for_their_slots() {
     let mut lab = Lab::start(3).await.unwrap();

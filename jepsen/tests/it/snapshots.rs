@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// A node that misses a few dozen entries gets a snapshot instead of them.
+/// Settings that purge the Raft log so early that a node which misses a few dozen entries needs a snapshot.
 const PURGES: &str = "[raft]\nsnapshot_entries = 10\nkeep_entries = 1\n";
 const MIB: u64 = 1 << 20;
 const SOON: Duration = Duration::from_secs(20);
@@ -106,7 +106,7 @@ async fn relay(listener: TcpListener, node: u16, offset: Arc<OnceLock<u16>>, ope
     }
 }
 
-/// Users with 8 KB of text each, for a snapshot of several chunks.
+/// Creates `count` users with 8 KB of text each, so that a snapshot takes several chunks.
 async fn large_users(lab: &Lab, count: usize) {
     let rest = lab.rest(1).unwrap();
     let text = "x".repeat(4_000);
@@ -124,12 +124,13 @@ async fn large_users(lab: &Lab, count: usize) {
     );
 }
 
-/// How many recalls node 1 has answered.
+/// Returns how often node 1 has answered the cluster's request to give back unused reserved quota.
 async fn recalls(lab: &Lab) -> f64 {
     lab.rest(1).unwrap().metric("flotilla_quota_commands_total", "\"answer\"").await.unwrap()
 }
 
-/// Commits until the leader has purged an entry, and no longer: the lease of the absent node runs meanwhile.
+/// Commits changes until the leader has purged the log entry `index`. It stops as early as possible, because the
+/// isolated node's lease is running out meanwhile.
 async fn purge(lab: &Lab, index: u64) {
     let leader = lab.leader().await.unwrap();
     for batch in 0..100 {
@@ -141,7 +142,8 @@ async fn purge(lab: &Lab, index: u64) {
     panic!("entry {index} was never purged\n{}", lab.log_tails());
 }
 
-/// Isolates the node once. Returns whether it kept its lease, which a busy machine may prevent.
+/// Isolates node 3 until it needs a snapshot, and checks that it then acts on the changes that it missed. Returns
+/// `false` if its lease expired meanwhile, which can happen on a busy machine.
 async fn away(lab: &Lab, ways: &PeerRelays, round: usize) -> bool {
     let [disabled, stays, lender] = ["disabled", "stays", "lender"].map(|name| format!("{name}{round}"));
     lab.user(&disabled, 0, 0, 0).await.unwrap();

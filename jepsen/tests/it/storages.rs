@@ -6,7 +6,8 @@ use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::lab::Lab;
 
 const MIB: u64 = 1 << 20;
-/// A generous timeout. Markers are checked every 1.5 s.
+/// A generous timeout for a node to notice a change of its storage. Nodes check the file that identifies a storage
+/// every 1.5 s.
 const SOON: Duration = Duration::from_secs(15);
 
 async fn refused(lab: &Lab, node: usize, why: &str) {
@@ -99,7 +100,8 @@ async fn a_full_disk_under_the_files_fails_uploads_clearly_and_is_over_when_room
     counted(&lab, "roomy", 16 * MIB, 4).await;
 }
 
-/// Waits until the usage matches, because settlements are batched.
+/// Waits until the user's quota usage equals `bytes` and `files`. The figures lag, because nodes report usage in
+/// batches.
 async fn counted(lab: &Lab, user: &str, bytes: u64, files: u64) {
     lab.until(SOON, &format!("{bytes} bytes in {files} files are counted"), async || {
         let (_, user) = lab.rest(1)?.get(&format!("/api/v2/users/{user}")).await?;

@@ -55,7 +55,7 @@ impl Follower {
     }
 }
 
-/// Exit code, standard output, standard error.
+/// Runs a `flotilla` command against node 1, and returns its exit code, stdout and stderr.
 async fn run(lab: &Lab, words: &[&str]) -> (i32, String, String) {
     let done = timeout(SOON, flotilla(lab, 1, words).output()).await.expect("it ends").unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();

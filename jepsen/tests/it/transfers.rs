@@ -6,13 +6,13 @@ use flotilla_jepsen::lab::{Lab, Sshd, binary};
 
 const SOON: Duration = Duration::from_secs(30);
 
-/// Runs a script, or with `call` one of its functions.
+/// Sources `transfers/{script}.sh`, runs the shell command `call` if it is not empty, and returns the output.
 async fn play(lab: &Lab, script: &str, call: &str) -> String {
     let script = format!("HERE='{}/tests/it/transfers'; . \"$HERE/{script}.sh\"; {call}", env!("CARGO_MANIFEST_DIR"));
     lab.shell(&script).await.unwrap_or_else(|error| panic!("{error:#}"))
 }
 
-/// Starts a node anew with these settings, in which `LAB` is the lab's folder.
+/// Restarts a node with the extra settings in `toml`. The text `LAB` in them is replaced by the test cluster's folder.
 async fn configure(lab: &mut Lab, node: usize, toml: &str) {
     let folder = lab.folder().join(format!("node{node}/conf.d"));
     std::fs::create_dir_all(&folder).unwrap();
@@ -22,7 +22,8 @@ async fn configure(lab: &mut Lab, node: usize, toml: &str) {
     lab.until_ready(SOON).await.unwrap();
 }
 
-/// `FLOTILLA_ROUNDS` rounds, in each of which every client is cut twice.
+/// Interrupts uploads of real client programs, and checks that resuming through another node stores the right bytes.
+/// Each client is interrupted twice per round, and `FLOTILLA_ROUNDS` sets the number of rounds.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cut_uploads_are_resumed_through_another_node_without_a_wrong_byte() {
     let mut lab = Lab::start(3).await.unwrap();

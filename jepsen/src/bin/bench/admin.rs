@@ -76,7 +76,8 @@ pub async fn calls(lab: &Lab, size: &Size) -> Result<()> {
     Ok(())
 }
 
-/// Lets each client repeat `call` for `time`. The arguments are the client's number and its count of calls so far.
+/// Lets each client repeat `call` for `time`. `call` receives the client's number and how many calls that client has
+/// made.
 async fn run(clients: usize, time: Duration, call: impl AsyncFn(usize, usize) -> bool) -> Times {
     let started = Instant::now();
     let call = &call;

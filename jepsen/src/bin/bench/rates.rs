@@ -10,7 +10,8 @@ use serde_json::json;
 
 use crate::{Size, percentile};
 
-/// Measures key logins against OpenSSH's, and password logins without a baseline. Argon2id makes the latter CPU-bound.
+/// Measures the rate of public-key logins and compares it with OpenSSH's. Also measures Flotilla's password logins,
+/// which are CPU-bound because of Argon2id.
 pub async fn logins(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let key = lab.folder().join("demo.key");
     lab.user("logins", 0, 0, 0).await?;

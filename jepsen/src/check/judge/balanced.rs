@@ -1,4 +1,5 @@
-//! Checks W10: every upload is stored eventually, and none is refused because of leaked slots.
+//! Checks the uploads through a load balancer (workload W10). Every upload must eventually be stored, and no login may
+//! be refused because of leaked session slots.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use crate::check::files;
 use crate::content::ObservedContent;
 use crate::history::{Kind, Operation, Record};
 
-/// The faults in which a node releases all its slots before it exits.
+/// The names of the graceful faults, in which no node exits without first releasing its session slots.
 const ORDERLY: [&str; 3] = ["rolling", "drain", "transfer"];
 
 pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {

@@ -1,4 +1,5 @@
-//! Checks W6 and W7: compares streamed and paged events with the requested changes and their repetitions.
+//! Checks that the received events match the requested changes (workload W6), and that a repeated request takes effect
+//! only once (W7).
 
 use std::collections::BTreeMap;
 
@@ -104,12 +105,14 @@ fn change(operation: &Operation, findings: &mut Findings) -> Change {
     }
 }
 
-/// Returns whether an event must come from a recorded change. Only W6 changes folders, and only W1 the `w1-` users.
+/// Returns whether the event with this id must match a change in the history. This holds for folders and for users
+/// named `w1-*`, because the workloads record every change to them.
 fn ours(id: &str) -> bool {
     id.starts_with("folder_") || (id.starts_with("user_") && id.contains(":w1-"))
 }
 
-/// Returns W1's changes, which appear in the same stream. Changes of the same user and kind share an id.
+/// Returns the changes that the users workload (W1) requested, because subscribers receive their events too. Changes of
+/// the same user and kind share an event id.
 fn of_users(operations: &[Operation]) -> Vec<Change> {
     let last = operations.iter().filter(|one| one.f == "W6.change" && text(one, "id") == END);
     // Subscribers may miss changes that ended after this time.

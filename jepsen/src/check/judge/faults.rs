@@ -14,7 +14,7 @@ pub const FAULTS: &str = "run.faults";
 pub struct Disturbance {
     pub name: String,
     pub from: u64,
-    /// When it was undone; `u64::MAX` if the run ended before.
+    /// When the fault was undone or the stall ended, or `u64::MAX` if the run ended first.
     pub to: u64,
     /// When its effects are over, because leases have expired or the cluster has recovered.
     pub settled: u64,
@@ -22,9 +22,10 @@ pub struct Disturbance {
 
 /// How long a fault's effects may last, in nanoseconds.
 const AFTER_FAULT: u64 = 20_000_000_000;
-/// How long effects may last once all nodes are ready after the last fault.
+/// How long the last fault's effects may persist once all nodes are ready again, in nanoseconds.
 const AFTER_RECOVERY: u64 = 3_000_000_000;
-/// How long a stall's effects may last. Only the backlog of work remains.
+/// How long the effects of a stall of the test machine may last, in nanoseconds. The nodes only have to work off their
+/// backlog.
 const AFTER_STALL: u64 = 2_000_000_000;
 
 /// Returns the time at which all nodes were ready after the last fault.
@@ -55,10 +56,10 @@ pub fn disturbances(records: &[Record], operations: &[Operation]) -> Vec<Disturb
         .collect()
 }
 
-/// The counter of pauses in which another session certainly took the frozen session's slot. Only such pauses can expose
-/// a mistimed lease check.
+/// The name of the counter of node freezes during which sessions on other nodes took all of a user's session slots,
+/// including the frozen session's. Only such freezes can expose a node that serves after its lease has expired.
 pub const ALL_TAKEN: &str = "of them while others had all slots";
-/// The name of the fault that [`ALL_TAKEN`] counts.
+/// The name of the fault that freezes a node while it serves a user with a session limit.
 pub const HOLDER: &str = "pause-holder";
 const TAKEOVERS: &str = "pauses of a slot holder while another served";
 
@@ -117,9 +118,9 @@ fn unnoticed(restart: &Value) -> bool {
     same || restart["down_ms"].as_u64().is_some_and(|down| down < ELECTION_MS)
 }
 
-/// Checks that a node that refuses its damaged files gives the reason.
+/// Checks how a node reacted to flipped bits in its files. If it exited, its error message must mention the damage.
 ///
-/// The other rules cover harmless damage, and nodes that their peers refuse.
+/// Other checks cover a node that keeps running, whether it is unharmed or rejected by its peers.
 fn flipped(operation: &Operation, findings: &mut Findings) {
     let said = operation.answer["said"].as_str().unwrap_or_default();
     let refused = operation.answer["refused"] == true;

@@ -1,7 +1,7 @@
-//! Checks the files that W5 writes in parts.
+//! Checks the files that workload W5 writes in place, one chunk at a time.
 //!
-//! Data must persist once its sync or close is acknowledged, even through a power cut. A resumed file must hold its
-//! parts in order.
+//! Data must persist once its sync or close is acknowledged, even through a power cut. A file that a later session
+//! resumed must hold its chunks in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 

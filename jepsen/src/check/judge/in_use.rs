@@ -1,4 +1,5 @@
-//! Counts the situations that W4 must cover: scans of accounts in use, and in-place changes through several nodes.
+//! Counts the situations that the quota workload (W4) must cover: quota scans while the user is logged in, and
+//! concurrent changes to one file through several nodes.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +7,12 @@ use super::text;
 use crate::check::Findings;
 use crate::history::{Operation, Record};
 
-/// The counter of scans that committed while the account had a session. Only these exercise the live scan's barrier.
+/// The name of the counter of quota scans that finished while the user had a session. Only these test how a scan
+/// synchronizes with nodes that are writing.
 pub const SCANNED: &str = "scans committed of accounts in use";
-/// The counter of concurrent changes to one shared name through two nodes.
+/// The name of the counter of concurrent changes to the same file through two different nodes.
 pub const CONCURRENT_CHANGES: &str = "changes of one name that met, through two nodes";
-/// The kinds of change to a shared name. A run must include each.
+/// The ways in which clients change a file that they all write to. A run must include each.
 pub const CHANGE_KINDS: [&str; 6] = ["put", "write", "append", "resize", "rename-over", "remove"];
 
 pub(super) fn count(records: &[Record], operations: &[Operation], findings: &mut Findings) {

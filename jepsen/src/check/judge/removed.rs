@@ -1,4 +1,6 @@
-//! Checks W8: a running node serves nothing after the reply to its removal, which waits for its lease to end.
+//! Checks that a node which is removed from the cluster but keeps running serves no more requests (workload W8).
+//!
+//! This applies from the reply to the removal command, because that command waits for the node's lease to end.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Extracts W3's revocations and operations from a history, and checks them.
+//! Extracts the operations of the revocation workload (W3) from a history, and checks them.
 
 use super::faults::{Disturbance, disturbances, disturbed};
 use super::text;
@@ -8,7 +8,8 @@ use crate::history::{Operation, Record};
 
 /// The kinds of revocation. A run must include each.
 pub const REVOCATION_KINDS: [&str; 7] = ["disable", "delete", "password", "key", "permissions", "limit", "kick"];
-/// The counter of stalled readers that were checked for bytes arriving after the reply.
+/// The name of the counter of stalled downloads that were checked for bytes arriving after a revocation was
+/// acknowledged.
 pub const READERS: &str = "stalled readers judged";
 
 pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
@@ -47,9 +48,9 @@ pub(super) fn of(records: &[Record], operations: &[Operation]) -> Findings {
     findings
 }
 
-/// Checks the bytes that stalled readers received after the reply.
+/// Checks that clients with a stalled download received no more bytes after their revocation was acknowledged.
 ///
-/// Skips readers that a fault affected, because the kernel still delivers the queued data of a killed or frozen
+/// Skips downloads that overlapped a fault, because the kernel still delivers the queued data of a killed or frozen
 /// process.
 fn stalled(records: &[Record], revocations: &[Revocation], faults: &[Disturbance], findings: &mut Findings) {
     for record in records.iter().filter(|record| record.f == "W3.received") {

@@ -1,4 +1,4 @@
-//! Extracts W2's sessions, refusals and limits from a history, and checks them.
+//! Extracts the sessions, refused logins and limits of the session-limit workload (W2) from a history, and checks them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +10,14 @@ use crate::history::{Kind, Operation, Record};
 
 /// How long a slot may stay taken after a clean disconnect, while the close is in flight. In nanoseconds.
 const CLOSE_GRACE: u64 = 1_000_000_000;
-/// How long a slot may stay taken after a dropped connection or a fault. This covers the lease, the probe and the wait.
+/// How long a session may still count against the user's limit after a dropped connection or a fault, in nanoseconds.
+/// This allows for the node's lease to expire, and for the dead connection to be probed and time out.
 const LOST_GRACE: u64 = 20_000_000_000;
-/// Like [`LOST_GRACE`], once all nodes are ready. No old lease remains then, so the connection is only probed and
-/// closed.
+/// How long a dropped session may still count against the user's limit once all nodes have recovered, in nanoseconds.
+/// It is shorter than [`LOST_GRACE`], because no dead node's lease has to expire first.
 const RECOVERED_GRACE: u64 = 8_000_000_000;
 
-/// The observations of one user.
+/// One user's session limits, sessions and refused logins in a history.
 #[derive(Default)]
 struct User {
     limits: Vec<Limit>,

@@ -12,7 +12,8 @@ use crate::history::{Kind, Operation, Record};
 use crate::stall::STALL;
 use crate::workload::quota::MAX_PROBE_BYTES;
 
-/// The maximum time from the reply until a removed or failed upload is credited, without faults. In nanoseconds.
+/// How long a removed file or a failed upload may still count against the quota after the server's reply, in
+/// nanoseconds. This assumes that no fault occurs.
 const CREDIT_DELAY: u64 = 1_000_000_000;
 /// The maximum time for a session to end after its client has left.
 const SESSION_END_DELAY: u64 = 5_000_000_000;
@@ -85,7 +86,8 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
     findings
 }
 
-/// Returns the uploads to a name that another upload also used. In-place changes have no known size.
+/// Returns the user's uploads that may have replaced a file, because another write used the same path. The history has
+/// no sizes for files that are changed in place, so those count as unbounded.
 fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Overlap> {
     let mut faults = disturbances(records, operations);
     faults.sort_by_key(|fault| fault.from);
@@ -107,11 +109,11 @@ fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Ove
     by_name.values().flat_map(|rivals| rivals.iter().filter_map(|put| overlap(put, rivals))).collect()
 }
 
-/// Returns the periods in which a power cut of the storage may have restored staged files.
+/// Returns the periods after power cuts of the storage in which the user's files may legally exceed the quota.
 ///
-/// A staged file that was unlinked without a sync can reappear after its quota was reused. The next change of the
-/// account removes it (protocol rule 8.5). So a period ends with the first such change after every node has replied
-/// again, which shows that the old epochs are over.
+/// A temporary file that was deleted without a sync can reappear after its quota was reused. The user's next write
+/// removes it, once the leases from before the power cut have ended (protocol rule 8.5). So a period ends with the
+/// user's first write after every node has replied again.
 fn unswept(user: &str, operations: &[Operation]) -> Vec<(u64, u64)> {
     let answered = |one: &&Operation| one.f.starts_with("W4.") && one.is_ok();
     let changes = |one: &&Operation| {
@@ -160,20 +162,21 @@ impl Unit {
     fn of(self, quota: Quota) -> u64 {
         if self == Unit::Bytes { quota.bytes } else { quota.files }
     }
-    /// Returns the amount that an upload uses.
+    /// Returns how much quota an upload uses in this unit: its size in bytes, or one file.
     fn taken(self, put: &Operation) -> u64 {
         if self == Unit::Bytes { put.asked["size"].as_u64().unwrap_or(0) } else { 1 }
     }
-    /// Returns the amount that the suite's probe for the account's folder may use.
+    /// Returns the most quota that the test harness itself uses in this unit. It starts one upload to locate the user's
+    /// folder for temporary files.
     fn probe(self) -> u64 {
         if self == Unit::Bytes { MAX_PROBE_BYTES } else { 1 }
     }
 }
 
-/// Returns the quota refusals that can be checked, each with an upper bound on the usage at that time.
+/// Returns the uploads that were refused for lack of quota, each with an upper bound on the usage at that time.
 ///
-/// These are the refusals before the first fault or scan, and those after the account was seen empty and idle. In
-/// between, dead epochs may hold quota until a scan, and a scan during renames may over-count.
+/// Skips the refusals from the first fault or quota scan until the user's home is seen empty and idle. The usage has no
+/// known bound in that period: quota may still be reserved for dead nodes, and a scan during renames may over-count.
 fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]) -> Vec<Refusal> {
     let empty = records.iter().filter(|one| one.f == "W4.calm" && one.value["user"] == user).map(|one| one.time);
     let empty: Vec<u64> = empty.collect();

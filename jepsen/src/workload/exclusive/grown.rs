@@ -64,7 +64,7 @@ impl Files {
     }
 }
 
-/// A client's session, with its process and node for the history.
+/// A client's SFTP session, with the process number and node under which its operations are recorded.
 pub(super) struct Writer<'a> {
     pub world: &'a World,
     pub process: u64,
@@ -128,7 +128,8 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Opens or creates the file. If it was never synced, a lost session may have created it or a power cut removed it.
+    /// Opens the file for writing. If it is missing and was never synced, creates it. Such a file may or may not exist,
+    /// because an earlier session may have created it and a power cut may have removed it.
     async fn open(&self, file: &File) -> Result<String, Error> {
         let open = async |flags| self.session.raw.open(file.path(), flags, FileAttributes::empty()).await;
         match open(OpenFlags::WRITE).await {
@@ -170,7 +171,8 @@ fn ended<A>(open: crate::history::OpenOperation, answer: &Result<A, Error>) {
     };
 }
 
-/// Reads this node's share of all files that were ever synced.
+/// Reads back the files that were ever synced, and records how much of each is intact. The files are divided among the
+/// nodes, and this call reads those of `writer`'s node.
 pub(super) async fn read_all(writer: &Writer<'_>) -> Result<()> {
     let records = writer.world.recorder.records();
     let mut files = std::collections::BTreeMap::new();

@@ -1,4 +1,4 @@
-//! Uploads that are interrupted, and resumed through any node at the length that it reports.
+//! A client that interrupts its uploads and resumes them through any node, at the file size that the node reports.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::{Client, PRIVATE_FOLDER, STEP, World, ssh};
 use crate::content::content;
 
-/// How long an upload stays open before it is interrupted. This is long enough for it to be retained.
+/// How long an upload stays open before it is interrupted. This is long enough for the server to keep it for resuming.
 const OPEN_TIME: Duration = Duration::from_millis(1_500);
 const SESSIONS: usize = 6;
 
@@ -67,8 +67,10 @@ async fn resume(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool
     Ok(from)
 }
 
-/// Removes retained partial uploads, which are listed but have no name on the storage. They would otherwise be evicted
-/// for the final upload that must be refused.
+/// Removes the interrupted uploads that the server keeps for resuming. They appear in SFTP listings, but not in the
+/// user's folder on the storage.
+///
+/// A later check expects an upload to exceed the quota, and the server would evict these files to make it fit.
 pub(super) async fn remove_kept(world: &World, user: &str) -> Result<()> {
     let session = crate::workload::login_after_recovery(world, 1, user).await?;
     for folder in ["", PRIVATE_FOLDER] {

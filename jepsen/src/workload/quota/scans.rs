@@ -1,4 +1,4 @@
-//! Requests scans of accounts in use, and polls until their results are committed.
+//! Requests quota scans while the users are active, and polls until the results are committed.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ const SCAN_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ADMIN: Duration = Duration::from_secs(2);
 
-/// Requests scans from the first fault to the end of the final calm phase, in which they must complete.
+/// Keeps requesting quota scans for the user, from the start of the faults until the run stops. Scans must complete in
+/// the final, fault-free phase.
 pub(super) async fn scan(world: &World, user: &'static str) {
     let (mut random, process) = (world.random(4_800), world.recorder.process());
     while !world.stopping() {

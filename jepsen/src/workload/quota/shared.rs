@@ -16,8 +16,8 @@ pub(super) const USER: &str = "w4-shared";
 
 const NAMES: u64 = 4;
 const MAX_FILE_BYTES: u64 = 200_000;
-/// The length of the alternating periods with and without renames and resizes, in nanoseconds. A scan is exact only
-/// while no file is renamed or shortened.
+/// The length of the alternating periods with and without renames and resizes, in nanoseconds. The periods without them
+/// let a quota scan get an exact result.
 const TURN: u64 = 4_000_000_000;
 
 pub(super) async fn one_client(world: &World, number: u64) {
@@ -42,7 +42,8 @@ pub(super) async fn one_client(world: &World, number: u64) {
 }
 
 impl Client<'_> {
-    /// Makes one random change. `sources` holds the private files that are yet to be renamed over a shared name.
+    /// Makes one random change to a file that all clients write to. `sources` lists the files that this client has
+    /// uploaded in order to rename them over such a file.
     async fn change_shared(&mut self, session: &Sftp, sources: &mut Vec<String>) -> ChangeOutcome {
         let path = format!("/s{}", self.random.random_range(0..NAMES));
         let (size, at) = (self.random.random_range(0..MAX_FILE_BYTES), self.random.random_range(0..MAX_FILE_BYTES));

@@ -21,7 +21,7 @@ const PARTS: usize = 128;
 const STEP: Duration = Duration::from_secs(5);
 /// The time without progress after which the buffers are full, or the node is gone.
 const STILL: Duration = Duration::from_millis(100);
-/// How long it reads after the reply.
+/// How long the client reads from its socket after the revocation is acknowledged.
 const READS: Duration = Duration::from_millis(500);
 
 pub(super) struct Reader {
@@ -72,7 +72,7 @@ impl Reader {
         }
     }
 
-    /// Resumes reading and records the bytes that arrive. Call this directly after the reply.
+    /// Resumes reading and records the bytes that arrive. Call this as soon as the revocation is acknowledged.
     pub async fn go_on(self, world: &World, user: &str) {
         let at_reply = self.arrived();
         self.sftp.valve.open();

@@ -74,7 +74,8 @@ impl Client<'_> {
     }
 }
 
-/// Converts a definite refusal because of the record's state into a reply.
+/// Converts the gRPC errors for a missing user, an existing user and a stale revision into ordinary replies, if the
+/// call certainly had no effect. All other failures stay errors.
 fn classify_failure(refused: GrpcFailure) -> Result<UserReply, AdminCallError> {
     match refused.code {
         Code::NotFound if refused.definite => Ok(UserReply::Absent { index: refused.index }),

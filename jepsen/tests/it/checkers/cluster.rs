@@ -44,7 +44,8 @@ fn terms_and_applied_indices_do_not_go_back() {
     assert_eq!(found(vec![view(1, 1, 1, 5, "a"), view(1, 1, 1, 4, "b")]), ["C-applied"]);
 }
 
-/// The records have times 0, 1 and 2. Index 5 was reported at time 1, and index 4 was requested at time 1 or 2.
+/// A node reports the applied index 5 and then 4. This is legal if the two status requests overlapped, and a violation
+/// if the second began after the first was answered.
 #[test]
 fn answers_that_overlap_may_come_in_any_order() {
     let last = |asked_ns| {
@@ -72,7 +73,8 @@ fn resources(node: u64, descriptors: u64, resident_kib: u64) -> (&'static str, V
     (RESOURCES, json!(Resources { node, start: 1, descriptors, resident_kib }))
 }
 
-/// The figures model a leak of 0.9 GB by 600 logins, in nodes that start at about 75 MB.
+/// The checker accepts a node that grows from 75 MB to 250 MB, and reports one that grows to 900 MB. The latter models
+/// a leak over 600 logins.
 #[test]
 fn memory_that_is_not_given_back_is_found() {
     let with = |after_kib| found(vec![resources(1, 50, 75_000), resources(2, 50, 80_000), resources(1, 50, after_kib)]);

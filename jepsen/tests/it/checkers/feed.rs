@@ -73,7 +73,8 @@ fn an_event_that_nobody_asked_for_is_found() {
     assert!(found(&events("another's"), &changes(), 4).is_empty(), "what others may have done says nothing");
 }
 
-/// These changes to one record have indistinguishable events.
+/// Two acknowledged changes and an unanswered one have identical events. The checker must accept two or three such
+/// events, and reject one or four.
 #[test]
 fn changes_of_one_name_have_as_many_events_as_there_were_changes() {
     let events = |times: u64| [seen(0, &(1..=times).map(|number| (number, "u")).collect::<Vec<_>>())];

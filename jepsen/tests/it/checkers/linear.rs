@@ -4,7 +4,7 @@ use flotilla_jepsen::check::linear::{Budget, Call, Model, Verdict, check};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-/// A register with compare-and-set, and the answers that it gave.
+/// The sequential model of a register with read, write and compare-and-set.
 struct Register;
 
 #[derive(Clone, Debug)]
@@ -33,7 +33,8 @@ impl Model for Register {
     }
 }
 
-/// Tries every order of the answered calls with every subset of the open ones. Returns whether one is linearizable.
+/// Returns whether the history is linearizable, by trying every order of the answered calls together with every subset
+/// of the unanswered ones.
 fn brute_force(calls: &[Call<Op>]) -> bool {
     let open: Vec<usize> = (0..calls.len()).filter(|at| calls[*at].returned == u64::MAX).collect();
     (0u32..1 << open.len()).any(|subset| {

@@ -1,4 +1,5 @@
-//! Tests the secondary rules of W1, W3, W4 and W5 on whole histories that break them or are vacuous.
+//! Tests the secondary checks of the user, revocation, quota and single-session workloads. The histories either break a
+//! rule, or exercise too little to be valid.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::judge::check_history;
@@ -82,7 +83,8 @@ fn names_must_be_changed_where_they_lie_through_two_nodes_at_once() {
     assert!(!lacks(&with([1, 2]), "shared names: append") && lacks(&with([1, 2]), "shared names: rename-over"));
 }
 
-/// A user with a limit of five files is refused an upload.
+/// A user with a quota of five files is refused an upload. That is a violation if one file is stored, but not if four
+/// are, because the test harness's own upload may be the fifth.
 #[test]
 fn a_refusal_for_want_of_files_is_judged() {
     let with = |stored: u64| {

@@ -34,7 +34,7 @@ fn compared(recorder: &Recorder) {
     }
 }
 
-/// Two sessions of a user with one slot that serve at the same time.
+/// Records two sessions that work at the same time, although their user is limited to one.
 fn doubled(recorder: &Recorder) {
     recorder.observe("W2.limit", json!({"user": "u", "max_sessions": 1}));
     let (one, two) = (recorder.process(), recorder.process());

@@ -1,4 +1,4 @@
-//! Tests the revocation checker with operations that are acknowledged after the reply.
+//! Tests the revocation checker with operations that succeed after a revocation was acknowledged.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::revocation::{AcknowledgedOp, LateBytes, Revocation, check, received};
@@ -58,7 +58,8 @@ fn a_reply_over_a_second_is_excused_only_by_a_fault() {
     assert!(slow(SECOND + 1, true).is_empty());
 }
 
-/// Returns the rules that are violated if `sessions` and a new login are served after the reply.
+/// Returns the rules that are violated if `sessions` and a new login are still served after `revocation` was
+/// acknowledged.
 fn goes_on(revocation: Revocation, sessions: &[u64]) -> Vec<&'static str> {
     let one = |session, login| AcknowledgedOp { user: "u".into(), node: 1, session, invoked: 11 * SECOND, login };
     let mut all: Vec<AcknowledgedOp> = sessions.iter().map(|session| one(*session, false)).collect();

@@ -1,4 +1,4 @@
-//! Tests the slot checker with excess sessions and needless refusals.
+//! Tests that the session-limit checker finds sessions over the limit, and logins that were refused below it.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::slots::{Limit, Refusal, Session, safe, spurious};

@@ -1,4 +1,5 @@
-//! Tests that a cut in the loopback switch holds back one direction until it ends.
+//! Tests that a partition simulated by the loopback relays holds back one direction of traffic, and delivers it once
+//! the partition heals.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Tests the checks of events, repeated requests, exclusive uploads and balanced uploads on whole histories.
+//! Tests the checkers on complete histories of events, repeated requests, uploads by one session at a time, and uploads
+//! through a load balancer.
 
 use flotilla_jepsen::check::Findings;
 use flotilla_jepsen::check::judge::check_history;
@@ -74,7 +75,8 @@ fn a_stream_in_order_passes_and_one_that_repeats_or_leaves_out_does_not() {
     assert_eq!(with(&[(1, A), (2, "folder_updated:a=3"), (3, END)]), ["E-equal", "E-reliable", "E-phantom"]);
 }
 
-/// W1 runs concurrently with W6, and its changes appear in the same stream.
+/// The event stream also carries the changes of the users workload (W1). The checker must report missing, duplicate and
+/// unrequested events for those too.
 #[test]
 fn events_of_users_are_traced_to_the_changes_that_w1_asked_for() {
     let with = |events: &[&str]| {
@@ -117,7 +119,8 @@ fn a_request_that_is_taken_twice_or_answered_differently_is_found() {
     assert_eq!(rules(&history.of("W6")), ["I-once", "I-same"]);
 }
 
-/// A read returns a lost session's upload after a newer upload was acknowledged.
+/// A read returns an older, unanswered upload after a newer one was acknowledged. This is a violation only if the user
+/// is limited to one session, because otherwise either upload may have been the last.
 #[test]
 fn a_late_publish_of_an_earlier_session_is_found_only_where_sessions_exclude_each_other() {
     let with = |workload: &str, saw: u64| {
@@ -153,7 +156,8 @@ fn an_upload_that_never_succeeds_and_a_slot_left_behind_are_found() {
     assert_eq!(with("kill", 0, false), ["D-failed"]);
 }
 
-/// No earlier fault can explain a refusal after the recovery.
+/// A login hits the session limit 5 s after a node was killed. This is a violation if the cluster had recovered by
+/// then. Otherwise the dead node's sessions may still count against the limit.
 #[test]
 fn refusals_after_the_recovery_are_judged() {
     let with = |recovered: bool| {

@@ -9,7 +9,8 @@ use super::{KEY, Operator, with_verdict};
 
 const PLAN: &str = "import sql --url-file old.url";
 
-/// A table `people` with one user whose password is `secret`, read by the mapping that is suggested for it.
+/// Checks that an import cannot write to the database, and that it reads the columns with the mapping from `--suggest`.
+/// The database must have a table `people` with one user, whose password is `secret`.
 async fn reads_any_type_and_writes_nothing(operator: &Operator, database: &Database) {
     operator.write("old.url", database.url());
     operator.hears(1, &format!("{PLAN} --table nobody"), "people").await;
@@ -26,8 +27,10 @@ async fn reads_any_type_and_writes_nothing(operator: &Operator, database: &Datab
     operator.login(1, "ann", "secret").await.leave().await;
 }
 
-/// Tests the TLS `modes`: off, preferred, required, verified CA and verified name. The query `is_encrypted` selects
-/// "yes" or "no".
+/// Checks the import's database connection in each TLS mode.
+///
+/// `modes` holds the database's names for off, preferred, required, verify CA and verify host name. `is_encrypted` is
+/// an SQL query that returns "yes" if its connection uses TLS, and "no" otherwise.
 async fn speaks_tls(operator: &Operator, database: &Database, modes: [&str; 5], is_encrypted: &str) {
     let plan = format!("{PLAN} --source tls --query \"{is_encrypted}\"");
     let authority = format!("&ssl-ca={}", database.file("ca.pem").display());

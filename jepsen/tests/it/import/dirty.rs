@@ -1,11 +1,13 @@
-//! Imports a dirty table of 1,000 rows. Each row gets a verdict, and none is partly imported.
+//! Imports a table of 1,000 users with many invalid values. Each row must be either imported or refused, never partly
+//! imported.
 
 use serde_json::json;
 
 use super::servers::{Database, Kind};
 use super::{HASH, KEY, Operator, PASSWORD};
 
-/// The defects, each in every twentieth row, with a part of the refusal's reason. `None` means the user is created.
+/// SQL assignments that each put an odd or invalid value into every twentieth row. Each comes with a fragment of the
+/// expected error, or `None` if the user is still imported.
 const DIRT: [(&str, Option<&str>); 20] = [
     ("quota_mb = 5", None),
     ("quota_mb = -1", None),

@@ -14,7 +14,8 @@ fn signal(tool: &Child, signal: Signal) {
 }
 
 impl Operator {
-    /// Runs the command in short bursts until the import's `count` has grown, and leaves it stopped.
+    /// Starts an import command, and returns it suspended with SIGSTOP partway through. The command runs in short
+    /// bursts until the field `count` of `import list` has grown.
     async fn stopped_within(&self, node: usize, words: &str, count: &str) -> Child {
         let counted = async || {
             let run = self.json("import list").await[0].clone();

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{HASH, Operator, PASSWORD, with_verdict};
 
-/// Name, kind, password, hash.
+/// Returns the sample password hashes. Each row holds a username, the kind of hash, the password and the hash.
 fn hashes() -> impl Iterator<Item = Vec<&'static str>> {
     include_str!("../../../../node/auth/tests/it/hashes.tsv").lines().skip(1).map(|line| line.split('\t').collect())
 }
@@ -65,7 +65,8 @@ async fn names_as_they_are_log_in_with_openssh_and_are_administered_everywhere()
     }
 }
 
-/// With the fields that SFTPGo 2.1 writes for the user of its tutorial on OpenSSH's subsystem.
+/// Imports an SFTPGo 2.1 dump, and checks that its user `nicola` can log in. The user comes from SFTPGo's tutorial on
+/// running as an OpenSSH subsystem.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_tutorial_s_dump_loads_both_ways_and_nicola_logs_in() {
     let operator = Operator::of(1).await;

@@ -1,4 +1,5 @@
-//! Each preset on its product's tables, in each database that the product runs on.
+//! Tests the import presets for other products, such as SFTPGo and ProFTPD. Each preset reads its product's tables in
+//! every database that the product supports.
 
 use serde_json::{Value, json};
 
@@ -10,7 +11,8 @@ fn tables(name: &str) -> String {
 }
 
 impl Operator {
-    /// Imports, logs in as `u-KIND`, and undoes the import. Returns the users from before the undo, by name.
+    /// Imports users from the database, checks that exactly `refused` are rejected, logs in as `u-{kind}`, and undoes
+    /// the import. Returns the users from before the undo, by name.
     async fn tries(&self, options: &str, refused: &[&str], kind: &str) -> Value {
         let plan = self
             .json(&format!(
@@ -54,7 +56,7 @@ impl Operator {
         self.run(0, "role remove role1").await;
     }
 
-    /// With the names and types of ProFTPD's own manual.
+    /// Tests the ProFTPD preset on tables with the column names and types from ProFTPD's manual.
     async fn tries_proftpd(&self, database: &Database) {
         let tables = format!(
             "DROP TABLE IF EXISTS users; CREATE TABLE users (userid text, passwd text, uid int, gid int, homedir text, shell text);

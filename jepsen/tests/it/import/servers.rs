@@ -1,4 +1,5 @@
-//! PostgreSQL and MariaDB on loopback, with TLS and a certificate for `localhost`; SQLite in a file.
+//! Temporary databases for the import tests. PostgreSQL and MariaDB run on loopback with a TLS certificate for
+//! `localhost`, and SQLite uses a file.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;

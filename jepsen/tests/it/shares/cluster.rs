@@ -1,4 +1,5 @@
-//! Tests three nodes with different kinds of client on one share, and a second, local storage.
+//! Tests three nodes that mount one network share with different caching and features. They also have a second, local
+//! storage.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags};
 use super::{MIB, Share, remembering};
 
 const SOON: Duration = Duration::from_secs(20);
-/// Longer than anything takes that does not wait for the share.
+/// The longest time for which a test freezes the share. Any operation that does not wait for the share finishes sooner.
 const HANGS: Duration = Duration::from_secs(40);
 const READERS: usize = 4;
 
@@ -36,7 +37,7 @@ async fn nodes_on_one_share_count_what_is_stored_and_hang_only_for_those_who_nee
     }
 }
 
-/// Checks that a stale cached size is neither charged nor credited.
+/// Checks that quota usage stays exact when a node replaces or removes a file whose outdated size its mount has cached.
 async fn is_counted_exactly(lab: &Lab, share: &Share) {
     lab.user("counted", 0, 4 * MIB, 0).await.unwrap();
     let mut sessions = Vec::new();
@@ -77,7 +78,8 @@ async fn is_counted_exactly(lab: &Lab, share: &Share) {
     assert!(is_done && told.contains(&format!("scanned: {} bytes in 1 files", 4 * MIB)), "{told}");
 }
 
-/// A share may accept a write and fail only at the sync. Node 1 skips all optional syncs.
+/// Checks that an upload fails if the share accepts its writes but then fails the sync. This must hold even on node 1,
+/// which runs with `durability = "none"`.
 async fn what_was_lost_is_said(lab: &Lab, share: &Share) {
     lab.user("told", 0, 0, 0).await.unwrap();
     let session = Sftp::login(lab.sftp_port(1), "told").await.unwrap().expect("login");
@@ -93,7 +95,8 @@ async fn what_was_lost_is_said(lab: &Lab, share: &Share) {
     assert_eq!(disk.fail_syncs(0), 0);
 }
 
-/// Waits until the usage is `bytes`, because settlements and credits are batched.
+/// Waits until the user `counted` has a quota usage of `bytes`. The figure lags, because nodes report usage changes in
+/// batches.
 async fn used(lab: &Lab, bytes: u64) {
     lab.until(SOON, &format!("{bytes} bytes are counted"), async || {
         let (_, user) = lab.rest(1)?.get("/api/v2/users/counted").await?;
@@ -150,7 +153,8 @@ async fn hangs_alone(lab: &Lab, share: &Share, beside: &std::path::Path) {
     }
 }
 
-/// A node that starts while the share hangs serves its other storage, and the share once that responds.
+/// Checks that a node which starts while the share hangs still serves its other storage. It must serve the share too,
+/// once that responds again.
 async fn starts_without_it(lab: &mut Lab, share: &Share) {
     lab.kill(2).unwrap();
     lab.gone(2).await.unwrap();

@@ -9,7 +9,7 @@ use futures::future::join_all;
 
 use super::{FOR_LONG, Share, upload};
 
-/// More than the size of the runtime's blocking pool.
+/// The number of concurrent calls to the hanging share. It exceeds the number of threads in tokio's blocking pool.
 const MANY: usize = 600;
 const LONG: Duration = Duration::from_secs(10);
 

@@ -1,4 +1,5 @@
-//! Tests that no decision rests on a share's cached sizes or missing names, or on errors from calls that took effect.
+//! Tests that the storage layer is not misled by a network share. A mount may cache outdated sizes and "not found"
+//! results, and may report an error for a call that took effect.
 
 use bytes::Bytes;
 use flotilla_jepsen::disk::share::Client;
@@ -110,7 +111,8 @@ async fn what_was_done_is_not_reported_as_failed_when_its_answer_is_lost() {
     }
 }
 
-/// On a share, `O_APPEND` writes at the client's cached end of the file.
+/// Two nodes append to one file in turn, and no append may overwrite another. `O_APPEND` alone does not ensure that on
+/// a network share, where it writes at the mount's cached end of the file.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn appends_from_two_nodes_come_one_behind_the_other() {
     let share = Share::new(vec![remembering(true), remembering(true), remembering(true)]);
@@ -131,7 +133,8 @@ async fn appends_from_two_nodes_come_one_behind_the_other() {
     assert_eq!(String::from_utf8_lossy(&found), expected);
 }
 
-/// sshfs makes links and does not show that they are one file.
+/// Uses a mount that reports every link count as 1, as sshfs does. Renames must work, and hard links must be refused.
+/// Replacing a file must free no quota, because the old file may have another link.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn where_links_cannot_be_told_files_are_moved_and_none_is_credited_that_may_have_another_name() {
     let share = Share::new(vec![Client { plain: true, hides_links: true, ..Client::default() }]);
