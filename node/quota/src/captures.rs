@@ -1,18 +1,26 @@
-//! Tracks removed files from just before their capture until their credit (protocol rules 6.1 and 6.2).
+//! Tracks files that are being removed, until their size is subtracted from the account's usage (protocol rules 6.1 and
+//! 6.2).
+//!
+//! A file is first *captured*: moved or linked into a staging folder, where it is measured. The quota that its removal
+//! frees is its *credit*. The replicated state remembers the inodes of recently credited files, so that no file is
+//! credited twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_model::command::CreditItem;
 use flotilla_model::{Account, Amount, CreditStatus, LogIndex};
 
-/// The maximum number of deferred credits per engine. Further ones are dropped, and a scan corrects the usage.
+/// The maximum number of removed but still open files for which one engine waits to free their quota. Further files
+/// stay charged until a scan corrects the usage.
 pub(crate) const MAX_HELD: usize = 1024;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Captures {
-    /// The applied index at the start of each capture. The log must retain the names of files credited after it.
+    /// The node's applied index at the start of each running removal, by token. The replicated state must remember all
+    /// files whose quota was freed after that index, so that none is freed twice.
     begun: BTreeMap<u64, LogIndex>,
-    /// The captured files that may use space without having a name. They are being unlinked, or are still open here.
+    /// The tokens of removed files that may still use space but have no directory entry. They are being unlinked, or
+    /// are still open on this node.
     nameless: BTreeSet<u64>,
     held: BTreeMap<u64, CreditItem>,
 }
@@ -44,8 +52,10 @@ impl Captures {
         self.held.values().map(|item| item.amount.bytes).sum()
     }
 
-    /// Defers the credit of a file that is still open. Returns `false` if there are too many. The credit is then lost,
-    /// and its capture no longer pins names in the log.
+    /// Defers freeing the quota of a removed file that is still open.
+    ///
+    /// Returns `false` if [`MAX_HELD`] files are already waiting. The file then stays charged, and its removal no
+    /// longer prevents the replicated state from forgetting freed inodes.
     pub fn hold(&mut self, token: u64, item: CreditItem) -> bool {
         let kept = self.held.len() < MAX_HELD;
         if kept {
@@ -56,16 +66,19 @@ impl Captures {
         kept
     }
 
-    /// Returns a deferred credit, raised to at least `charged` bytes. Returns `None` if the credit was dropped.
+    /// Takes the quota refund that [`Self::hold`] deferred, and raises it to at least `charged` bytes. Returns `None`
+    /// if the refund was dropped.
     pub fn release(&mut self, token: u64, charged: u64) -> Option<CreditItem> {
         let item = self.held.remove(&token)?;
         Some(CreditItem { amount: item.amount.max_each(Amount::of(charged, 0)), ..item })
     }
 
-    /// Revalidates the deferred credits, so that they do not pin names in the log.
+    /// Revalidates the deferred quota refunds of removed files that are still open. The replicated state can then
+    /// forget the old inodes that it keeps to detect duplicate refunds.
     ///
-    /// Each credit is checked as apply would check it now. A valid one then counts as measured at `applied`, and the
-    /// others are dropped. Returns whether the account may still count the file of a dropped credit.
+    /// Each refund is checked as the state machine would check it now. A valid refund then counts as measured at
+    /// `applied`, and the others are dropped. Returns whether the account may still be charged for the file of a
+    /// dropped refund.
     pub fn review(&mut self, row: &Account, applied: LogIndex) -> bool {
         let mut lost = false;
         self.held.retain(|token, item| {

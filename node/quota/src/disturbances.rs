@@ -1,18 +1,23 @@
-//! Tracks the operations that can disturb a scan's walk (protocol rule 7.3).
+//! Tracks the file operations that can make a concurrent usage scan miscount (protocol rule 7.3).
 //!
-//! These are renames, shrinks, and in-place writes whose growth was computed from a size that predates the scan.
+//! These are renames, truncations, and in-place writes whose growth was computed from a file size that predates the
+//! scan. A node *confirms* a scan before the directory walk starts, and *reports* such operations after the walk.
 
 use flotilla_model::LogIndex;
 
-/// One engine's disturbances. The next settlement reports the finished ones. A scan report also includes those in
-/// progress.
+/// This node's operations on one account that can make a concurrent usage scan miscount.
+///
+/// Finished operations are flagged in the next usage update to the Raft log. The update that follows a scan's directory
+/// walk also flags those in progress.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ScanDisturbances {
-    /// The index of the last confirmed scan. File sizes recorded before it are stale.
+    /// The log index of the last usage scan whose start this node confirmed. File sizes recorded before that scan are
+    /// stale.
     pub scan: LogIndex,
     /// The number of renames and shrinks in progress.
     moving: u32,
-    /// The number of running in-place writes that began after the last confirmation. The next field counts older ones.
+    /// The number of running in-place writes that began after this node last confirmed the start of a scan.
+    /// `writing_before` counts those that began earlier.
     writing: u32,
     writing_before: u32,
     moved: bool,
@@ -42,13 +47,15 @@ impl ScanDisturbances {
         self.shrunk |= shrunk;
     }
 
-    /// Counts a new write, and returns the index of the last confirmed scan.
+    /// Records the start of an in-place write. Returns the log index of the latest usage scan, to pass to
+    /// [`Self::end_write`].
     pub fn begin_write(&mut self) -> LogIndex {
         self.writing += 1;
         self.scan
     }
 
-    /// Ends a write, and returns whether it began before the last confirmation.
+    /// Records the end of an in-place write, and returns whether a usage scan started while it ran. `scan` is the
+    /// result of [`Self::begin_write`].
     pub fn end_write(&mut self, scan: LogIndex) -> bool {
         if scan == self.scan {
             self.writing -= 1;
@@ -59,7 +66,8 @@ impl ScanDisturbances {
         true
     }
 
-    /// Records that a scan is about to be confirmed. A repeated call for the same scan has no effect.
+    /// Records the start of the usage scan at log index `begun`. All running writes now count as older than the scan. A
+    /// repeated call for the same scan has no effect.
     pub fn begin_scan(&mut self, begun: LogIndex) {
         if begun <= self.scan {
             return;
@@ -72,8 +80,9 @@ impl ScanDisturbances {
         self.writing_before > 0
     }
 
-    /// Forgets the finished renames, because they precede the walk. Shrinks still count, because another node may have
-    /// read the file's size just before one.
+    /// Forgets the finished renames, which cannot affect a scan that has not walked the directories yet.
+    ///
+    /// Finished truncations are kept, because another node may have read the file's size just before the truncation.
     pub fn forget_moves(&mut self) {
         self.moved = false;
     }

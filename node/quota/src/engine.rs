@@ -17,13 +17,15 @@ use crate::unsettled::UnsettledUsage;
 use outbox::Outbox;
 use request::GrantRequests;
 
-/// The quota engine of one account, on one node, for one epoch.
+/// Charges one account's uploads on this node against the quota that the Raft log has reserved for the node. An engine
+/// serves one epoch, which is one lifetime of the node's lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct QuotaEngine {
     key: EngineKey,
     /// The number of this node's sessions that use the account.
     sessions: u32,
-    /// Whether an upload on any node waits for room. If so, freed room returns to the log, and none is prefetched.
+    /// Whether an upload on any node is waiting for quota. If so, this node returns freed quota to the cluster, and
+    /// requests none in advance.
     has_waiters: bool,
     reserved: ReservedQuota,
     requests: GrantRequests,
@@ -34,7 +36,8 @@ pub struct QuotaEngine {
 }
 
 impl QuotaEngine {
-    /// Creates the engine for an epoch's holder row, with no sessions. Returns `None` if the account has no such row.
+    /// Creates an engine with no sessions, from the account's record of the quota reserved for `node` in `epoch`.
+    /// Returns `None` if the account has no such record.
     pub fn open(row: &Account, node: NodeId, epoch: Epoch) -> Option<Self> {
         let holder = row.holders.get(&(node, epoch))?;
         Some(QuotaEngine::new(EngineKey { account: row.id, node, epoch, since: holder.since }, holder.settled_total))
@@ -56,7 +59,8 @@ impl QuotaEngine {
         }
     }
 
-    /// Handles an event and returns the actions for the driver. This is the only way to change the engine's state.
+    /// Handles an event and returns the actions that the caller must carry out. This is the only way to change the
+    /// engine's state.
     pub fn on(&mut self, event: Event<'_>) -> Vec<Action> {
         let (mut out, changes) = (Vec::new(), self.unsettled.changes());
         self.dispatch(event, &mut out);
@@ -190,8 +194,10 @@ impl QuotaEngine {
         }
     }
 
-    /// Ends a rename or shrink. A rename makes a settlement due only during a live scan. Otherwise it can wait for the
-    /// next settlement, because no walk starts before this node has applied the scan.
+    /// Records the end of a rename or truncation.
+    ///
+    /// A rename triggers a usage update to the Raft log only while a usage scan is running. Otherwise it can wait for
+    /// the next update, because no scan walks the directories before this node has learned of it.
     fn end_move(&mut self, shrinks: bool, state: &State, out: &mut Vec<Action>) {
         self.disturbances.end_move(shrinks);
         out.extend(self.outbox.is_about_to_answer().then_some(Action::Reconcile));

@@ -2,13 +2,14 @@
 
 use flotilla_model::{Account, AccountId, Epoch, Holder, LogIndex, NodeId};
 
-/// Identifies a quota engine by its holder row, which is the account's record of one epoch's grants.
+/// Identifies a quota engine by its account, its node and the node's lease (`epoch`). It matches one [`Holder`], the
+/// account's record of the quota reserved under that lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EngineKey {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
-    /// The log index at which the holder row was created.
+    /// The log index at which the account's [`Holder`] record for this node and epoch was created.
     pub since: LogIndex,
 }
 

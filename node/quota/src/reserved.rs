@@ -1,5 +1,5 @@
-//! The quota that is reserved for this node. Granted room stays in a pool until it is charged to an upload (protocol
-//! rule 4.2).
+//! The quota that the Raft log has reserved for this node. It stays in a pool until it is charged to an upload
+//! (protocol rule 4.2).
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -7,12 +7,13 @@ use std::mem::take;
 use flotilla_model::command::MAX_LISTED_UPLOADS;
 use flotilla_model::{Amount, Limits, LogIndex, NodeId, OpenUpload, UploadOrder};
 
-/// The room that the first request prefetches. The amount doubles with each grant, up to `MAX_PREFETCH`.
+/// The extra quota that a node's first request asks for in advance. The amount doubles with each granted request, up to
+/// `MAX_PREFETCH`.
 pub const INITIAL_PREFETCH: Amount = Amount { bytes: 1 << 20, files: 64 };
 const MAX_PREFETCH: Amount = Amount { bytes: 256 << 20, files: 1024 };
 
-/// Amounts of room, keyed by the limits under which they were granted. The key `None` holds room that needed no grant,
-/// because the account had no limit.
+/// Amounts of quota, keyed by the user limits under which they were reserved. The key `None` holds amounts that needed
+/// no reservation, because the account had no limit.
 pub(crate) type AmountsByLimits = BTreeMap<Option<Limits>, Amount>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -21,26 +22,28 @@ pub(crate) struct ReservedQuota {
     holdings: BTreeMap<u64, Holding>,
 }
 
-/// The unspent room of all grants that were given under the same limits.
+/// The unspent quota that was reserved for this node under one set of user limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct GrantPool {
     room: Amount,
-    /// The log index of the pool's last grant. `granted` is its size.
+    /// The index of the log entry that last added quota to this pool. `granted` is the amount that it added.
     index: LogIndex,
     granted: Amount,
 }
 
-/// The room that is charged to one upload.
+/// The quota that is charged to one upload.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Holding {
     parts: AmountsByLimits,
-    /// The index of the first grant that the upload spent from. It gives the upload's age (protocol rule 5.1).
+    /// The log index of the first quota reservation that the upload spent from. It ranks uploads by age when they
+    /// compete for quota (protocol rule 5.1).
     first_grant: Option<LogIndex>,
     failed: bool,
-    /// Whether the upload has a loan. Its room may then exceed the limit, so no other upload may reuse it (protocol
-    /// rule 10.4).
+    /// Whether the upload borrows the quota of the file that it will replace. Its charge may then exceed the limit, so
+    /// no other upload may reuse quota that it frees (protocol rule 10.4).
     borrows: bool,
-    /// Whether the upload held room at a scan's report. The walk may then have counted its data already.
+    /// Whether the upload was already charged when this node reported on a usage scan's directory walk. The scan may
+    /// then have counted the upload's data.
     maybe_scanned: bool,
 }
 
@@ -66,7 +69,8 @@ impl ReservedQuota {
         tags.any(|tag| !tag.is_some_and(|tag| limits.may_spend(tag)))
     }
 
-    /// Returns the upload's position in the order of uploads, or `None` while it holds no granted room.
+    /// Returns the key that ranks this upload by age among those that compete for quota. Returns `None` while no
+    /// reserved quota is charged to it.
     pub fn order(&self, upload: u64, node: NodeId) -> Option<UploadOrder> {
         let grant = self.holdings.get(&upload)?.first_grant?;
         self.held(upload).is_positive().then_some(UploadOrder { grant, node, number: upload })
@@ -76,7 +80,7 @@ impl ReservedQuota {
         self.pools.iter().filter(|(tag, _)| limits.may_spend(**tag)).map(|(_, pool)| pool.room).sum()
     }
 
-    /// Charges as much of `want` as the pools have, and returns the amount charged.
+    /// Charges the upload as much of `want` as the node's unspent quota covers, and returns the amount charged.
     pub fn spend(&mut self, upload: u64, limits: Limits, want: Amount) -> Amount {
         let mut left = want;
         for (tag, pool) in self.pools.iter_mut().filter(|(tag, _)| limits.may_spend(**tag)) {
@@ -86,7 +90,8 @@ impl ReservedQuota {
         want - left
     }
 
-    /// Charges room that does not come from a pool. `grant` holds the limits and index of its grant, if any.
+    /// Charges `amount` to the upload without taking it from the node's unspent quota. `grant` holds the limits and log
+    /// index under which the amount was reserved, if it was.
     pub fn give(&mut self, upload: u64, grant: Option<(Limits, LogIndex)>, amount: Amount) {
         self.holdings.entry(upload).or_default().add(grant, amount);
     }
@@ -106,7 +111,8 @@ impl ReservedQuota {
         self.pools.iter_mut().map(|(limits, pool)| (*limits, take(&mut pool.room)))
     }
 
-    /// Takes room back from an upload, starting with the room granted under the highest limits.
+    /// Reduces an upload's charge by `amount`, starting with the quota reserved under the highest limits. Returns the
+    /// amounts taken.
     pub fn take_back(&mut self, upload: u64, mut amount: Amount) -> AmountsByLimits {
         let Some(holding) = self.holdings.get_mut(&upload) else { return AmountsByLimits::new() };
         let taken = holding.parts.iter_mut().rev().map(|(tag, held)| (*tag, take_part(held, &mut amount))).collect();
@@ -114,7 +120,8 @@ impl ReservedQuota {
         taken
     }
 
-    /// Removes and returns all of an upload's room. The flag says whether a scan may have counted it already.
+    /// Removes and returns all quota charged to an upload. The flag says whether a usage scan may already have counted
+    /// the upload's data.
     pub fn publish(&mut self, upload: u64) -> (AmountsByLimits, bool) {
         let Some(holding) = self.holdings.get_mut(&upload) else { return Default::default() };
         let maybe_scanned = take(&mut holding.maybe_scanned) && !holding.parts.is_empty();
@@ -149,16 +156,17 @@ impl ReservedQuota {
         (last + last).max_each(INITIAL_PREFETCH).max_each(want).min_each(MAX_PREFETCH)
     }
 
-    /// Records a finished prefetch. If it brought nothing, the next one is due when half of the remaining room is
-    /// spent.
+    /// Records that an advance request for quota has completed. If nothing was granted, the next such request is due
+    /// when half of the remaining quota is spent.
     pub fn end_prefetch(&mut self, limits: Limits) {
         self.pools.entry(limits).and_modify(|pool| pool.granted = pool.granted.min_each(pool.room));
     }
 
-    /// Lists the uploads that hold room, for a recall answer.
+    /// Lists the uploads that hold reserved quota, oldest first. The node sends this list when it is asked to return
+    /// unspent quota.
     ///
-    /// Uploads that do not fit into the list are merged into one entry with the age of the youngest. Other uploads then
-    /// wait rather than fail.
+    /// Uploads that do not fit into the list are merged into one entry with the age of the youngest. That age makes
+    /// competing uploads wait rather than fail.
     pub fn open_uploads(&self, node: NodeId) -> Vec<OpenUpload> {
         let open = |(upload, holding): (&u64, &Holding)| {
             Some(OpenUpload { order: self.order(*upload, node)?, room: self.held(*upload), failed: holding.failed })
@@ -174,8 +182,8 @@ impl ReservedQuota {
         uploads
     }
 
-    /// Reclassifies the room that uploads hold without a grant as granted under no limit, and returns its amount
-    /// (protocol rule 4.4).
+    /// Converts the charges that uploads made while the account was unlimited into quota reserved under `Limits::NONE`,
+    /// and returns their sum. Called when the account gets a limit (protocol rule 4.4).
     pub fn adopt_ungranted(&mut self) -> Amount {
         let adopt = |holding: &mut Holding| {
             let held = holding.parts.remove(&None)?;
@@ -185,8 +193,8 @@ impl ReservedQuota {
         self.holdings.values_mut().filter_map(adopt).sum()
     }
 
-    /// Undoes [`Self::adopt_ungranted`] for room that uploads still hold, up to `left`, and reduces `left` by it. It
-    /// does not matter which upload holds the room.
+    /// Undoes [`Self::adopt_ungranted`] for at most `left` of the quota that is still charged to uploads, no matter
+    /// which ones. Subtracts the amount undone from `left`.
     pub fn disown_held(&mut self, left: &mut Amount) {
         for holding in self.holdings.values_mut() {
             let part = take_part(holding.parts.entry(Some(Limits::NONE)).or_default(), left);
@@ -195,7 +203,8 @@ impl ReservedQuota {
         }
     }
 
-    /// Undoes [`Self::adopt_ungranted`] for room that uploads have returned to the pool.
+    /// Undoes [`Self::adopt_ungranted`] for at most `left` of the quota that uploads have since freed. Subtracts the
+    /// amount undone from `left`.
     pub fn disown_unspent(&mut self, left: &mut Amount) {
         self.pools.entry(Limits::NONE).and_modify(|pool| _ = take_part(&mut pool.room, left));
     }

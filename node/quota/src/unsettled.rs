@@ -1,4 +1,5 @@
-//! Collects changes of usage and builds settlements from them.
+//! Collects changes of an account's usage, and batches them into settlements, the updates that a node sends to the Raft
+//! log.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -13,13 +14,14 @@ use crate::reserved::{AmountsByLimits, take_part};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct UnsettledUsage {
     stored: AmountsByLimits,
-    /// The room to return to the log. This node must not spend it.
+    /// The reserved quota that the next usage update returns to the cluster. This node must not spend it.
     returning: BTreeMap<Limits, Amount>,
     credits: Vec<CreditItem>,
-    /// The numbers of the requests whose outcome the log may drop.
+    /// The numbers of the quota requests whose outcome this node has handled, so that the replicated state may forget
+    /// them.
     seen: Vec<u64>,
     mark: bool,
-    /// The total ever stored under this holder row.
+    /// The total that this node has stored since the account's `Holder` record for its lease was created.
     total: Amount,
     /// The number of changes so far. The next field counts those that the log has accepted.
     changes: u64,
@@ -39,7 +41,8 @@ impl UnsettledUsage {
         self.changes
     }
 
-    /// Starts from the `total` that an earlier engine of the same holder row has settled.
+    /// Creates a value with no pending changes. `total` is the stored amount that an earlier engine with the same
+    /// [`EngineKey`] has already reported.
     pub(crate) fn with_total(total: Amount) -> Self {
         UnsettledUsage { total, ..UnsettledUsage::default() }
     }
@@ -48,7 +51,7 @@ impl UnsettledUsage {
         self.settled_changes >= changes
     }
 
-    /// Makes a settlement due, even an empty one.
+    /// Counts a change, so that a usage update is sent to the Raft log even if it is empty.
     pub(crate) fn touch(&mut self) {
         self.changes += 1;
     }
@@ -85,8 +88,10 @@ impl UnsettledUsage {
         }
     }
 
-    /// Moves the pending changes into a settlement, and returns it with the change count that it covers. No running
-    /// capture may have begun before `through`.
+    /// Moves the pending changes into a usage update for the Raft log. Returns the update and the value of the change
+    /// counter that it covers.
+    ///
+    /// The caller must ensure that no running file removal began before log index `through`.
     pub(crate) fn take_settlement(&mut self, key: EngineKey, through: LogIndex) -> (AccountSettlement, u64) {
         let credits = self.credits.drain(..self.credits.len().min(MAX_CREDITS)).collect();
         let counts = |(_, amount): &(Limits, Amount)| !amount.is_zero();
@@ -111,7 +116,7 @@ impl UnsettledUsage {
         self.settled_changes = self.settled_changes.max(changes);
     }
 
-    /// Restores the changes of a settlement that the log did not accept.
+    /// Makes the changes in `settlement` pending again, because the Raft log did not accept it.
     pub(crate) fn restore(&mut self, settlement: AccountSettlement) {
         let spent = settlement.spent.into_iter().map(|(limits, amount)| (Some(limits), amount));
         for (tag, amount) in spent.chain([(None, settlement.reported)]) {
@@ -124,14 +129,16 @@ impl UnsettledUsage {
         self.touch();
     }
 
-    /// Undoes `ReservedQuota::adopt_ungranted` for room that has since been published or returned.
+    /// Undoes `ReservedQuota::adopt_ungranted` for at most `left` of the quota that has since been stored or queued for
+    /// return. Subtracts the amount undone from `left`.
     pub(crate) fn disown(&mut self, left: &mut Amount) {
         let part = take_part(self.stored.entry(Some(Limits::NONE)).or_default(), left);
         *self.stored.entry(None).or_default() += part;
         take_part(self.returning.entry(Limits::NONE).or_default(), left);
     }
 
-    /// Builds a dead epoch's final settlement, which states the total that it ever stored (protocol rule 7.1).
+    /// Builds the last usage update after the node's lease has ended. It states the total that the node stored under
+    /// that lease (protocol rule 7.1).
     pub(crate) fn final_settlement(&self, EngineKey { account, node, epoch, since }: EngineKey) -> SettleDead {
         let credits = self.credits.iter().take(MAX_CREDITS).copied().collect();
         // The files of credits that do not fit stay charged until a scan.

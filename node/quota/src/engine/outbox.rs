@@ -1,7 +1,7 @@
-//! The outbox, which sends settlements to the log.
+//! Sends settlements to the Raft log. A settlement reports the quota that this node has spent, freed or returned.
 //!
-//! Only one settlement is in flight at a time. Otherwise a recall answer, which states that all room is returned, could
-//! overtake a settlement that returns some of it.
+//! Only one settlement is in flight at a time. Otherwise a message which states that all unspent quota is returned
+//! could overtake a settlement that returns some of it.
 
 use flotilla_model::command::{AccountCommand, AccountSettlement, ConfirmLimited, RecallAnswer, ScanSettlement};
 use flotilla_model::{Account, Amount, Holder, LoanStage, LogIndex, State};
@@ -9,23 +9,29 @@ use flotilla_model::{Account, Amount, Holder, LoanStage, LogIndex, State};
 use super::QuotaEngine;
 use crate::event::{Action, ProposalKind};
 
-/// The number of credited file names that a node may pin in the log. At this number it sends a settlement only to
-/// report its progress, so that apply can drop them (protocol rule 6.2).
+/// The number of removed files that the replicated state may have to remember for this node's sake, to avoid freeing
+/// their quota twice.
+///
+/// At this number the node reports its progress even if its usage has not changed, so that the state machine can forget
+/// those files (protocol rule 6.2).
 const MAX_PINNED_NAMES: usize = 256;
 
-/// The settlement in flight, and the confirmations and answers that the log has accepted.
+/// Tracks the engine's usage updates to the Raft log: the one in flight, and the latest accepted one of each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Outbox {
     in_flight: Option<InFlightSettlement>,
-    /// The last limit confirmation that the log accepted. The next two fields hold the last recall answer and scan
-    /// message. The local state may not show them yet.
+    /// The log index at which the account became limited, as last confirmed by this node.
+    ///
+    /// This field and the next two record messages that the Raft log has accepted, because the local replica may not
+    /// show them yet.
     confirmed: LogIndex,
     answered: LogIndex,
     last_scan_message: Option<ScanMessage>,
-    /// The change count at the last recall answer. `None` if an upload has changed since then.
+    /// The value of `UnsettledUsage::changes` when this node last answered a request to return unspent quota. `None` if
+    /// an upload has changed since then.
     answer_covers: Option<u64>,
     answer_pending: bool,
-    /// The last scan whose confirmation has stopped waiting for earlier writes.
+    /// The log index of the last usage scan for which this node has stopped waiting for older writes to finish.
     writes_awaited: LogIndex,
     epoch_state: EpochState,
 }
@@ -45,7 +51,8 @@ enum SettlementPurpose {
     Scan(ScanMessage),
 }
 
-/// A scan's confirmation or report (protocol rule 7.3).
+/// Identifies one of a node's two messages about a usage scan: the confirmation before the directory walk, or the
+/// report after it (protocol rule 7.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct ScanMessage {
     pub begun: LogIndex,
@@ -93,7 +100,10 @@ impl QuotaEngine {
         self.has_waiters && self.outbox.answer_covers != Some(self.unsettled.changes())
     }
 
-    /// Sends a plain settlement if there are changes. A pending recall answer takes precedence, and includes them.
+    /// Sends the unreported usage changes to the Raft log, if there are any.
+    ///
+    /// It sends nothing if this node is about to answer a request to return unspent quota, because that answer includes
+    /// the changes.
     pub(super) fn settle(&mut self, applied: LogIndex, out: &mut Vec<Action>) {
         if self.is_dirty()
             && !self.outbox.has_in_flight()
@@ -148,7 +158,8 @@ impl QuotaEngine {
         }
     }
 
-    /// Confirms the account's new limit. From now on the node spends only grants (protocol rule 4.4).
+    /// Builds the command which confirms that this node has seen the account become limited. From now on the node
+    /// spends only quota that the Raft log has reserved for it (protocol rule 4.4).
     fn confirm(&mut self, limited_since: LogIndex, applied: LogIndex) -> AccountCommand {
         let held = self.reserved.adopt_ungranted();
         let settlement = self.begin_settlement(SettlementPurpose::Confirm { limited_since, held }, applied);
@@ -165,7 +176,8 @@ impl QuotaEngine {
         sent.max(logged) < wanted || self.is_answer_stale()
     }
 
-    /// Answers a recall by giving back the unspent room and listing the unpublished uploads (protocol rule 5.1).
+    /// Builds the answer to a recall, which is the cluster's request to return unspent quota. The answer returns that
+    /// quota and lists the unfinished uploads (protocol rule 5.1).
     fn answer_recall(&mut self, begun: LogIndex) -> AccountCommand {
         self.unsettled.give_back(self.reserved.drain_pools());
         let settlement = self.begin_settlement(SettlementPurpose::Answer { begun }, begun);
@@ -173,10 +185,10 @@ impl QuotaEngine {
         AccountCommand::Answer(RecallAnswer { settlement, begun, uploads: self.reserved.open_uploads(self.key.node) })
     }
 
-    /// Returns the scan confirmation or report that is due, if any.
+    /// Returns the message that a running usage scan needs from this node now, if any.
     ///
-    /// A confirmation waits a limited time for earlier in-place writes to end. A write that takes longer disturbs the
-    /// scan.
+    /// The message that lets the directory walk start is delayed for a limited time, so that older in-place writes can
+    /// end. A write that takes longer is reported as having disturbed the scan.
     fn due_scan_message(&mut self, row: &Account, out: &mut Vec<Action>) -> Option<ScanMessage> {
         let scan = row.scan.as_ref()?;
         let live = scan.live.as_ref().filter(|live| live.awaited.contains(&(self.key.node, self.key.epoch)))?;
@@ -195,8 +207,8 @@ impl QuotaEngine {
         out.push(Action::Reconcile);
     }
 
-    /// Builds a scan confirmation or report. A report also covers operations in progress, which the walk may have
-    /// missed.
+    /// Builds this node's message to a usage scan, before or after the scan's directory walk. The message after the
+    /// walk also flags operations in progress, whose files the walk may have missed.
     pub(super) fn build_scan_message(&mut self, message: ScanMessage, applied: LogIndex) -> ScanSettlement {
         if message.is_report {
             self.reserved.mark_maybe_scanned();
@@ -250,7 +262,8 @@ impl QuotaEngine {
         }
     }
 
-    /// Settles a dead epoch whose process outlived its lease, once all its work has ended (protocol rule 7.1).
+    /// Sends the final usage update after this node has lost its lease, once all work begun under that lease has ended
+    /// (protocol rule 7.1).
     pub(super) fn settle_dead(&mut self, row: Option<&Account>, out: &mut Vec<Action>) {
         let is_open = |row| self.key.holder_in(row).is_some_and(|holder| !holder.settled) || self.is_dirty();
         self.outbox.epoch_state = match self.outbox.epoch_state {
@@ -268,8 +281,11 @@ impl QuotaEngine {
     }
 }
 
-/// Returns whether a settlement would unpin at least [`MAX_PINNED_NAMES`] credited names. Names credited after a
-/// running capture began do not count. They stay pinned, so they would cause endless settlements.
+/// Returns whether reporting this node's progress up to index `through` would release at least [`MAX_PINNED_NAMES`] of
+/// the removed files that the account remembers.
+///
+/// Files recorded after `through` do not count. A running removal still needs their records, so counting them would
+/// trigger reports endlessly.
 fn pins_many_names(row: &Account, holder: &Holder, through: LogIndex) -> bool {
     let passed = row.credited.values().filter(|index| (holder.settled_through + 1..=through).contains(index));
     row.credited.len() >= MAX_PINNED_NAMES && passed.count() >= MAX_PINNED_NAMES

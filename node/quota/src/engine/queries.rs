@@ -1,4 +1,4 @@
-//! The quota engine's read-only queries for its driver.
+//! The quota engine's read-only queries.
 
 use flotilla_model::{Amount, Limits, LogIndex, State};
 
@@ -11,27 +11,29 @@ impl QuotaEngine {
         self.key
     }
 
-    /// Returns the room that the upload holds.
+    /// Returns the quota that is currently charged to the upload.
     pub fn held(&self, upload: u64) -> Amount {
         self.reserved.held(upload)
     }
 
-    /// Returns whether the upload holds room that a user with these limits may not spend (protocol rule 4.4).
+    /// Returns whether some of the upload's quota was obtained under other limits, and may not be spent by a user with
+    /// `limits` (protocol rule 4.4).
     pub fn is_outdated(&self, upload: u64, limits: Limits) -> bool {
         self.reserved.is_outdated(upload, limits)
     }
 
-    /// Returns the granted room that no upload holds and that a user with these limits may spend.
+    /// Returns the quota that is reserved for this node, not yet charged to an upload, and available to a user with
+    /// these limits.
     pub fn spendable(&self, limits: Limits) -> Amount {
         self.reserved.spendable(limits)
     }
 
-    /// Returns whether the upload's request is waiting in the log.
+    /// Returns whether the upload's request is queued in the replicated state, waiting for quota to become free.
     pub fn is_waiting(&self, upload: u64) -> bool {
         self.requests.is_waiting(upload)
     }
 
-    /// Returns the bytes of removed files whose credits are deferred, because they are still open on this node.
+    /// Returns the total size of the removed files that stay charged because they are still open on this node.
     pub fn held_back_bytes(&self) -> i64 {
         self.captures.held_bytes()
     }
@@ -46,20 +48,24 @@ impl QuotaEngine {
         &self.unsettled
     }
 
-    /// Returns whether there are changes to settle, or unspent room to return after the last session has left.
+    /// Returns whether the engine has anything to send to the Raft log: usage changes, or unspent quota to return after
+    /// the last session has left.
     pub fn is_dirty(&self) -> bool {
         let has_idle_room = self.sessions == 0 && !self.reserved.spendable(Limits::NONE).is_zero();
         !self.unsettled.has_settled(self.unsettled.changes()) || has_idle_room
     }
 
-    /// Returns whether a session that left at this change count may be closed in the log.
+    /// Returns whether a finished session's usage has reached the Raft log, so that the session may be closed there.
+    /// `changes` is the value of [`UnsettledUsage::changes`] when the session left.
     pub fn may_close(&self, changes: u64) -> bool {
         self.unsettled.has_settled(changes)
             && (self.sessions > 0 || !(self.is_dirty() || self.has_proposals_in_flight()))
     }
 
-    /// Returns whether the driver may drop the engine. The engine must stay while its holder row exists. If the epoch
-    /// ends, it has to report that nothing is running.
+    /// Returns whether the engine may be dropped.
+    ///
+    /// Even an idle engine must stay while the account lists this node as holding quota. If the node loses its lease,
+    /// the engine has to report that none of its operations is still running.
     pub fn is_finished(&self, state: &State) -> bool {
         if !state.epoch_alive(self.key.node, self.key.epoch) {
             return self.outbox.is_settled_dead();

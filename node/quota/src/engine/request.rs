@@ -1,4 +1,5 @@
-//! Charges uploads, and requests room from the log when the node's grants do not suffice (protocol rules 4.2 and 5).
+//! Charges uploads, and requests more quota through the Raft log when the node's reserved quota does not suffice
+//! (protocol rules 4.2 and 5).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -11,7 +12,7 @@ use flotilla_model::{
 use super::QuotaEngine;
 use crate::event::{Action, ChargeAmount, ProposalKind, QuotaError, Spender};
 
-/// The engine's requests for room, from queued to decided.
+/// The state of this engine's requests for more quota, whether queued, sent or decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct GrantRequests {
     /// The requests that have not been sent yet.
@@ -22,12 +23,13 @@ pub(super) struct GrantRequests {
     open: BTreeMap<u64, OpenRequest>,
     /// The uploads whose current request must fail instead of waiting.
     no_wait: BTreeSet<u64>,
-    /// The number and reason of each refused request, by upload. The log may drop a refusal once the upload has
-    /// returned its room.
+    /// The number and reason of each refused request, by upload. The replicated state keeps a refusal until the upload
+    /// has returned its quota.
     refused: BTreeMap<u64, (u64, Shortage)>,
-    /// The numbers of the requests whose outcome has been handled. Each stays until it leaves the account's row.
+    /// The numbers of the requests whose outcome has been handled. A number is kept until the replicated state no
+    /// longer lists its request.
     handled: BTreeSet<u64>,
-    /// The number of dead holders that the account had at the last check.
+    /// The number of ended node leases that the account still listed as holding quota, at the last check.
     dead_holders: usize,
 }
 
@@ -42,8 +44,8 @@ struct OpenRequest {
     /// The number of the request's [`Grant`] command. Numbers start at 1, and 0 means not assigned yet.
     number: u64,
     need: Amount,
-    /// The room that the request took from the local pools, so that no other upload takes it meanwhile. No write may
-    /// use it, because a refusal frees it at once.
+    /// The part of the wanted quota that this node already had, set aside so that no other upload takes it meanwhile.
+    /// No write may use it yet, because it is freed at once if the request is refused.
     set_aside: Amount,
     /// The `time_over` and `buffer_full` flags that were sent to the log. `None` until the request waits in the log.
     wait_flags: Option<(bool, bool)>,
@@ -123,8 +125,10 @@ impl QuotaEngine {
         self.send_next_request(state, out);
     }
 
-    /// Returns whether a [`Grant`] command may be sent now. A pending recall answer goes first, because it must account
-    /// for every grant, and so needs a moment with none in flight.
+    /// Returns whether a request for more quota may be sent now.
+    ///
+    /// If the cluster has asked this node to return unspent quota, the answer goes first. That answer must account for
+    /// all granted quota, so it can only be sent while no request is in flight.
     fn may_send_grant(&self) -> bool {
         !self.requests.has_in_flight() && !self.outbox.is_about_to_answer()
     }
@@ -200,7 +204,8 @@ impl QuotaEngine {
         }
     }
 
-    /// Distributes a grant. If the upload's request is still open, it gets its need. The rest goes into the pool.
+    /// Distributes newly granted quota. The requesting upload gets the amount it asked for, if it is still waiting. The
+    /// rest is kept for later charges.
     fn deliver(
         &mut self,
         requester: Option<u64>,
@@ -223,7 +228,8 @@ impl QuotaEngine {
         }
     }
 
-    /// Handles this engine's waiting requests that the account's row shows as decided.
+    /// Handles those of this engine's waiting quota requests that the replicated account now shows as granted or
+    /// refused.
     pub(super) fn take_outcomes(&mut self, row: &Account, out: &mut Vec<Action>) {
         let (node, epoch) = (self.key.node, self.key.epoch);
         let id = |number| WaiterId { node, epoch, number };
@@ -249,8 +255,10 @@ impl QuotaEngine {
         }
     }
 
-    /// Makes apply reconsider the waiters when the number of dead holders changes. The end of an epoch does not do that
-    /// by itself, because it touches no account's row.
+    /// Makes the state machine reconsider the waiting quota requests when `dead_holders` changes. That is the number of
+    /// ended node leases that still hold quota of the account.
+    ///
+    /// The end of a lease does not trigger this by itself, because it modifies no account.
     pub(super) fn recheck_waiters(&mut self, dead_holders: usize, out: &mut Vec<Action>) {
         let has_changed = std::mem::replace(&mut self.requests.dead_holders, dead_holders) != dead_holders;
         out.extend(
@@ -284,7 +292,8 @@ impl QuotaEngine {
         }
     }
 
-    /// Refuses all queued and open requests. The log will not decide them, because the epoch has ended.
+    /// Fails all queued and undecided quota requests. The cluster will never decide them, because this node's lease has
+    /// ended.
     pub(super) fn stop_requests(&mut self, out: &mut Vec<Action>) {
         out.extend(
             self.requests

@@ -88,7 +88,10 @@ fn what_held_room_at_a_report_marks_when_it_is_settled() {
     assert!(report(&mut engine).mark, "the walk may have found it");
 }
 
-/// After such a review the log may drop the name, and would then count the credit a second time.
+/// A removed file is still open here when the engine sees that the account has already freed its quota. Closing the
+/// file must free nothing.
+///
+/// By then the replicated state may have forgotten the file, and would free its quota a second time.
 #[test]
 fn no_credit_comes_behind_a_review_that_saw_its_name_in_the_log() {
     let mut engine = engine_that_holds_a_credit();
