@@ -1,14 +1,16 @@
-//! A model of credits (protocol rules 6.1, 6.2, 8.3). Two nodes remove and replace the same names on each kind of
-//! [`Storage`].
+//! A model of how removing or replacing a file frees its quota (protocol rules 6.1, 6.2, 8.3). Two nodes remove and
+//! replace the same names on each kind of [`Storage`].
+//!
+//! A node first *captures* the old file by moving or linking it into a staging folder. There it measures and unlinks
+//! the file, and then *credits* its size to the account.
 //!
 //! Properties: the counted bytes are never fewer than the stored bytes. At quiescence the usage is exact, or the
-//! account is marked. With stale link counts, the usage only has to cover the stored bytes at quiescence.
+//! account is flagged for a scan. With stale link counts, the usage only has to cover the stored bytes at quiescence.
 //!
-//! Product code: `State::apply` for every credit, and the quota engine for measuring, charging, publishing and
-//! settling. The storage is simulated by [`Disk`].
+//! Real code under test: `State::apply` and the quota engine. The storage is simulated by [`Disk`].
 //!
 //! Bounds: one or two operations on each of two nodes, one file with an optional second link, and a given number of
-//! repeats.
+//! duplicated messages.
 
 mod disk;
 mod step;
@@ -22,21 +24,24 @@ use crate::logs::LogCache;
 use crate::quota::{ModelEntry, Process, row};
 use crate::world;
 
-/// The product's behaviour, or a deliberately broken rule that the search must detect.
+/// Selects the protocol to model-check: the real one, or a mutant with one broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// Takes the size from a `stat` of the name before the capture (protocol rule 6.1).
+    /// Takes a removed file's size from a `stat` of its path, before the file is moved into the staging folder
+    /// (protocol rule 6.1).
     StatsBeforeTheCapture,
-    /// Credits a file that still has another link (protocol rule 6.1).
+    /// Frees the quota of a removed file that still has another hard link (protocol rule 6.1).
     IgnoresLinks,
-    /// Does not report a running measurement to the log (protocol rule 6.2).
+    /// Does not report that a removal is in progress, so the replicated state may forget too early which files were
+    /// already freed (protocol rule 6.2).
     OmitsMeasurement,
-    /// Reports the measurement only after the capture (protocol rule 6.2).
+    /// Registers a removal with the quota engine only after the file is in the staging folder, instead of before
+    /// (protocol rule 6.2).
     ReportsAfterCapture,
-    /// Names the credited inode without its birth time (protocol rule 6.2).
+    /// Identifies a removed file by its inode number alone, without its birth time (protocol rule 6.2).
     NamesWithoutBirth,
-    /// Credits a captured file without unlinking it (protocol rule 6.1).
+    /// Frees a removed file's quota, but leaves the file in the staging folder (protocol rule 6.1).
     KeepsCapturedFile,
 }
 
@@ -63,9 +68,9 @@ pub enum OperationKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Waiting,
-    /// The operation has requested a grant.
+    /// The operation has requested quota and waits for the reply.
     Requesting,
-    /// The new file is staged and charged.
+    /// The new file is written to the staging folder and charged to the quota.
     Staged {
         number: u64,
         file: u64,
@@ -77,7 +82,8 @@ pub enum Phase {
         caught: u64,
         token: Option<u64>,
     },
-    /// The old file is captured. It will be measured under `token`, which was issued before the capture.
+    /// The old file (`caught`) is in the staging folder and will be measured next. `token` identifies the removal to
+    /// the quota engine.
     Captured {
         caught: u64,
         token: Option<u64>,
@@ -116,7 +122,8 @@ pub enum Step {
     Advance(usize),
     Settle(usize),
     CatchUp(usize),
-    /// A node sends an empty settlement to report its progress. The log retains credited names until then.
+    /// A node sends an empty usage update to report its applied index. That lets the replicated state forget older
+    /// records of freed files.
     ReportProgress(usize),
     Arrive {
         process: usize,
@@ -129,7 +136,7 @@ pub enum Step {
     },
 }
 
-/// The model and its parameters.
+/// The model of concurrent file removals and replacements, with the parameters of one search.
 pub struct CreditsModel {
     pub variant: Variant,
     pub storage: Storage,
@@ -146,7 +153,7 @@ pub struct CreditsModel {
 pub const FIRST_SIZE: i64 = 2;
 /// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
-/// The grant that a session receives when it opens.
+/// The bytes of quota that are reserved for a node when its session opens.
 const FIRST_GRANT: i64 = 1 << 20;
 
 impl CreditsModel {
@@ -166,10 +173,10 @@ impl CreditsModel {
         }
     }
 
-    /// Checks that no more is stored than is counted.
+    /// Checks that the account is charged for at least the bytes on disk.
     ///
-    /// [`Storage::LinksSeenLate`] is exempt. There a file can be credited while another node still has a link to it in
-    /// staging, so the count is briefly too low. Only a second credit would be a violation.
+    /// [`Storage::LinksSeenLate`] is exempt. There, a file's quota can be freed while another node's staging folder
+    /// still links to it, so the count is briefly too low. Only freeing it twice would be a violation.
     fn is_counted(&self, s: &ModelState) -> bool {
         if self.storage == Storage::LinksSeenLate {
             return true;

@@ -1,12 +1,13 @@
-//! A model of the quota escrow (protocol sections 4 and 5). Uploads on several nodes compete for too little quota.
+//! A model of how the Raft log reserves quota for nodes (protocol sections 4 and 5). Uploads on several nodes compete
+//! for too little quota.
 //!
 //! Properties: the stored bytes never exceed the limit or the counted bytes. At quiescence the usage is exact. As many
-//! uploads succeed as the shortage rules promise, and none waits forever.
+//! uploads succeed as the protocol promises, and none waits forever.
 //!
-//! Product code: `State::apply`, and `QuotaEngine::on` for all of a node's decisions.
+//! Real code under test: `State::apply`, and `QuotaEngine::on` for all of a node's decisions.
 //!
-//! Bounds: each upload has up to three pipelined writes, in any order. [`Budget`] limits repeats, timeouts and node
-//! deaths. Message loss, delay, reordering and replica lag are unbounded.
+//! Bounds: each upload has up to three pipelined writes, in any order. [`Budget`] limits duplicated messages, timeouts
+//! and node deaths. Message loss, delay, reordering and replica lag are unbounded.
 
 mod step;
 
@@ -20,30 +21,31 @@ use crate::logs::LogCache;
 use crate::quota::{ModelEntry, Process, row};
 use crate::world;
 
-/// The product's behaviour, or a deliberately broken rule that the search must detect.
+/// Selects the protocol to model-check: the real one, or a mutant with one broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
     /// Writes bytes before charging them (protocol rule 4.2).
     WritesFirst,
-    /// Spends a requested grant before the reply arrives (protocol rule 4.2).
+    /// Spends requested quota before the request is granted (protocol rule 4.2).
     SpendsBeforeGrant,
     /// Returns a failed upload's quota before unlinking its file (protocol rule 5.2).
     GivesBackBeforeUnlink,
-    /// Spends quota that it has returned in answer to a recall (protocol rule 5.1).
+    /// Keeps spending quota that the node has already returned to the cluster (protocol rule 5.1).
     SpendsReturnedQuota,
     /// Applies a repeated command again (protocol rule 2.4).
     AppliesTwice,
-    /// Ignores recalls (protocol rule 5.1).
+    /// Ignores the cluster's requests to return unspent quota (protocol rule 5.1).
     NeverAnswers,
     /// Never returns a failed upload's quota (protocol rule 5.2).
     KeepsFailedRoom,
-    /// Frees the grants of an ended epoch immediately (protocol rule 7.1).
+    /// Frees the quota reserved for a node as soon as its lease expires, although the node may have spent it (protocol
+    /// rule 7.1).
     DeadGrantsAreFree,
-    /// Returns a published file's quota instead of settling it as spent (protocol rule 4.2).
+    /// Frees a completed upload's quota instead of reporting it as spent (protocol rule 4.2).
     PublishesForFree,
-    /// Lets a write use quota that is reserved for a waiting write of the same upload. A refusal returns that quota
-    /// immediately (protocol rule 5.2).
+    /// Lets a write use quota that is set aside for a waiting write of the same upload. That is unsafe, because the
+    /// quota is freed at once if the waiting write is refused (protocol rule 5.2).
     UsesReservedQuota,
 }
 
@@ -66,7 +68,7 @@ impl Variant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Budget {
     pub repeats: u8,
-    /// The number of waits that may time out.
+    /// The number of times that an upload's wait for quota may still time out.
     pub timeouts: u8,
     pub deaths: u8,
 }
@@ -131,12 +133,12 @@ pub enum Step {
     Expire(usize),
 }
 
-/// The model and its parameters.
+/// The model of uploads that compete for quota, with the parameters of one search.
 pub struct EscrowModel {
     pub variant: Variant,
     pub budget: Budget,
     pub limit: i64,
-    /// Node, size, bytes per write of each upload.
+    /// The uploads to run, each as (node, total size, bytes per write).
     pub uploads: Vec<(u64, i64, i64)>,
     /// The number of uploads that must succeed if no wait times out and no node dies.
     pub succeed: RangeInclusive<usize>,
@@ -165,7 +167,7 @@ impl EscrowModel {
         EscrowModel::stored(s) <= row(&self.logs.at(&s.log).state).taken().bytes
     }
 
-    /// Returns whether all uploads and settlements of the live nodes have finished.
+    /// Returns whether every node that still has its lease has finished its uploads and reported all usage.
     fn is_quiet(s: &ModelState) -> bool {
         let over = |upload: &Upload| {
             matches!(upload.phase, Phase::Published | Phase::Discarded) || s.processes[upload.process].lease_dead

@@ -51,7 +51,8 @@ impl Default for Bound {
 }
 
 impl Bound {
-    /// Limits the search to `states` states. `FLOTILLA_CHECK=deep` removes that limit.
+    /// Returns the bound for routine test runs, which stop after `states` states. `FLOTILLA_CHECK=deep` removes that
+    /// limit.
     pub fn for_gate(states: usize) -> Self {
         let deep = std::env::var("FLOTILLA_CHECK").is_ok_and(|how| how == "deep");
         let time = Duration::from_secs(if deep { 3_600 } else { 1_800 });

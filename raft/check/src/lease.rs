@@ -1,15 +1,15 @@
-//! A model of leases (protocol section 1). It has one holder, and three replicas that lead in turn. Their clocks run at
-//! different rates.
+//! A model of the lease that allows a node to serve sessions (protocol section 1). One of three replicas holds a lease,
+//! and any of them may lead. Their clocks run at different rates.
 //!
-//! Property: once the committed log has ended an epoch, no session of that epoch passes its lease check. Its slots may
-//! already belong to other sessions.
+//! Property: once the committed log has ended a lease, no session under it passes its lease check. Other sessions may
+//! already have taken their places under `max_sessions`.
 //!
-//! Product code: `State::apply`, `LeaseTracker`, `due_expiry`, and the deadlines and latch of the lease object.
+//! Real code under test: `State::apply`, `LeaseTracker`, `due_expiry`, and the lease's own expiry check.
 //!
-//! Bounds: [`Budget`] limits terms, renewals, registrations, restarts, snapshots, repeats and true time. Time advances
-//! in coarse steps, and also to the exact microsecond at which a lease ends or a leader may expire it. Loss, delay,
-//! reordering and pauses are unbounded. Each of a machine's two clocks has its own rate. On a suspended machine only
-//! `CLOCK_BOOTTIME` advances.
+//! Bounds: [`Budget`] limits terms, renewals, registrations, restarts, snapshots, duplicated messages and true time.
+//! Time advances in coarse steps, and also to the exact microsecond at which a lease ends or a leader may expire it.
+//! Loss, delay, reordering and pauses are unbounded. Each of a machine's two clocks has its own rate. On a suspended
+//! machine only `CLOCK_BOOTTIME` advances.
 
 mod step;
 mod variant;
@@ -27,9 +27,10 @@ pub use variant::Variant;
 use crate::logs::{LogCache, ToEnvelope, cluster, register, unnumbered};
 
 pub const HOLDER: NodeId = NodeId(1);
-/// The log index of the holder's first registration.
+/// The id of the node's first lease, which is the log index of the entry that registered it.
 const FIRST_EPOCH: u64 = 5;
-/// The initial clock value. Both clocks start far from zero and from each other.
+/// The initial value of `CLOCK_BOOTTIME`, in nanoseconds. It is far from zero and from [`RAW`], where
+/// `CLOCK_MONOTONIC_RAW` starts.
 const BOOT: u64 = 20_000_000_000_000;
 const RAW: u64 = 10_000_000_000_000;
 const COARSE_US: u64 = 2_000_000;
@@ -71,7 +72,7 @@ pub struct Replica {
     pub tracker: FrozenTracker,
 }
 
-/// The clock rates of the three machines, in thousandths of true time. The first machine is the holder.
+/// The clock rates of the three machines, where 1000 is a perfect clock. The first machine holds the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Rates {
     pub boot: [u64; 3],
@@ -94,16 +95,17 @@ pub struct Budget {
     pub snapshots: u8,
     pub restarts: u8,
     pub repeats: u8,
-    /// Whether renewals carry the leader's clock, for the stopped-clock check. This adds many states.
+    /// Whether lease renewals carry the leader's clock, with which a node detects that its own clocks have stopped.
+    /// Enabling this adds many states.
     pub counted: bool,
-    /// True time at which the search ends.
+    /// The simulated time at which the search ends, in microseconds.
     pub until_us: u64,
 }
 
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ModelState {
-    /// True time.
+    /// The simulated time in microseconds, as a perfect clock would show it.
     pub now: u64,
     pub rates: Rates,
     pub term: u8,
@@ -138,7 +140,7 @@ pub enum Step {
     Register,
 }
 
-/// The model and its parameters.
+/// The model of lease renewal and expiry, with the parameters of one search.
 pub struct LeaseModel {
     pub variant: Variant,
     pub budget: Budget,
@@ -292,7 +294,7 @@ impl LeaseModel {
         if self.variant == Variant::NoAllowance { TTL_MS * 1_000_000 } else { EXPIRY_NS }
     }
 
-    /// Returns whether the holder's own check finds the lease dead.
+    /// Returns whether the node that holds the lease considers it expired, by its own clocks.
     fn is_dead(&self, lease: FrozenLease, s: &ModelState) -> bool {
         let now = s.clocks(0);
         match self.variant {
@@ -301,7 +303,8 @@ impl LeaseModel {
         }
     }
 
-    /// Returns whether the lease and its epoch have ended, and no pending message or entry could revive either.
+    /// Returns whether the lease has ended both on its node and in the committed log, and no pending message or entry
+    /// could change that.
     fn is_over(&self, s: &ModelState) -> bool {
         let holder = &s.replicas[0];
         let dead = holder.tracker.lease.is_none_or(|lease| self.is_dead(lease, s));

@@ -1,12 +1,12 @@
-//! Model checking of the protocol (`docs/protocol.md`): leases, slots, the quota escrow, credits and both kinds of
-//! scan.
+//! Model checking of the protocol (`docs/protocol.md`): node leases, session limits, reserving and freeing quota, and
+//! the scans that recount an account's usage.
 //!
-//! A model simulates the environment: requests, time, pauses, and lost, repeated or late messages. It calls the product
-//! for every decision: `State::apply` for the log, `LeaseTracker` and the lease object for leases, and the quota engine
-//! for quota. Only [`objects`] and [`replace`] implement their rules themselves.
+//! A model simulates the environment: requests, time, pauses, and lost, repeated or late messages. It calls the real
+//! code for every decision: `State::apply` for the log, `LeaseTracker` and the lease object for leases, and the quota
+//! engine for quota. Only [`objects`] and [`replace`] implement their rules themselves.
 //!
-//! Each model documents its properties and bounds. It also has variants that break a rule on purpose. A search that
-//! misses one of them proves nothing.
+//! Each model documents its properties and bounds. It also has variants that break a rule on purpose. The search must
+//! find a violation in each variant, to show that it can detect such bugs.
 
 pub mod credits;
 pub mod escrow;

@@ -1,16 +1,19 @@
-//! A model of scans of an account in use (protocol rule 7.3). Clients on two nodes upload, rename, remove, extend and
-//! truncate files while the second node scans. The first node may lose its lease.
+//! A model of a scan that recounts an account's usage while the account is in use (protocol rule 7.3). Clients on two
+//! nodes upload, rename, remove, extend and truncate files while the second node scans. The first node may lose its
+//! lease.
+//!
+//! Each node *confirms* the scan before its directory walk starts, and *reports* its concurrent changes after the walk.
 //!
 //! Properties: the counted bytes are never fewer than the stored bytes. At quiescence the usage is exact, or the
-//! account is marked for another scan.
+//! account is flagged for another scan.
 //!
-//! Product code: `State::apply` for the scan's commands, settlements, expiries and fences, and the quota engine for a
-//! node's accounting and scan reports. The walk has four steps: staging, two folders, and staging again. An operation
-//! has one step per system call and one per engine event. All steps interleave freely.
+//! Real code under test: `State::apply` for all commands, and the quota engine for a node's accounting and reports. The
+//! walk has four steps: the staging folders, two user folders, and the staging folders again. An operation has one step
+//! per system call and one per engine event. All steps interleave freely.
 //!
-//! Bounds: the given operations, on one existing and one uploaded file, and the given numbers of scans, repeats and
-//! deaths. The second node has a session only if it has an operation. Loss, delay and reordering of a node's messages
-//! are unbounded. A confirmation may or may not wait for earlier writes.
+//! Bounds: the given operations, on one existing and one uploaded file, and the given numbers of scans, duplicated
+//! messages and lost leases. The second node has a session only if it has an operation. Loss, delay and reordering of a
+//! node's messages are unbounded. A node may or may not wait for its earlier writes before it confirms.
 
 mod step;
 mod variant;
@@ -42,9 +45,10 @@ pub struct File {
 /// A client's request. All but `Upload` act on the existing file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OperationKind {
-    /// Uploads a new file into the folder that is walked first.
+    /// Uploads a new file into the folder that the scan visits first.
     Upload,
-    /// Moves the file from the folder that is walked last into the one that is walked first.
+    /// Moves the file from the folder that the scan visits last into the one that it visits first, so that the scan may
+    /// miss it.
     Rename,
     Remove,
     /// Removes the file while it is open on this node.
@@ -58,12 +62,13 @@ pub enum OperationKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Idle,
-    /// The operation is registered with the quota engine and has passed its last check. Its system call will run,
-    /// however late.
+    /// The operation is registered with the quota engine and has passed its last lease check. Its system call may now
+    /// run after any delay.
     Begun(OperationRef),
     /// The system call has taken effect.
     Done(OperationRef),
-    /// The captured file is being measured. `index` is the log index of the measurement.
+    /// The removed file is in the staging folder, and its size is being read. `index` is the node's applied index at
+    /// that time.
     Measuring {
         token: u64,
         index: u64,
@@ -73,19 +78,19 @@ pub enum Phase {
         index: u64,
         size: i64,
     },
-    /// The file's credit is deferred.
+    /// The file is unlinked but still open, so its quota is not freed yet.
     Held {
         token: u64,
     },
     Finished,
 }
 
-/// The quota engine's reference to an operation.
+/// The values that an operation needs to report its end to the quota engine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct OperationRef {
-    /// The number of its charge, or the token of its measurement.
+    /// The operation's id in the quota engine: an upload number for a write, or a token for a removal.
     pub number: Option<u64>,
-    /// The scan that was confirmed when a write in place began.
+    /// The log index of the latest usage scan that the node had confirmed when this in-place write began.
     pub scan: u64,
     pub shrinks: bool,
 }
@@ -97,7 +102,8 @@ pub struct Operation {
     pub phase: Phase,
 }
 
-/// The size that a node has charged for the file, and the scan since which it is known. Mirrors `OpenInode`.
+/// The size for which a node has charged an open file. `at` is the log index of the latest scan when the size was read.
+/// Mirrors `OpenInode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ChargedSize {
     pub charged: i64,
@@ -123,7 +129,8 @@ pub enum Scanner {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProcessStatus {
     Runs,
-    /// The first node's lease is dead. It only finishes operations that passed their check, and settles eventually.
+    /// The first node has lost its lease. It only finishes operations that already passed their lease check, and
+    /// eventually sends its final usage update.
     LeaseDead,
     Settled,
 }
@@ -140,7 +147,7 @@ pub struct ModelState {
     pub files: [File; 2],
     pub known: [ChargedSize; 2],
     pub scanner: Scanner,
-    /// Duplicates of unnumbered commands that are still in flight.
+    /// The duplicates of scan commands, and a stopped node's late commands, that may still reach the log.
     pub plain: Vec<ModelEntry>,
     pub fenced: bool,
     pub scans: u8,
@@ -153,7 +160,7 @@ pub enum Step {
     Advance(usize),
     Settle(usize),
     CatchUp(usize),
-    /// A confirmation stops waiting for earlier writes.
+    /// This node stops waiting for its older writes to finish, so that it can let the scan start.
     StopAwaitingWrites(usize),
     Arrive {
         process: usize,
@@ -178,7 +185,7 @@ pub enum Step {
     SettleDead,
 }
 
-/// The model and its parameters.
+/// The model of a usage scan during client activity, with the parameters of one search.
 pub struct LiveScanModel {
     pub variant: Variant,
     pub operations: Vec<(usize, OperationKind)>,
@@ -214,7 +221,8 @@ impl LiveScanModel {
         s.files.iter().map(|file| file.size).sum()
     }
 
-    /// Checks that no more is stored than is counted. Unspent grants do not count.
+    /// Checks that the account is charged for at least the bytes on disk. Quota that is reserved for a node but unspent
+    /// is not a charge.
     fn is_counted(&self, s: &ModelState) -> bool {
         let state = &self.logs.at(&s.log).state;
         let row = row(state);
@@ -239,14 +247,15 @@ impl LiveScanModel {
         !LiveScanModel::is_quiet(s) || state.wants_scan(row) || row.used.bytes == LiveScanModel::stored(s)
     }
 
-    /// Returns whether a scan was committed and left the account unmarked (if `exact`) or marked.
+    /// Returns whether a scan was committed with the given outcome. `exact` means that the account is not flagged for
+    /// another scan.
     fn is_committed(&self, s: &ModelState, exact: bool) -> bool {
         let state = &self.logs.at(&s.log).state;
         row(state).scan_committed > 0 && row(state).marked != exact
     }
 }
 
-/// Returns whether the log still counts grants of `process`.
+/// Returns whether the account still has quota reserved for `process`.
 fn is_held(row: &flotilla_model::Account, process: &Process) -> bool {
     let holder = row.holders.get(&(NodeId(process.node), Epoch(process.epoch)));
     holder.is_some_and(|holder| !holder.outstanding().is_zero())

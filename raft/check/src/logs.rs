@@ -1,4 +1,5 @@
-//! Caches the state that each of a model's logs leads to. Each log is applied once, by the product's `State::apply`.
+//! Caches the replicated state that results from each Raft log that a model explores. Each log is applied once, by the
+//! real `State::apply`.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -80,7 +81,7 @@ pub fn unnumbered(command: Command) -> Envelope {
     Envelope { id: CommandId::Unnumbered, actor: "check".into(), command }
 }
 
-/// Returns the commands that initialise a cluster of unregistered nodes.
+/// Returns the commands that initialise a cluster whose nodes have no lease yet.
 pub fn cluster(nodes: u64) -> Vec<Envelope> {
     let init = Command::InitCluster(InitCluster { cluster_id: "check".into() });
     let put = |node: u64| {
@@ -96,7 +97,7 @@ pub fn cluster(nodes: u64) -> Vec<Envelope> {
     std::iter::once(init).chain((1..=nodes).map(put)).map(unnumbered).collect()
 }
 
-/// Returns the command by which a node's process requests an epoch.
+/// Returns the command by which a node's process requests a new lease.
 pub fn register(node: u64, start: u64, replaces: u64) -> Command {
     Command::RegisterNode(RegisterNode {
         node: NodeId(node),

@@ -1,17 +1,19 @@
-//! A model of accounting on a store without rename (protocol section 13). Three nodes work on two keys, with late
-//! requests, lost responses and one scan.
+//! A model of quota accounting on an object store, which has no rename (protocol section 13). Three nodes work on two
+//! keys, with late requests, lost responses and one scan that recounts the usage.
 //!
-//! The model implements the rules itself. All files have the same content, so `If-Match` cannot distinguish them.
+//! The model implements the protocol's rules itself, without calling the real code. All objects have the same content,
+//! so `If-Match` cannot distinguish them.
 
 use stateright::{Model, Property};
 
-/// The product's rules, or a deliberately broken rule that the search must detect.
+/// Selects the protocol to model-check: the real one, or a mutant with one broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// A rename copies and removes, without a charge or a credit.
+    /// A rename copies the object and deletes the source, without charging the copy or freeing the source's quota.
     FreeRename,
-    /// A credit counts as measured when the store's response arrives.
+    /// A removed object's size counts as read when the store's response arrives, not before the request. Its quota is
+    /// then freed even if a scan has recounted the usage in between.
     MeasuredAtAnswer,
     CreditsWithoutNames,
     CreditsWithoutAnswer,
@@ -24,12 +26,12 @@ pub enum Variant {
 pub enum Job {
     Put,
     Remove,
-    /// Copies to the second key. `RemoveSource` follows.
+    /// The first half of a rename, which copies the object to the second key. `RemoveSource` is the second half.
     Rename,
     RemoveSource,
 }
 
-/// The model and its parameters.
+/// The model of quota accounting on an object store, with the parameters of one search.
 pub struct ObjectsModel {
     pub variant: Variant,
     pub has_conditions: bool,
@@ -53,7 +55,8 @@ struct Node {
     looked_after_scan: bool,
     holds: i8,
     has_repeated: bool,
-    /// Whether the node was done before the scan began. The scan waits for such a node's request.
+    /// Whether the node had received its response or timed out before the scan began. If that request is still in
+    /// flight, the scan waits for it.
     is_awaited: bool,
 }
 
@@ -65,9 +68,10 @@ pub struct ModelState {
     nodes: [Node; 3],
     used: i8,
     credited: [bool; 4],
-    /// Steps taken: begin, each key, commit.
+    /// The number of steps that the usage scan has taken, out of four: begin, list each of the two keys, and commit.
     scan: usize,
-    /// The files that the walk has found, plus those settled since the scan began.
+    /// The scan's running count: the objects that it has listed, plus those that nodes have reported as stored since it
+    /// began.
     found: i8,
 }
 

@@ -1,4 +1,4 @@
-//! Shared parts of the escrow, credit and scan models: log entries, and a process with its quota engine and its
+//! The types that the quota models share: their log entries, and a simulated node process with its quota engine and its
 //! commands in flight.
 
 use flotilla_model::command::{AccountCommand, CloseSession, CreditItem, Expire, OpenSession, Settle, SettleDead};
@@ -16,7 +16,7 @@ pub const ACCOUNT: AccountId = AccountId(USER_AT);
 /// A log entry of the quota models.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ModelEntry {
-    /// Opens a session and requests a first grant of `ahead` bytes.
+    /// Opens a session, and asks to reserve `ahead` bytes of quota for its node.
     Open {
         node: u64,
         epoch: u64,
@@ -113,7 +113,8 @@ impl InFlightCommand {
     }
 }
 
-/// One process of a node, with one epoch and one session. It drives the quota engine as the product's ledger does.
+/// A simulated node process with one lease and one session. It drives the real quota engine, as the ledger in
+/// `node/session` does in production.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Process {
     pub node: u64,
@@ -125,7 +126,7 @@ pub struct Process {
     pub flights: Vec<InFlightCommand>,
     /// The engine's decisions that the model has not consumed yet: the upload, and whether its request was granted.
     pub decided: Vec<(u64, bool)>,
-    /// The scan whose confirmation waits for writes.
+    /// The log index of the usage scan that this process is delaying until its older writes finish.
     pub awaits_writes: Option<LogIndex>,
     commands: u64,
     begun: u64,
@@ -207,7 +208,7 @@ impl Process {
         self.begun
     }
 
-    /// Charges an upload up to `total`. Returns false if the node's grant does not cover it.
+    /// Raises an upload's charge to `total`. Returns `false` if the node's reserved quota does not cover it.
     pub fn raise_to(&mut self, upload: u64, limits: Limits, total: Amount) -> bool {
         self.engine
             .on(Event::TryCharge { upload, want: ChargeAmount::Total(total), limits: Some(limits) })
@@ -230,7 +231,7 @@ impl Process {
         self.begun
     }
 
-    /// Ends a measurement. `item` is `None` if the file had another link or was gone.
+    /// Ends a file removal, and frees the quota in `item`. `item` is `None` if the file had another link or was gone.
     pub fn measured(&mut self, token: u64, item: Option<CreditItem>) {
         item.into_iter().for_each(|item| self.on(Event::Credit(item)));
         self.on(Event::EndCapture(token));
@@ -258,8 +259,8 @@ impl Process {
         self.catch_up(logs, &log[..self.applied.max(arrived)]);
     }
 
-    /// Ends the uploads and the session of a process whose epoch is over. Returns the commands that may still arrive,
-    /// and the final settlement.
+    /// Ends the uploads and the session of a process that has lost its lease. Returns its commands that may still reach
+    /// the log, and its final usage update.
     pub fn thaw(&mut self, state: &State) -> (Vec<ModelEntry>, Option<SettleDead>) {
         let flights = std::mem::take(&mut self.flights);
         let unheard = flights.iter().map(|flight| Event::Replied(flight.kind, None));

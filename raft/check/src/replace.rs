@@ -1,23 +1,26 @@
-//! A model of interrupted replacements (protocol rules 11.7 to 11.9). The client resumes from the size that it is
-//! shown.
+//! A model of an upload that overwrites a file, is interrupted, and resumes from the size that the server reports
+//! (protocol rules 11.7 to 11.9).
 //!
-//! The model implements the rules itself. A file is a list of blocks. The client may disconnect at any step, and the
-//! node may notice that much later, or die. The log is linearizable here, as it is for a session that has just begun.
+//! The model implements the protocol's rules itself, without calling the real code. A file is a list of blocks. The
+//! client may disconnect at any step, and the node may notice that much later, or die. Reads of the replicated state
+//! are never stale here, which also holds for a real session that has just begun.
 
 use stateright::{Model, Property};
 
-/// The product's rules, or those rules with one left out.
+/// Selects the protocol to model-check: the real one, or a mutant that omits one rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// OPEN is answered before the log has the note.
+    /// OPEN is answered before the Raft log has recorded the upload as resumable.
     NotesLate,
-    /// The note ends where no part can be kept, or when its part is evicted.
+    /// The record of an interrupted upload is deleted when its partial file is evicted or cannot be kept.
     ForgetsWithPart,
     ForgetsBeforePublish,
-    /// The note keeps its length while the exchange puts the old file into staging.
+    /// The upload's recorded resume offset is not reset before the new and the old file swap places. A client could
+    /// then resume on the old file's data.
     PublishesWithLength,
-    /// OPEN without TRUNC resumes a part although the client was shown another size.
+    /// OPEN without TRUNC resumes a partial upload, even if its length differs from the size that was reported to the
+    /// client.
     IgnoresShownSize,
 }
 
@@ -50,7 +53,7 @@ enum Writer {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ModelState {
     stored: Vec<Block>,
-    /// The file in staging or among the parts.
+    /// The content of the upload's temporary file, whether the upload is running or interrupted.
     staged: Vec<Block>,
     noted_length: Option<usize>,
     writer: Option<Writer>,
@@ -68,7 +71,7 @@ pub enum Step {
     DropPart,
 }
 
-/// The model and its parameters.
+/// The model of resuming an interrupted overwrite, with the parameters of one search.
 pub struct ReplaceModel {
     pub variant: Variant,
     pub old_size: usize,

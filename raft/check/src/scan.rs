@@ -1,15 +1,17 @@
-//! A model of idle scans (protocol section 7 and rule 8.5). One node freezes during its work, and later thaws or is
-//! killed. Another node fences it, scans, and serves the account again.
+//! A model of recounting an idle account's usage after a node failure (protocol section 7 and rule 8.5).
+//!
+//! One node freezes during its work, and later resumes or is killed. Another node *fences* it by deleting its staging
+//! folder, so that it cannot complete uploads. That node then scans the files and serves the account again.
 //!
 //! Properties: the counted bytes are never fewer than the stored bytes, whichever calls the frozen process still makes.
 //! At quiescence the usage is exact.
 //!
-//! Product code: `State::apply` for expiries, final settlements, fences and scans. `State::scan_obstacle` and
-//! `wants_scan` decide whether a scan may begin. The quota engine does each node's accounting. The walk has two steps,
-//! tree and staging, which interleave with all others.
+//! Real code under test: `State::apply` for all commands, and the quota engine for each node's accounting.
+//! `State::scan_obstacle` and `wants_scan` decide whether a scan may begin. The scan counts the user's files and the
+//! staging folder in two steps, which interleave with all others.
 //!
 //! Bounds: the dying node has one upload, one write in place and one removal. The other node has one upload. [`Jobs`]
-//! limits the repeats.
+//! limits the duplicated messages.
 
 mod step;
 
@@ -22,23 +24,27 @@ use crate::logs::{LogCache, unnumbered};
 use crate::quota::{ACCOUNT, ModelEntry, Process, row};
 use crate::world;
 
-/// The product's behaviour, or a deliberately broken rule that the search must detect.
+/// Selects the protocol to model-check: the real one, or a mutant with one broken rule that the search must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
     Product,
-    /// A fence is logged but not performed (protocol rule 8.5).
+    /// The dead node's staging folder is recorded as deleted, but is left in place (protocol rule 8.5).
     SkipsFence,
     /// The scan does not wait for a process that may still write (protocol rule 7.2).
     ForcesAlways,
-    /// The scan commits a walk that started before its begin (protocol rule 7.2).
+    /// The scan starts counting files before its `ScanBegin` command is in the log (protocol rule 7.2).
     WalksBeforeTheBegin,
-    /// A fence empties the staging folder but does not remove it, so a late capture still succeeds (protocol rule 8.5).
+    /// The dead node's staging folder is emptied but not deleted, so that node can still move a file into it (protocol
+    /// rule 8.5).
     FenceLeavesTheFolder,
-    /// The account is not marked when a fence removes a captured file before it is measured (protocol rule 6.1).
+    /// The account is not flagged for a scan when a removed file vanishes with the staging folder, before its size was
+    /// read (protocol rule 6.1).
     NoMarkForTheUnmeasured,
-    /// The grants of an ended epoch are freed immediately (protocol rule 7.1).
+    /// The quota reserved for a node is freed as soon as its lease expires, although the node may have spent it
+    /// (protocol rule 7.1).
     DeadGrantsAreFree,
-    /// A dead epoch's final settlement counts its earlier settlements again (protocol rule 7.1).
+    /// The final usage update of a node that lost its lease counts the already reported usage a second time (protocol
+    /// rule 7.1).
     SettlesDeadTwice,
 }
 
@@ -54,15 +60,17 @@ impl Variant {
     ];
 }
 
-/// A job of the dying node: one thread, with a check of the lease right before each call.
+/// The progress of an upload or in-place write. It models one thread that checks the node's lease right before each
+/// system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Job {
     Idle,
-    /// The job has requested a grant.
+    /// The job has requested quota and waits for the reply.
     Requesting,
-    /// The job is charged under this number. An upload's file is in staging.
+    /// The job's bytes are charged to the quota under this upload number. If it is an upload, its file is in the
+    /// staging folder.
     Charged(u64),
-    /// The job has passed its last check. Its system call will run, however late.
+    /// The job has passed its last lease check. Its system call may now run after any delay.
     Checked(u64),
     Over,
 }
@@ -70,7 +78,8 @@ pub enum Job {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Removal {
     Idle,
-    /// The measurement is registered under `token`, and the last check has passed. The capture will run, however late.
+    /// The removal is registered with the quota engine under `token`, and has passed its last lease check. The file may
+    /// now be moved into the staging folder after any delay.
     Checked {
         token: u64,
     },
@@ -88,18 +97,19 @@ pub enum Removal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProcessStatus {
     Runs,
-    /// The process only finishes calls that passed their check, and may thaw later.
+    /// The process has lost its lease. It only finishes system calls that already passed their lease check, and may
+    /// resume later to clean up.
     LeaseDead,
-    /// The process has no running thread.
+    /// The process was killed, and makes no more system calls.
     Killed,
-    /// The process has thawed and sent its final settlement.
+    /// The process has resumed after losing its lease, and has sent its final usage update.
     Settled,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Scanner {
     Idle,
-    /// The tree has been walked. Staging comes next.
+    /// The scan has counted the user's directory tree, and will count the staging folder next.
     Tree {
         begun: u64,
         found: i64,
@@ -131,22 +141,23 @@ pub struct ModelState {
     pub upload: Job,
     pub in_place: Job,
     pub removal: Removal,
-    /// Unnumbered commands in flight. They may arrive twice.
+    /// The commands in flight whose reply no process waits for. Each may reach the log twice.
     pub plain: Vec<ModelEntry>,
     /// Entries that the second node has applied.
     pub applied: usize,
     pub scanner: Scanner,
     pub guest: Guest,
     pub second: Option<Process>,
-    /// The size of the published files. `staged` and `caught` are the sizes of the upload and the captured file in the
-    /// first epoch's staging folder.
+    /// The total size of the files that clients can see. `staged` and `caught` are the sizes of the unfinished upload
+    /// and of the removed file in the first node's staging folder.
     pub named: i64,
     pub staged: i64,
     pub caught: i64,
-    /// Whether the staging folder is removed. The next field is set once the fence is proposed.
+    /// Whether the first node's staging folder has been deleted. `fence_proposed` is set once the deletion is reported
+    /// to the Raft log.
     pub fenced: bool,
     pub fence_proposed: bool,
-    /// Whether a removal was attempted after the fence.
+    /// Whether the first node tried to remove a file after its staging folder was deleted.
     pub removed_late: bool,
     pub scans: u8,
     pub repeats: u8,
@@ -176,7 +187,7 @@ pub enum Step {
     GuestReceivesReply { flight: usize },
 }
 
-/// The jobs that take part in a search, and its bounds.
+/// Selects the client operations that a search includes, and bounds its scans and duplicated messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Jobs {
     pub upload: bool,
@@ -189,7 +200,7 @@ pub struct Jobs {
     pub repeats: u8,
 }
 
-/// The model and its parameters.
+/// The model of a usage scan after a node failure, with the parameters of one search.
 pub struct IdleScanModel {
     pub variant: Variant,
     pub jobs: Jobs,
@@ -201,7 +212,7 @@ pub const INITIAL_SIZE: i64 = 3;
 pub const REMOVED: i64 = 2;
 /// A quota so large that no upload waits.
 const LIMIT: u64 = 1 << 40;
-/// The grant that a session receives when it opens.
+/// The bytes of quota that are reserved for a node when its session opens.
 pub const FIRST_GRANT: i64 = 1 << 20;
 
 impl IdleScanModel {

@@ -1,14 +1,15 @@
-//! A model of sessions and slots (protocol section 2 and rule 3.1). One user with a session limit connects to two
-//! nodes. It covers opens, further slots, closes, kills, expiry and registration.
+//! A model of the cluster-wide `max_sessions` limit (protocol section 2 and rule 3.1). A slot is one unit of that
+//! limit. One user connects to two nodes. The model covers logins, further channels, closes, kills, and nodes that lose
+//! and regain their lease.
 //!
 //! Commands may be repeated, reordered, unanswered, or in flight forever. A command that is lost and resent under its
 //! number is modelled as a late one.
 //!
-//! Properties: no more channels can acknowledge than the limit allows. An open session has its slots. No slot is left
-//! once all connections have ended. The state's invariants hold.
+//! Properties: no more channels can answer requests than the limit allows. An open session holds a slot for each
+//! channel. No slot stays taken once all connections have ended. The state's invariants hold.
 //!
-//! Product code: `State::apply`, and `Lease` for command numbers and their answers. The model assumes that a lease dies
-//! before the log ends its epoch, which the lease model checks.
+//! Real code under test: `State::apply`, and `Lease` for command numbers and their answers. The model assumes that a
+//! node stops using its lease before the log expires it, which the lease model checks.
 //!
 //! Bounds: the given connections and [`Budget`]. Consensus is not modelled, so the log holds commands in order of
 //! arrival.
@@ -27,7 +28,7 @@ use crate::world;
 
 pub const NODES: usize = 2;
 
-/// The id of a numbered command.
+/// The id that a node gives a command, so that the state machine can detect duplicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Id {
     pub node: u64,
@@ -40,7 +41,7 @@ pub struct Id {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ModelEntry {
     Open(Id),
-    /// One more slot for the session of this number.
+    /// Requests one more unit of `max_sessions` for a further channel of the session with this number.
     Add(Id, u64),
     Close(Id, u64),
     Kill {
@@ -114,19 +115,20 @@ pub fn user() -> Username {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Phase {
     Idle,
-    /// The open of this number has no answer yet.
+    /// The node has proposed `OpenSession` as command `number`, and has no answer yet.
     Opening {
         number: u64,
         client_gone: bool,
     },
-    /// The session may acknowledge on `channels` channels. `adding` is the number of a pending request for another
-    /// slot, or 0.
+    /// The session may answer requests on `channels` channels. `adding` is the command number of a pending request for
+    /// another channel, or 0.
     Open {
         number: u64,
         adding: u64,
         channels: u8,
     },
-    /// The session no longer acknowledges. It must be closed once all its commands are answered.
+    /// The session no longer answers its client. The node must propose `CloseSession` once the session's other commands
+    /// are answered.
     Ending {
         number: u64,
         adding: u64,
@@ -190,7 +192,7 @@ pub enum Step {
     Kill(usize),
 }
 
-/// The model and its parameters.
+/// The model of the cluster-wide session limit, with the parameters of one search.
 pub struct SlotsModel {
     pub variant: Variant,
     pub budget: Budget,
@@ -206,7 +208,7 @@ impl SlotsModel {
         SlotsModel { variant, budget, limit, connections: connections.to_vec(), logs }
     }
 
-    /// Counts the channels that may acknowledge at this moment.
+    /// Counts the channels, on all nodes, that may answer client requests at this moment.
     fn acknowledging(&self, s: &ModelState) -> u32 {
         let able = |connection: &&Connection| {
             let node = &s.nodes[connection.node];

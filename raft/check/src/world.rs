@@ -9,11 +9,11 @@ use crate::quota::ModelEntry;
 pub const USER: &str = "demo";
 /// The log index that creates the user. It is also the user's incarnation and account id.
 pub const USER_AT: u64 = 4;
-/// The first node's epoch; the second's follows.
+/// The epoch (lease id) of the first node. The second node's epoch is one higher.
 pub const FIRST_EPOCH: u64 = USER_AT + 2;
 
-/// Returns the commands that create two registered nodes and a user whose home holds `found`. A limit of 0 means
-/// unlimited.
+/// Returns the commands that create two nodes with leases, and a user whose initial usage is `found`. A limit of 0
+/// means unlimited.
 pub fn with_user(nodes: u64, max_sessions: u32, quota_size: u64, found: Amount) -> Vec<Envelope> {
     let home = Root::new(StorageName::parse("files").expect("a name"), "home").expect("a root");
     let spec = UserSpec { password_hash: Some("$argon2id$1".into()), max_sessions, quota_size, ..UserSpec::new(home) };

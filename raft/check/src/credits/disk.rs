@@ -21,7 +21,7 @@ pub struct File {
     pub birth: i64,
     /// The number of links that clients can see.
     pub names: u8,
-    /// Links in the staging folders of each node.
+    /// The number of links to this file in each node's staging folder.
     pub staged: [u8; 2],
     /// The number of staged links that were created by `link` rather than by `rename`.
     pub linked: [u8; 2],

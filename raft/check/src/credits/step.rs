@@ -1,4 +1,4 @@
-//! The transitions of the credit model. They call the product's functions.
+//! The transitions of the model of file removals. They call the real state machine and quota engine.
 
 use std::sync::Arc;
 
@@ -170,7 +170,8 @@ fn advance(model: &CreditsModel, s: &mut ModelState, at: usize) {
     }
 }
 
-/// Registers a measurement before the capture, and returns its token.
+/// Registers a file removal with the quota engine, before the file is touched. Returns the removal's token, or `None`
+/// in the mutant that registers late.
 fn begin_measuring(model: &CreditsModel, s: &mut ModelState, process: usize) -> Option<u64> {
     let index = view(model, s, process).applied_index();
     let process = &mut s.processes[process];
@@ -181,7 +182,8 @@ fn begin_measuring(model: &CreditsModel, s: &mut ModelState, process: usize) -> 
     Some(token)
 }
 
-/// Returns the phase that follows a capture. Ends the measurement if no file was captured.
+/// Returns an operation's next phase after it tried to move the old file into the staging folder. If there was no such
+/// file, the operation is finished.
 fn after_capture(s: &mut ModelState, process: usize, captured: Option<u64>, token: Option<u64>) -> Phase {
     match (captured, token) {
         (Some(captured), token) => Phase::Captured { caught: captured, token },
@@ -231,7 +233,8 @@ fn publish(
     }
 }
 
-/// Stats and unlinks a captured file, and credits it if that was its last link. Mirrors `LocalCapture::measure`.
+/// Stats and unlinks a removed file in the staging folder, and frees its quota if that was its last link. Mirrors
+/// `LocalCapture::measure`.
 fn measure(model: &CreditsModel, s: &mut ModelState, at: usize, (captured, token, index): (u64, u64, u64)) {
     let Operation { process, seen, .. } = s.operations[at];
     let links = s.disk.links(model.storage, process, captured);

@@ -1,4 +1,4 @@
-//! The transitions of the escrow model. They call the product's functions.
+//! The transitions of the model of competing uploads. They call the real state machine and quota engine.
 
 use std::sync::Arc;
 
@@ -10,7 +10,8 @@ use flotilla_quota::{Event, ProposalKind};
 use super::{EscrowModel, ModelState, Phase, Step, Upload, Variant};
 use crate::quota::{ACCOUNT, ModelEntry, Process, bytes, limits, row};
 
-/// The offset of the command numbers that only broken variants use.
+/// The offset that a protocol mutant adds to a duplicate command's number, so that the state machine takes it for a new
+/// command.
 const VARIANT_NUMBER_OFFSET: u64 = 500;
 
 pub fn begin(model: &EscrowModel) -> ModelState {
@@ -142,7 +143,7 @@ pub fn take(model: &EscrowModel, before: &ModelState, step: Step) -> ModelState 
     s
 }
 
-/// Applies a broken variant to a command that the quota engine has just sent.
+/// Injects the fault of the selected [`Variant`], if it concerns the command that the quota engine has just sent.
 fn tamper(model: &EscrowModel, process: &mut Process, flight: usize) {
     match (model.variant, process.flights[flight].command().cloned()) {
         (Variant::NeverAnswers, Some(AccountCommand::Answer(_))) => _ = process.flights.remove(flight),

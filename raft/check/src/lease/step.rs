@@ -174,7 +174,7 @@ fn check_lease_loss(s: &mut ModelState, before: &FrozenTracker, state: &State) {
     s.renewed |= was.epoch == is.epoch && is.deadline != was.deadline;
 }
 
-/// Applies the broken variants that change how the holder handles an entry.
+/// Injects the fault of the selected [`Variant`], if it concerns how the lease holder applies a log entry.
 fn apply_variant(model: &LeaseModel, s: &mut ModelState, before: &FrozenTracker, entry: &ModelEntry, state: &State) {
     let now = s.clocks(0);
     let Some(lease) = &mut s.replicas[0].tracker.lease else { return };

@@ -20,7 +20,8 @@ const FIRST: NodeId = NodeId(1);
 const EPOCH: Epoch = Epoch(FIRST_EPOCH);
 const SCANNER: NodeId = NodeId(2);
 const SCANNER_EPOCH: Epoch = Epoch(FIRST_EPOCH + 1);
-/// The number of steps in a walk: staging, two folders, and staging again.
+/// The number of steps in a scan's directory walk: the staging folders, two user folders, and the staging folders
+/// again.
 const PARTS: usize = 4;
 
 pub fn begin(model: &LiveScanModel) -> ModelState {
@@ -101,7 +102,7 @@ pub fn possible(model: &LiveScanModel, s: &ModelState, steps: &mut Vec<Step>) {
     death(s, &state, steps);
 }
 
-/// Whether a write in place has the file open.
+/// Returns whether the operation is a running write or truncation, which keeps the file open.
 fn is_written(one: &Operation) -> bool {
     matches!(
         (one.kind, one.phase),
@@ -211,7 +212,7 @@ pub fn take(model: &LiveScanModel, before: &ModelState, step: Step) -> ModelStat
     s
 }
 
-/// Stops waiting for a scan that has ended, or that awaits a dead epoch.
+/// Makes the scanner idle if its scan has ended, or is waiting for a node that has lost its lease.
 fn poll_scan(model: &LiveScanModel, s: &mut ModelState) {
     let (Scanner::Walks { begun, .. } | Scanner::Waits { begun }) = s.scanner else { return };
     let state = end(model, s);
@@ -229,7 +230,7 @@ fn plain(s: &mut ModelState, command: AccountCommand, again: bool) {
     }
 }
 
-/// Applies a broken variant to a settlement that the quota engine has just sent.
+/// Injects the fault of `variant`, if it concerns the usage update that the quota engine has just sent.
 fn tamper(variant: Variant, process: &mut Process, before: &Process) {
     let is_new =
         |entry: &ModelEntry| variant != Variant::Product && before.flights.iter().all(|old| old.entry != *entry);
@@ -250,7 +251,8 @@ fn tamper(variant: Variant, process: &mut Process, before: &Process) {
     }
 }
 
-/// Returns whether an ordinary settlement would report a disturbance. It covers only finished operations.
+/// Returns whether the engine has recorded a finished operation that could make a scan miscount. Operations in progress
+/// are not considered.
 fn was_disturbed(mut engine: QuotaEngine) -> bool {
     engine.on(Event::Replied(ProposalKind::Settlement, Some(&Ok(CommandOutput::Nothing))));
     engine.on(Event::Mark);
@@ -292,7 +294,8 @@ fn walked(model: &LiveScanModel, s: &mut ModelState, again: bool) {
     s.scanner = if taken { Scanner::Waits { begun } } else { Scanner::Idle };
 }
 
-/// Thaws the first node. It aborts its operations, unlinks its unpublished files and sends one final settlement.
+/// Resumes the paused first node after its lease has expired. The node aborts its operations, unlinks its unfinished
+/// uploads and sends its final usage update.
 fn settle_dead(model: &LiveScanModel, s: &mut ModelState) {
     let state = end(model, s);
     for at in 0..s.operations.len() {

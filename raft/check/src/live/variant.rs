@@ -1,33 +1,37 @@
-//! Deliberately broken rules of the live scan. The search must detect each one.
+//! Deliberately broken rules for recounting the usage of an account that is in use. The model checker must detect each
+//! one.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// The product's behaviour.
+    /// The real protocol, with no rule broken.
     Product,
-    /// The walk begins before all nodes have confirmed.
+    /// The scan walks the directories before all nodes have confirmed that they know of it.
     EarlyWalk,
-    /// Staging is not walked again at the end.
+    /// The scan does not visit the staging folders a second time at the end.
     NoLastStaging,
-    /// A report settles nothing.
+    /// A node's end-of-scan report omits its pending usage changes, which are sent separately.
     EmptyReport,
-    /// A rename is not reported, either while it runs or afterwards.
+    /// A node does not report a rename to the scan, either while the rename runs or afterwards.
     SilentRename,
     SilentShrink,
-    /// A write that began before the confirmation is not reported.
+    /// A node does not report a write that was already running when the scan began.
     SilentOldWrite,
-    /// A report omits renames and shrinks that are still running.
+    /// A node's end-of-scan report omits renames and truncations that are still running.
     SilentMoving,
-    /// A report omits writes that began before the confirmation and are still running.
+    /// A node's end-of-scan report omits writes that began before the scan and are still running.
     SilentOldWriting,
-    /// An open file's charged size is not read again after a scan.
+    /// A node computes an open file's growth from the size that it knew before a scan, instead of reading the size
+    /// again.
     KeepsCharged,
-    /// A report omits removed files that are still open.
+    /// A node's end-of-scan report omits removed files that are still open.
     SilentHeld,
-    /// A removed open file is credited with the size that was charged before the scan.
+    /// Closing a removed file frees the size that was charged before the scan, although the scan has recounted the
+    /// file.
     StaleCredit,
-    /// A removed open file counts as unlinked only once its credit is deferred, not from the unlink itself.
+    /// When a node unlinks an open file, it notifies the quota engine only afterwards, instead of before.
     NamelessOnceHeld,
-    /// Quota that was charged before the report and settled after it does not mark the account.
+    /// An upload that was charged during the scan and completes after it does not flag the account for another scan,
+    /// although it may be counted twice.
     NoMarkForLateSettlement,
 }
 

@@ -212,7 +212,8 @@ pub fn take(model: &IdleScanModel, before: &ModelState, step: Step) -> ModelStat
     s
 }
 
-/// One step of an upload or a write in place: charged, checked, called.
+/// Advances an upload (`which` is 0) or an in-place write (1) by one step: charge the quota, check the lease, or make
+/// the system call.
 fn advance(model: &IdleScanModel, s: &mut ModelState, job: Job, size: i64, which: usize) -> Job {
     match job {
         Job::Idle => {
@@ -310,7 +311,8 @@ fn expire(model: &IdleScanModel, s: &mut ModelState) {
     }
 }
 
-/// Thaws the first node. It aborts its jobs, unlinks its unpublished files and sends one final settlement.
+/// Resumes the frozen first node after its lease has expired. The node aborts its jobs, unlinks its unfinished uploads
+/// and sends its final usage update.
 fn settle_dead(model: &IdleScanModel, s: &mut ModelState) {
     let (stale, last) = s.first.thaw(&end(model, s));
     s.plain.extend(stale);

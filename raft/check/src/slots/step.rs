@@ -1,4 +1,4 @@
-//! The transitions of the slot model. They call the product's functions.
+//! The transitions of the model of the session limit. They call the real state machine.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use flotilla_model::{CommandId, Epoch, NodeId, SessionId, State};
 
 use super::{Connection, Id, ModelEntry, ModelState, NODES, Node, Phase, SlotsModel, Step, Variant};
 
-/// The offset of the command numbers that only broken variants use.
+/// The offset that protocol mutants add to a command's number, so that the state machine takes it for a new command.
 const VARIANT_NUMBER_OFFSET: u64 = 500;
 
 struct ZeroClock;
@@ -45,19 +45,19 @@ fn view(model: &SlotsModel, s: &ModelState, node: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.nodes[node].applied]).state)
 }
 
-/// Returns whether the session is cut or closed in its node's state.
+/// Returns whether the session's own node sees it as closed or ended by force.
 pub fn is_cut(model: &SlotsModel, s: &ModelState, connection: &Connection, number: u64) -> bool {
     let state = view(model, s, connection.node);
     let id = SessionId { node: node_id(connection.node), epoch: Epoch(connection.epoch), number };
     state.session(id).is_none_or(|row| state.session_cut(row).is_some())
 }
 
-/// Returns whether the connection's epoch has ended in its node's state.
+/// Returns whether the connection's node has applied the end of the lease under which the connection began.
 fn epoch_is_over(model: &SlotsModel, s: &ModelState, connection: &Connection) -> bool {
     !view(model, s, connection.node).epoch_alive(node_id(connection.node), Epoch(connection.epoch))
 }
 
-/// The number whose answer a connection waits for.
+/// Returns the number of the command whose answer a connection in this phase is waiting for, if any.
 fn awaited(phase: Phase) -> Option<u64> {
     match phase {
         Phase::Opening { number, .. } => Some(number),
@@ -277,7 +277,8 @@ fn arrive(model: &SlotsModel, s: &mut ModelState, wire: ModelEntry, again: bool)
     });
 }
 
-/// Applies the whole log on `node`. Cuts take effect, and a registration gives a new lease.
+/// Applies the whole log on `node`. Killed sessions then stop serving, and the node gets a new lease if it has
+/// registered again.
 fn catch_up(model: &SlotsModel, s: &mut ModelState, node: usize) {
     s.nodes[node].applied = s.log.len();
     let state = view(model, s, node);

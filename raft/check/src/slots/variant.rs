@@ -2,25 +2,28 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Variant {
-    /// The product's behaviour.
+    /// The real protocol, with no rule broken.
     Product,
-    /// A session is served before its open is answered (protocol rule 2.1).
+    /// A node serves a session before its `OpenSession` command is answered (protocol rule 2.1).
     ServesBeforeTheAnswer,
-    /// An open of unknown outcome is abandoned when its client leaves (protocol rule 2.4).
+    /// When a client leaves, the node forgets its unanswered `OpenSession` command, which may still be committed
+    /// (protocol rule 2.4).
     GivesUpUnknownOpens,
-    /// A session is not closed if its client left before the answer (protocol rule 2.4).
+    /// A session is never closed if its client left before `OpenSession` was answered (protocol rule 2.4).
     LeaksAbandonedSession,
     /// A repeated command is applied again (protocol rule 2.4).
     AppliesTwice,
-    /// A node claims to have the answers to all lower numbers (protocol rule 2.4).
+    /// Each command claims that all of the node's earlier commands are answered, even if some are still pending
+    /// (protocol rule 2.4).
     ClaimsAllAnswers,
-    /// The close is proposed while the session still serves (protocol rule 2.2).
+    /// A node proposes `CloseSession` while the session still answers requests (protocol rule 2.2).
     ClosesBeforeItsEnd,
-    /// A kill frees the slot by itself (protocol rule 2.2).
+    /// A killed session stops counting against `max_sessions` at once, before its node has closed it (protocol rule
+    /// 2.2).
     KillFreesTheSlot,
-    /// The log ends an epoch whose lease may be alive (protocol rule 1.3).
+    /// The log expires a lease that its node may still consider valid (protocol rule 1.3).
     ExpiresALivingLease,
-    /// A command of an ended epoch is applied in the next one (protocol rule 2.1).
+    /// A command sent under an ended lease is applied as if it belonged to the node's next lease (protocol rule 2.1).
     TakesOldEpochs,
 }
 

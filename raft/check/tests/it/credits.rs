@@ -1,4 +1,4 @@
-//! The credits model and its variants.
+//! Model-checks how removed files free their quota, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::credits::{CreditsModel, OperationKind, Storage, Variant};
 use flotilla_check::explore::{Bound, SearchReport, explore};

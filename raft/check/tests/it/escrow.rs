@@ -1,4 +1,4 @@
-//! The escrow model and its variants.
+//! Model-checks uploads that compete for quota, and checks that each deliberately broken rule is detected.
 
 use std::ops::RangeInclusive;
 
@@ -6,15 +6,19 @@ use flotilla_check::escrow::{Budget, EscrowModel, Variant};
 use flotilla_check::explore::{Bound, SearchReport, explore};
 
 const NONE: Budget = Budget { repeats: 0, timeouts: 0, deaths: 0 };
-/// Two uploads of three bytes on two nodes, and a limit of four.
+/// Two uploads of three bytes on different nodes, each as (node, size, bytes per write). Only one fits the tests' quota
+/// of four bytes.
 const TWO: [(u64, i64, i64); 2] = [(1, 3, 3), (2, 3, 3)];
-/// Two uploads on one node. The second is written in parts, so it holds quota when it is refused.
+/// Two uploads on one node. The second writes one byte at a time, so it already holds some quota when it is refused.
 const ONE_IN_PARTS: [(u64, i64, i64); 2] = [(1, 2, 2), (1, 3, 1)];
-/// Two uploads on one node, for a limit of two. One write of the first may run while its other write waits with quota
-/// reserved.
+/// Two uploads on one node that compete for a quota of two bytes. The first has two pipelined writes. One of them may
+/// run while the other waits with part of its quota set aside.
 const PIPELINED: [(u64, i64, i64); 2] = [(1, 2, 1), (1, 1, 1)];
-/// Adds a write, and so many more orders. The first upload never fits, and its quota may get the other refused, so both
-/// may fail.
+/// Two uploads on one node, the first with three pipelined writes, which gives many more interleavings than
+/// [`PIPELINED`].
+///
+/// Both may fail. The first exceeds the quota of two bytes, and the quota that it holds meanwhile can get the second
+/// refused.
 const PIPELINED_MORE: [(u64, i64, i64); 2] = [(1, 3, 1), (1, 1, 1)];
 
 fn search(

@@ -1,11 +1,12 @@
-//! The lease model and its variants.
+//! Model-checks lease renewal and expiry, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::lease::{Budget, LeaseModel, Rates, Variant};
 
-/// Clock rates within rho of true time. The allowance exists for a slow holder under fast leaders.
+/// Two sets of clock rates that are up to 1 % off. The first is the worst case: the lease holder's clock is slow, and
+/// the leaders' clocks are fast.
 const RATES: [Rates; 2] = [Rates::of([990, 1010, 1010]), Rates::of([1010, 990, 1000])];
-/// The holder's machine is suspended, so only its boot clock advances.
+/// The clock rates when the lease holder's machine is suspended. Only its `CLOCK_BOOTTIME` advances.
 const ASLEEP: Rates = Rates { boot: [990, 1010, 1010], raw: [0, 1010, 1010] };
 const NONE: Budget = Budget {
     renewals: 0,
@@ -61,7 +62,7 @@ fn registrations() {
     search("three registrations, a repeat", Variant::Product, budget, &RATES[..1]).assert_holds();
 }
 
-/// Returns a budget that suffices to detect a variant.
+/// Returns search bounds that are large enough to find the violation that `variant` causes.
 fn budget_of(variant: Variant) -> Budget {
     match variant {
         Variant::LateRenewalRevives => Budget { renewals: 1, ..NONE },
@@ -83,7 +84,8 @@ fn every_variant_is_caught() {
     }
 }
 
-/// P1 assumes that rates differ by less than 1 %. The timeouts are safe up to a ninth, and the model finds that limit.
+/// Leases stay safe if the leader's clock runs a ninth faster than the lease holder's, and the model finds a violation
+/// at a seventh. The protocol (promise P1) assumes a difference below 1 %.
 #[test]
 fn rates_that_differ_by_a_seventh_are_not_covered() {
     let budget = Budget { renewals: 1, ..NONE };

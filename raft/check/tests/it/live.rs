@@ -1,9 +1,9 @@
-//! The model of the live scan and its variants.
+//! Model-checks usage scans of an account in use, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::live::{INITIAL_SIZE, LiveScanModel, OperationKind, Variant};
 
-/// The file is truncated, and written up to its old size.
+/// Two concurrent operations on one node: a write up to the file's original size, and a truncation to one byte.
 const WRITE_AND_SHRINK: &[(usize, OperationKind)] =
     &[(0, OperationKind::Grow(INITIAL_SIZE)), (0, OperationKind::Shrink(1))];
 

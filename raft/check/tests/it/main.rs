@@ -1,4 +1,5 @@
-//! Checks every model to its bound, and that every broken variant is detected. The gate allows 90 seconds in all.
+//! Checks every model up to its bound, and that every deliberately broken rule is detected. Together these tests have a
+//! time budget of 90 seconds.
 
 mod credits;
 mod escrow;

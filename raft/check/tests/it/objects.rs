@@ -1,4 +1,4 @@
-//! The model of object stores and its variants.
+//! Model-checks quota accounting on object stores, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::objects::Job::{self, Put, Remove, Rename};

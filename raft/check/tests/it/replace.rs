@@ -1,4 +1,4 @@
-//! The model of interrupted replacements and its variants.
+//! Model-checks resuming an interrupted overwrite, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::replace::ReplaceModel;

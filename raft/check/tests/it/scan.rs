@@ -1,4 +1,4 @@
-//! The scan model and its variants.
+//! Model-checks usage scans after a node failure, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::scan::{IdleScanModel, Jobs, Variant};

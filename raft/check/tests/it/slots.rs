@@ -1,4 +1,4 @@
-//! The slots model and its variants.
+//! Model-checks the cluster-wide session limit, and checks that each deliberately broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
 use flotilla_check::slots::{Budget, SlotsModel, Variant};

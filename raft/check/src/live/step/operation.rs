@@ -53,8 +53,8 @@ fn begin(model: &LiveScanModel, s: &mut ModelState, node: usize, kind: Operation
     Phase::Begun(mark)
 }
 
-/// Begins a write in place and charges its growth. The charged size is read again after a scan. Mirrors
-/// `Growth::up_to`.
+/// Begins an in-place write and charges the file's growth. If a scan has started since the node read the file's size,
+/// it reads the size again first. Mirrors `Growth::up_to`.
 fn write(model: &LiveScanModel, s: &mut ModelState, node: usize, to: i64) -> OperationRef {
     let last = s.processes[node].engine.last_scan();
     if model.variant != Variant::SilentOldWrite {
@@ -84,7 +84,8 @@ fn charge(model: &LiveScanModel, s: &mut ModelState, node: usize, amount: Amount
     number
 }
 
-/// Performs the system call. No file can enter or leave a fenced staging folder.
+/// Performs the operation's system call. Uploads and removals fail if the node's staging folder was deleted after its
+/// lease ended.
 fn call(s: &mut ModelState, node: usize, kind: OperationKind, mark: OperationRef) -> Phase {
     let is_fenced = node == 0 && s.fenced;
     match kind {
@@ -177,7 +178,7 @@ fn give_up(s: &mut ModelState, node: usize, kind: OperationKind, mark: Operation
     Phase::Finished
 }
 
-/// Aborts an operation whose lease check fails because the process thawed after its lease ended.
+/// Aborts an operation before its system call, because the node's lease ended while its process was paused.
 pub fn never_called(s: &mut ModelState, state: &State, at: usize, mark: OperationRef) {
     let Operation { node, kind, .. } = s.operations[at];
     if kind == OperationKind::Rename || mark.shrinks {
