@@ -1,7 +1,8 @@
 //! The network code that does not depend on a file transfer protocol.
 //!
-//! A front end binds a [`listener`] and runs the [`accept`] loop on it. It reads the [`proxy`] header of a new
-//! connection, and checks [`penalties`] and [`startups`]. It then writes only through a [`GatedSocket`].
+//! A server binds a [`listener`] and runs the [`accept`] loop on it. For each new connection it reads the [`proxy`]
+//! header, and checks the banned addresses ([`penalties`]) and the limits on unfinished logins ([`startups`]). It then
+//! writes only through a [`GatedSocket`].
 
 pub mod accept;
 pub mod listener;

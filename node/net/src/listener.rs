@@ -33,7 +33,7 @@ pub enum ProxyProtocol {
     Required,
 }
 
-/// Listens on one address. Fails with the address in the error.
+/// Binds a non-blocking TCP listener to `address`.
 pub fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM.nonblocking(), Some(Protocol::TCP))?;
     socket.set_reuse_address(true)?;

@@ -9,11 +9,14 @@ use tokio::time::Instant;
 use crate::socket::GatedSocket;
 use crate::tcp_info::{self, TcpStatus};
 
-/// The interval between probes, which are repeated in case a packet is lost. Machines answer two probes a second.
+/// The interval between TCP keepalive probes, which are repeated in case a packet is lost. A client's kernel answers at
+/// most two probes a second.
 const PROBE_INTERVAL: Duration = Duration::from_millis(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
-/// Probes the client's machine for as long as a login waits for the result. Notifies the session as soon as it answers.
+/// Sends TCP keepalive probes to the client's machine, and notifies the session as soon as the machine answers.
+///
+/// It gives up after `PROBE_TIMEOUT`, when the new login that requested the check stops waiting for the result.
 pub(crate) async fn probe(socket: Weak<GatedSocket>) {
     let begun = Instant::now();
     let mut asked: Option<Instant> = None;

@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::startups::source_of;
 
-/// The penalty for each offence. Penalties add up, and expire as time passes.
+/// The ban time that each kind of failed connection adds to its source address. These penalties add up, and the total
+/// counts down as time passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PenaltyRules {
     /// The penalty for a connection that ended after wrong credentials.
@@ -108,7 +109,7 @@ impl Table {
     }
 }
 
-/// The penalties of a node.
+/// The table of source addresses that this node has penalized or banned for connecting without logging in.
 pub struct Penalties {
     rules: PenaltyRules,
     table: Mutex<Table>,

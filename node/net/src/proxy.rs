@@ -19,7 +19,8 @@ const CHUNK: usize = 512;
 pub enum ProxyHeader {
     /// The client's address, and the address that it connected to.
     Proxied { source: SocketAddr, destination: SocketAddr },
-    /// The proxy's own connection, or an unknown address family. The socket's addresses apply.
+    /// The header gives no client address, so the socket's own addresses apply. Either the proxy connected on its own
+    /// behalf, or the address family is unknown.
     Local,
 }
 

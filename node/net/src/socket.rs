@@ -1,4 +1,5 @@
-//! A TCP socket that obeys the gate of its connection: a cut resets it, and no write starts after a cut.
+//! A TCP socket that can be closed by force. Once the server cuts a client off through the connection's gate, the
+//! socket is reset and no further write starts.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use tracing::Instrument;
 use crate::liveness;
 use crate::tcp_info::{self, TcpStatus};
 
-/// One socket of a client's connection. A connection may have several, and a cut resets all of them.
+/// A TCP socket that is reset when the server ends the client's connection by force. A connection may have several such
+/// sockets, and all are reset together.
 pub struct GatedSocket {
     tcp: Arc<TcpStream>,
     connection: Arc<Connection>,
@@ -20,7 +22,8 @@ pub struct GatedSocket {
 }
 
 impl GatedSocket {
-    /// Registers the socket with the gate. If the connection is already cut, the socket is reset at once.
+    /// Wraps `tcp`, so that it is reset when `connection` is ended by force. If that has already happened, the socket
+    /// is reset at once.
     pub fn new(tcp: TcpStream, connection: Arc<Connection>) -> Arc<Self> {
         let tcp = Arc::new(tcp);
         let for_abort = Arc::clone(&tcp);
@@ -28,7 +31,7 @@ impl GatedSocket {
         Arc::new(GatedSocket { tcp, connection, abort })
     }
 
-    /// Makes the connection's liveness checks probe this socket.
+    /// Selects this socket as the one to probe when the server checks whether the client is still alive.
     pub fn use_for_liveness(self: &Arc<Self>) {
         let socket = Arc::downgrade(self);
         self.connection
@@ -44,7 +47,8 @@ impl GatedSocket {
         &self.tcp
     }
 
-    /// Writes without blocking, if the gate is open.
+    /// Writes without blocking. Fails if the connection's gate is closed, which means that the client may no longer be
+    /// served.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         self.connection.gate().write(|| self.tcp.try_write(bytes))
     }
@@ -54,8 +58,10 @@ impl GatedSocket {
         tcp_info::tcp_status(&self.tcp)
     }
 
-    /// Waits until the client has closed its side. Callbacks use this while the socket is not being read, so that a
-    /// client that has left does not take a slot.
+    /// Waits until the client has closed its side, without reading from the socket.
+    ///
+    /// Login callbacks use this to stop early, so that a client that has left does not count against the user's
+    /// `max_sessions`.
     pub async fn client_left(&self) {
         // Readiness for priority data covers a closed reading side too, without being satisfied by ordinary data.
         loop {

@@ -1,7 +1,7 @@
-//! StartupLimits the number of unauthenticated connections, in total and per source.
+//! Limits the number of unauthenticated connections, in total and per source address.
 //!
 //! Under load, random drops affect only sources with many such connections, so a flood from one source does not harm
-//! others. A balancer without PROXY protocol counts as one source. It has one source's limit, and its clients are
+//! others. All clients of a load balancer without PROXY protocol count as one source, so they share one limit and are
 //! dropped at random.
 
 use std::collections::HashMap;
@@ -17,7 +17,7 @@ const DROP_THRESHOLD: usize = 8;
 pub struct StartupLimits {
     /// The number of connections at which random drops begin.
     pub begin: usize,
-    /// The chance of a drop at `begin`.
+    /// The chance, in percent, that a new connection is dropped once `begin` connections are logging in.
     pub percent: u32,
     /// The number of connections at which every new one is dropped.
     pub full: usize,
@@ -62,7 +62,8 @@ pub enum DropReason {
     Penalised,
 }
 
-/// Returns the source that an address counts as. For IPv6 that is its /64, because a client has a whole one.
+/// Returns the key under which an address is counted for per-source limits. For IPv6 that is the /64 prefix, because a
+/// single client controls a whole /64.
 pub(crate) fn source_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(six) => Ipv6Addr::from_bits(six.to_bits() & !u128::from(u64::MAX)).into(),
@@ -81,8 +82,11 @@ impl Startups {
         })
     }
 
-    /// Returns the percentage of a busy source's connections to drop while `all` connections are logging in. The last
-    /// quarter between `begin` and `full` is reserved for other sources.
+    /// Returns the chance, in percent, of dropping a new connection from a source that has many unfinished logins.
+    /// `all` is the number of unfinished logins from all sources.
+    ///
+    /// The chance reaches 100 at three quarters of the way from `begin` to `full`, which leaves the last quarter to
+    /// other sources.
     fn drop_percent(&self, all: usize) -> u32 {
         if all < self.begin {
             return 0;
@@ -182,7 +186,8 @@ mod tests {
         assert!(startups.counts.lock().by_source.is_empty());
     }
 
-    /// Uses the default limits.
+    /// Three sources open as many unauthenticated connections as the default limits allow. No connection from 50 other
+    /// sources is dropped.
     #[test]
     fn sources_that_hold_as_many_unfinished_logins_as_they_can_cost_others_none() {
         let startups = Startups::new(&StartupLimits::default());

@@ -19,7 +19,7 @@ const MIN_KEEPALIVE_IDLE: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 pub struct Info {
     _state: [u8; 3],
-    /// Probes since the last acknowledgement.
+    /// The number of TCP probes sent since the client's last acknowledgement.
     probes: u8,
     _options: [u8; 4],
     _sizes: [u32; 4],

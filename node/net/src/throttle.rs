@@ -63,7 +63,8 @@ impl Throttle {
     }
 }
 
-/// Returns the wait for an empty bucket. It is long enough to earn a sizeable packet, and short enough to stay smooth.
+/// Returns how long to sleep when the token bucket is empty. That is long enough to gain tokens for a sizeable packet,
+/// and short enough to keep the transfer smooth.
 fn pause(rate: u64) -> Duration {
     Duration::from_micros((16_384 * 1_000_000 / rate).clamp(1_000, 250_000))
 }
