@@ -41,7 +41,7 @@ impl Program {
 
 pub(crate) struct Command {
     program: Program,
-    /// The letters of all options.
+    /// The option letters on the command line, such as `rp` for `-r -p`.
     options: Vec<u8>,
     paths: Vec<Vec<u8>>,
 }

@@ -72,7 +72,8 @@ pub struct Limits {
     pub login_grace: Duration,
     /// The time allowed for the PROXY header, and again for the client's identification string.
     pub first_bytes: Duration,
-    /// The time allowed for checking one credential, including waits for an election and for dead sessions to end.
+    /// The time allowed for checking one credential. It includes waiting for a Raft election, and for the user's dead
+    /// sessions to stop counting against `max_sessions`.
     pub authentication: Duration,
     /// The number of bytes that a client may send before its login is accepted. The key exchange, key offers and
     /// passwords need only a fraction of the default.
@@ -90,7 +91,8 @@ pub struct Limits {
     pub keepalive: Duration,
     /// The time without a TCP acknowledgement after which the client's machine counts as gone.
     pub lost: Duration,
-    /// The time that transfers get to finish after a drain begins. Connections without a transfer are cut sooner.
+    /// The time that transfers get to finish once the node begins to drain. Connections without a transfer are closed
+    /// sooner.
     pub drain: Duration,
 }
 

@@ -26,8 +26,8 @@ use crate::stream::{SshStream, StreamState};
 /// The time that russh gets to finish after the stream has died. A callback that waits for storage can delay it.
 const RUSSH_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The time without traffic after which a connection counts as idle during a drain. Within it, a client has read the
-/// reply for its last file and started its next one.
+/// The time without traffic after which a draining node treats a connection as idle. It is long enough for a busy
+/// client to read the reply for one file and start the next.
 const DRAIN_IDLE_TIME: Duration = Duration::from_secs(2);
 
 /// Why a connection ended before its handshake.
@@ -235,7 +235,7 @@ async fn drained(peer: &Peer) {
     }
 }
 
-/// Returns the offence, if any, of a connection that never logged in.
+/// Returns the reason, if any, to penalize the source address of a connection that never logged in.
 fn offence(peer: &Peer, ended: &Result<(), HandlerError>) -> Option<Offence> {
     if peer.stream.is_logged_in() {
         return None;
@@ -249,8 +249,8 @@ fn offence(peer: &Peer, ended: &Result<(), HandlerError>) -> Option<Offence> {
     }
 }
 
-/// Records an offence against the connection's source. It skips a proxy's own connections, and all connections during a
-/// drain, which this node ends itself.
+/// Adds a penalty to the connection's source address. A proxy's own connections are exempt. So are all connections
+/// while the node drains, because the node ends them itself.
 fn penalise(peer: &Peer, offence: Option<Offence>) {
     if let Some(offence) = offence.filter(|_| !peer.is_proxy && !peer.shared.drain.is_cancelled()) {
         peer.shared.penalties.note(peer.connection.remote().ip(), offence);

@@ -1,6 +1,7 @@
 //! The russh callbacks of one connection. Each delegates to a submodule.
 //!
-//! They all run inside russh's session loop. So every wait has a deadline, and ends when the connection's gate closes.
+//! A waiting callback blocks russh's session loop. So every wait has a deadline, and also ends if the connection is
+//! closed by force.
 
 mod channels;
 mod data;

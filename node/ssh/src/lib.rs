@@ -1,7 +1,8 @@
-//! The SSH front end: russh on a gated socket, with our own SFTP engine inside its data callback.
+//! The SSH server. It runs russh on a socket that can be closed by force, and passes channel data to our own SFTP
+//! engine.
 //!
-//! No russh type leaves this crate, and it decides no permission or quota. Start reading at [`SshServer`]. The module
-//! `connection` runs one connection, and `handler` serves the client's requests.
+//! This crate exposes no russh type, and makes no permission or quota decisions. Start reading at [`SshServer`]. The
+//! module `connection` runs one connection, and `handler` serves the client's requests.
 
 mod command;
 mod config;

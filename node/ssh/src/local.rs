@@ -1,5 +1,5 @@
-//! SFTP over a Unix socket, for a client that another SSH server has authenticated. Cuts and bandwidth limits apply as
-//! on our own connections.
+//! SFTP over a Unix socket, for a client that another SSH server has authenticated. Forced disconnects and bandwidth
+//! limits apply as on our own SSH connections.
 
 use std::io;
 use std::pin::Pin;
@@ -12,7 +12,8 @@ use flotilla_session::{Files, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 
-/// Serves SFTP until the client leaves, is cut, or has been idle for `idle`. Zero disables the idle timeout.
+/// Serves SFTP until the client leaves, is disconnected by force, or has been idle for `idle`. Zero disables the idle
+/// timeout.
 pub async fn serve(session: &Arc<Session>, socket: &UnixStream, config: flotilla_sftp::Config, idle: Duration) {
     if session.open_channel().await.is_err() {
         return;

@@ -189,7 +189,8 @@ impl Raw {
         tokio::time::timeout(Duration::from_secs(20), next).await.expect("an answer")
     }
 
-    /// Opens and reads a folder, which the server never answers inline.
+    /// Lists the root folder and asserts that names come back. This exercises the server's background path for replies,
+    /// which listings always take.
     async fn list(&mut self, sftp: Sftp) {
         self.ask(sftp, &[&[11, 0, 0, 0, 1], &string(b"/")]).await;
         let handle = self.hear(sftp).await;
@@ -249,7 +250,8 @@ async fn a_living_client_whose_download_stands_still_keeps_its_slot() {
     }
 }
 
-/// russh retains some KiB for each channel that the server closes first.
+/// A client repeatedly opens a channel and makes the server close it first. The connection must end after 4,096
+/// channels, because russh keeps some KiB for each of them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn channels_that_are_closed_here_first_are_as_many_as_one_connection_may_have() {
     let plain = plain().await;

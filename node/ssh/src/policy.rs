@@ -20,12 +20,13 @@ const MAX_PACKET: u32 = 261_000;
 /// The length of russh's queue, in packets of at most 32 KiB. A reply of 255 KiB takes eight. Further replies wait in
 /// the engine.
 const EVENT_BUFFER_SIZE: usize = 32;
-/// The extra attempts that russh allows, so that our own counters end a login first. russh also counts the first
-/// "none".
+/// The login attempts that russh allows beyond our own limits, so that our limits are reached first. One of them covers
+/// the client's initial `none` request, which russh counts as an attempt.
 const SPARE_ATTEMPTS: usize = 2;
 const REKEY_TIME: Duration = Duration::from_secs(3600);
 
-/// The key exchanges of `strict`. It omits everything that ssh-audit warns of and that current clients do not need.
+/// The key exchanges that are always offered, and the only ones under `Algorithms::Strict`. The list omits everything
+/// that ssh-audit warns of and that current clients do not need.
 const KEX: &[kex::Name] = &[kex::MLKEM768X25519_SHA256, kex::CURVE25519, kex::CURVE25519_PRE_RFC_8731];
 /// The key exchanges for clients without curve25519, such as JSch 0.1 and clients in FIPS mode.
 const OLDER_KEX: &[kex::Name] = &[
@@ -50,7 +51,7 @@ const MACS: &[mac::Name] = &[mac::HMAC_SHA512_ETM, mac::HMAC_SHA256_ETM];
 /// The MACs for clients without encrypt-then-MAC, such as libssh2 before 1.11. They are safe with counter mode, and no
 /// CBC cipher is offered.
 const OLDER_MACS: &[mac::Name] = &[mac::HMAC_SHA256, mac::HMAC_SHA512];
-/// No compression is offered. Plain `zlib` would run before the login.
+/// The offered compression methods: only `none`. Plain `zlib` would decompress data from unauthenticated clients.
 const COMPRESSION: &[compression::Name] = &[compression::NONE];
 /// The signature algorithms for host keys and user keys, which share one list in russh. An RSA host key exists only if
 /// an operator imported one (see `RSA_RISK`). `ssh-rsa`, which uses SHA-1, is never offered.
@@ -86,8 +87,10 @@ fn preferred(algorithms: Algorithms) -> Preferred {
     }
 }
 
-/// Chooses the group of a group exchange: the smallest of the preferred size or more, else the largest that the client
-/// accepts. Groups over 4096 bits would cost too much processor time before a login.
+/// Chooses the group for a Diffie-Hellman group exchange. It is the smallest group of at least the client's preferred
+/// size, or else the largest that the client accepts.
+///
+/// Groups over 4096 bits are not offered, because they cost too much processor time before a login.
 pub(crate) fn exchange_group(wanted: &GexParams) -> Option<DhGroup> {
     let sizes = wanted.min_group_size()..=wanted.max_group_size();
     let mut groups = [DH_GROUP14, DH_GROUP15, DH_GROUP16].into_iter().filter(|group| sizes.contains(&group.bit_size()));

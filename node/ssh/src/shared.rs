@@ -30,7 +30,7 @@ pub(crate) struct ServerState {
     pub(crate) tasks: TaskTracker,
     /// Cancelled when a drain begins. Connections then end as soon as they have no transfer.
     pub(crate) drain: CancellationToken,
-    /// Cancelled when the drain times out, which cuts every connection.
+    /// Cancelled when the drain times out. All remaining connections are then closed by force.
     pub(crate) stop: CancellationToken,
 }
 

@@ -1,7 +1,8 @@
-//! The socket that russh uses. It enforces the gate, the login's deadline and byte budget, and the bandwidth limits.
+//! The socket that russh uses. It enforces forced disconnects, the time and byte limits of the login, and the bandwidth
+//! limits.
 //!
-//! Writes go through `Gate::write`, the last check before the kernel (protocol rule 2.3). No write can start after a
-//! cut has returned.
+//! Every write goes through `Gate::write`, the last check before the kernel (protocol rule 2.3). So no write can start
+//! after `Gate::cut` has ended the connection.
 
 mod greeting;
 mod read;
@@ -61,7 +62,7 @@ impl SshStream {
         self.state.tcp()
     }
 
-    /// Fails if the gate is closed or the login has timed out, whether or not the socket is ready.
+    /// Fails if the connection was ended by force or the login has timed out, whether or not the socket is ready.
     fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         if let Err(reason) = self.state.gate().check() {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, reason.to_string()));
@@ -75,7 +76,8 @@ impl SshStream {
         Ok(())
     }
 
-    /// Returns `Pending`, and has a cut wake this task. A cut since the last check wakes it at once.
+    /// Returns `Pending`, and registers this task to be woken if the connection is ended by force. If that has already
+    /// happened, the task is woken at once.
     fn pend<T>(&self, cx: &Context<'_>) -> Poll<io::Result<T>> {
         self.state.gate().register(cx.waker());
         Poll::Pending

@@ -29,10 +29,10 @@ async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Stream
     found.unwrap_or_else(|| Err(FileError::SessionOver("the client has left".into())))
 }
 
-/// Computes the checksum of standard input, if the user may download everywhere.
+/// Computes the checksum of standard input. Fails unless the user may download from every folder.
 ///
-/// rclone uses this call as a probe, and then verifies each upload by its checksum. For a user who cannot download, the
-/// probe must fail, or the uploads would.
+/// rclone runs this to test for checksum support, and if it succeeds, verifies each upload by its checksum. That needs
+/// the download permission, so rclone would treat the uploads of other users as failed.
 async fn of_input(mut sum: Checksum, session: &Session, streams: &mut Streams) -> io::Result<Vec<u8>> {
     if !session.downloads_everywhere() {
         return Err(path_error(b"-", &FileError::NotAllowed("download")));

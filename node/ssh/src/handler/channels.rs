@@ -18,7 +18,8 @@ use super::running::RunningCommand;
 use super::subsystem::{PendingChannel, lock};
 use super::{Handler, HandlerError};
 
-/// A channel's slot in the session. Dropping it leaves the slot to the next channel (protocol rule 2.2).
+/// A guard for the one unit of the user's `max_sessions` that a channel occupies. Dropping it lets the connection's
+/// next channel reuse that unit (protocol rule 2.2).
 pub(super) struct Slot(pub(super) Arc<Session>);
 
 impl Drop for Slot {
@@ -32,7 +33,7 @@ pub(super) struct SftpChannel {
     pub(super) engine: Engine,
     pub(super) slot: Slot,
     pub(super) outlet: Arc<Outlet>,
-    /// See [`Outlet::reader_guard`].
+    /// A guard that, when dropped, cancels the replies that still wait for the client's window.
     pub(super) _reader: DropGuard,
 }
 
@@ -57,9 +58,11 @@ const MAX_RETAINED_CHANNELS: usize = 4_096;
 #[derive(Default)]
 pub(super) struct Channels {
     pub(super) stages: HashMap<ChannelId, ChannelStage>,
-    /// The number of accepted channels, minus those that the client closed first.
+    /// The number of channels that russh keeps in memory: all accepted channels, minus those that the client closed
+    /// first.
     retained: usize,
-    /// The refused channels. Each ends once its refusal has been sent.
+    /// The refused channels whose refusal may not have been sent yet. Each read half yields `None` once russh has sent
+    /// it.
     refused: Vec<ChannelReadHalf>,
 }
 
@@ -128,7 +131,8 @@ impl Handler {
         Ok(())
     }
 
-    /// Handles the client's close. Earlier requests finish, open files are abandoned, and then the slot is free.
+    /// Handles the client closing a channel. Earlier requests finish and unclosed files are abandoned. Only then may
+    /// another channel take this one's place under `max_sessions`.
     pub(super) fn channel_closed(&mut self, id: ChannelId) {
         self.channels.retained = self.channels.retained.saturating_sub(1);
         self.channels.stages.remove(&id).into_iter().for_each(leave);
@@ -183,8 +187,10 @@ pub(super) fn spawn_end(serving: SftpChannel) {
     }
 }
 
-/// Marks the channel as ending at once, so that the next channel can wait for its slot. The returned future waits for
-/// the engine to finish, within its time limit, and then releases the slot.
+/// Ends an SFTP channel. It is marked as ending at once, so that the connection's next channel can wait to reuse its
+/// [`Slot`].
+///
+/// The returned future waits a limited time for pending requests to finish, and then releases the slot.
 pub(super) fn end(serving: SftpChannel) -> impl Future<Output = ()> + Send {
     serving.slot.0.end_channel();
     async move {

@@ -80,7 +80,7 @@ impl Handler {
 enum EarlyData {
     Buffered,
     Overflow,
-    /// The engine has started and takes these bytes.
+    /// The channel's SFTP engine has started, so the caller must feed it the data.
     Serve(Box<SftpChannel>),
 }
 

@@ -1,4 +1,4 @@
-//! `exec`: runs one of our own commands as a task, with a bounded pipe each way.
+//! Handles SSH `exec` requests. A built-in command runs as a task, with bounded pipes for its input and output.
 
 use std::sync::Arc;
 

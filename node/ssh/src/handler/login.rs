@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::{AttemptOutcome, Handler, HandlerError};
 use crate::policy;
 
-/// The extra time to wait if the core misses its own deadline.
+/// The extra time to wait for `Core::authenticate` to return after its deadline has passed.
 const DEADLINE_SLACK: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -117,8 +117,10 @@ impl Handler {
         }
     }
 
-    /// Disconnects a client whose session was refused. This runs before russh flushes, so the reason directly follows
-    /// the success message, where clients display it.
+    /// Runs after a successful authentication, and disconnects the client if its session was refused.
+    ///
+    /// russh has not flushed its output yet, so the reason directly follows the success message. Clients display it in
+    /// that position.
     pub(super) fn login_succeeded(&mut self, session: &mut Session) -> Result<(), HandlerError> {
         if let Some(text) = self.login.refused.as_deref() {
             self.peer.stream.note_disconnect();
@@ -147,8 +149,8 @@ impl Handler {
         }
     }
 
-    /// Authenticates with the core. The socket is not read meanwhile, so this also watches the deadline and the
-    /// client's close.
+    /// Checks a credential with `Core::authenticate`. russh does not read the socket meanwhile, so this function itself
+    /// fails if the deadline passes or the client disconnects.
     async fn authenticate(&self, user: &str, credential: Credential) -> Result<AuthOutcome, HandlerError> {
         let peer = &self.peer;
         let is_offer = matches!(credential, Credential::PublicKeyOffer(_));

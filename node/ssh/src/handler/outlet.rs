@@ -80,7 +80,8 @@ impl Outlet {
     }
 }
 
-/// The output for jobs. They wait for the window and for russh, which provides back-pressure.
+/// Sends the replies of background SFTP requests. Each send waits for the channel's window and for space in russh's
+/// queue, which provides back-pressure.
 #[async_trait]
 impl ReplySink for Outlet {
     async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed> {
@@ -94,16 +95,18 @@ impl ReplySink for Outlet {
     }
 }
 
-/// The output for inline replies. russh sends its queue as soon as the callback returns.
+/// Sends the SFTP replies that are ready during russh's data callback. russh transmits them as soon as the callback
+/// returns.
 pub(super) struct InlineSender<'a> {
     pub(super) outlet: &'a Arc<Outlet>,
-    /// Whether inline replies are allowed. The last reply before a close is always allowed.
+    /// Whether the SFTP engine may reply through this sender. If not, it sends only a final error reply here, before it
+    /// closes the channel.
     pub(super) open: bool,
 }
 
 impl InlineSink for InlineSender<'_> {
-    /// Sends a reply without waiting. If it does not fit, or a job is sending, a task finishes the send. Inline replies
-    /// pause until then.
+    /// Sends a reply without waiting. If the window or queue is full, or another reply is being sent, a spawned task
+    /// finishes the send. `window_open` returns `false` until then.
     fn reply(&mut self, reply: Bytes) {
         let outlet = Arc::clone(self.outlet);
         let mut sent = Box::pin(tokio::task::unconstrained(async move { outlet.send(reply).await }));

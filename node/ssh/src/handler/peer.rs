@@ -32,7 +32,8 @@ pub(crate) struct Peer {
     /// Counts the connection as unauthenticated. It is released at the end of the login.
     permit: Mutex<Option<StartupPermit>>,
     tried: Mutex<AttemptOutcome>,
-    /// The reason for an orderly disconnect. The reason of a cut takes precedence.
+    /// The reason for an orderly disconnect. If the connection is also closed by force, that reason is reported
+    /// instead.
     end_reason: OnceLock<EndReason>,
 }
 

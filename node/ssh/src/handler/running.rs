@@ -8,8 +8,10 @@ use tokio_util::sync::DropGuard;
 
 use super::outlet::Outlet;
 
-/// The time allowed for a command to accept input. A command that waits for its client to read accepts none, so a
-/// client that only sends would otherwise block russh's loop forever.
+/// The time allowed for a command to accept input.
+///
+/// A command stops reading input while its output is unread. Without this timeout, a client that sends but never reads
+/// would block russh's loop forever.
 const INPUT_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A handle to a running command. Dropping it ends the command.

@@ -1,4 +1,5 @@
-//! `subsystem sftp`: requests a slot without blocking russh's loop, and then starts the SFTP engine.
+//! Handles `subsystem sftp` requests. It reserves a slot (one unit of the user's `max_sessions`) without blocking
+//! russh's loop, and then starts the SFTP engine.
 
 use std::sync::Arc;
 
@@ -19,9 +20,11 @@ use super::{Handler, HandlerError, links, refuse};
 /// have no reason to send more than a few requests.
 const MAX_EARLY: usize = 256 * 1024;
 
-/// A channel that waits for its slot, or processes the data that arrived meanwhile.
+/// The state of an SFTP channel that is starting. It waits to be admitted under the user's `max_sessions`, and then
+/// processes the data that arrived meanwhile.
 pub(super) enum PendingChannel {
-    /// The channel buffers its data. Dropping the guard cancels the request for a slot.
+    /// The channel is not ready yet, and buffers incoming data in `early`. Dropping the guard cancels its request for
+    /// admission.
     Waiting {
         early: Vec<u8>,
         _asks: DropGuard,
@@ -75,7 +78,8 @@ impl Handler {
     }
 }
 
-/// Starts SFTP on a channel. The first channel already has its slot and is answered at once. Others wait in a task.
+/// Starts SFTP on a channel. A connection's first channel starts at once, because the login already counted it against
+/// `max_sessions`. Further channels wait for admission in a spawned task.
 fn begin(
     id: ChannelId,
     files: Arc<flotilla_session::Session>,

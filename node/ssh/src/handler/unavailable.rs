@@ -1,4 +1,5 @@
-//! Disconnects clients with a reason while the node cannot accept logins, before it requests a credential.
+//! Disconnects new clients while the node cannot accept logins. They get the reason before they are asked for a
+//! credential.
 
 use std::time::Duration;
 
@@ -7,11 +8,12 @@ use russh::Disconnect;
 
 use super::{AttemptOutcome, Peer};
 
-/// How long a login waits for this node to have a lease, as in an election.
+/// How long a login waits for this node to obtain its lease to serve sessions, for example during a Raft election.
 const LEASE_WAIT: Duration = Duration::from_secs(5);
 
 impl Peer {
-    /// Returns the reason if the node cannot accept logins now. It first waits as long as an election may take.
+    /// Returns the reason if the node cannot accept logins now. If the node has no lease, this first waits up to
+    /// [`LEASE_WAIT`] for one.
     pub(crate) async fn unavailable(&self) -> Option<String> {
         if self.shared.core.is_draining() {
             return Some("this node is shutting down: try again".into());

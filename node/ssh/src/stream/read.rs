@@ -10,7 +10,8 @@ use tokio::io::{AsyncRead, ReadBuf};
 
 use super::{READ_BUFFER, SshStream};
 
-/// The largest read with which russh fetches a packet's length.
+/// The maximum number of bytes that russh reads to get a packet's length field. A read of at most this size is counted
+/// as a new packet.
 const PACKET_LENGTH: usize = 16;
 
 /// The maximum wait for the client to close after our disconnect message. russh alone would read until the client

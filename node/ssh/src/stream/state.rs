@@ -41,10 +41,10 @@ pub(crate) struct StreamState {
 }
 
 impl StreamState {
-    /// Wraps a socket, and installs the connection's abort and probe hooks.
+    /// Wraps a socket, and lets `connection` reset it and probe its client.
     ///
-    /// A cut resets the connection, even if the descriptor has other holders. The client can be probed from now on, so
-    /// a competing login does not mistake a slow login for a dead session.
+    /// The reset works even while other tasks hold the socket. Probing works before the login completes, so that
+    /// another login of the same user does not mistake a slow login for a dead session.
     pub(crate) fn new(tcp: TcpStream, connection: Arc<Connection>, login_deadline: Instant) -> Arc<Self> {
         let socket = GatedSocket::new(tcp, connection);
         socket.use_for_liveness();

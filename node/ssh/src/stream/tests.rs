@@ -31,7 +31,8 @@ async fn a_client_that_leaves_is_noticed_behind_what_it_sent_and_one_that_stays_
     timeout(TIMEOUT, stream.socket.client_left()).await.expect("it is noticed");
 }
 
-/// The client closes with replies unread, which resets the connection.
+/// A client sends requests and then resets the connection, by closing it with replies unread. The server's writes must
+/// not fail, and it must still read those requests.
 #[tokio::test]
 async fn what_a_client_sent_before_it_went_is_read_although_nothing_can_be_sent_any_more() {
     let (_connection, _wire, mut sock, mut client) = pair(TIMEOUT, 1000).await;

@@ -1,4 +1,5 @@
-//! The socket's write side. Each system call runs under the gate's lock.
+//! The socket's write side. Each system call holds the lock of the connection's `Gate`, so it cannot race with a forced
+//! disconnect.
 
 use std::io;
 use std::pin::Pin;

@@ -23,8 +23,8 @@ const TODAYS: [&str; 4] = [
     "Ciphers=chacha20-poly1305@openssh.com",
 ];
 
-/// Returns whether a client with this option can upload and download. The default cipher is not AEAD, so the MAC is
-/// used.
+/// Returns whether OpenSSH's client can upload and download with this `-o` option. Unless the option selects a cipher,
+/// AES-CTR is used, because an AEAD cipher would ignore the MAC under test.
 async fn gets_in(world: &World, option: &str) -> bool {
     let cipher = if option.starts_with("Ciphers") { option } else { "Ciphers=aes256-ctr" };
     let source = world.scratch("source");
@@ -53,7 +53,8 @@ async fn the_strict_list_is_without_the_older_algorithms() {
     }
 }
 
-/// A current client must not negotiate a plain MAC or an older key exchange.
+/// OpenSSH's client with its default settings negotiates a curve25519 key exchange and an AEAD cipher, although the
+/// server also offers older algorithms.
 #[tokio::test]
 async fn a_client_that_prefers_the_older_algorithms_alone_gets_them() {
     let world = World::build().await;

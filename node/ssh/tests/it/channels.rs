@@ -8,7 +8,7 @@ use russh::client::Msg;
 use crate::world::World;
 use crate::{client, openssh};
 
-/// Waits for the answer to the last request.
+/// Waits for the server's answer to the last channel request, and returns whether the request succeeded.
 async fn answer(channel: &mut russh::Channel<Msg>) -> bool {
     let next = async {
         loop {

@@ -12,7 +12,7 @@ use crate::world::{PASSWORD, USER, World};
 
 #[derive(Default)]
 pub struct Trusting {
-    /// Keeps the text of a disconnect.
+    /// Passes the text of the server's disconnect message to the test.
     farewell: Option<tokio::sync::oneshot::Sender<String>>,
 }
 
@@ -78,7 +78,7 @@ pub async fn logged_in(world: &World) -> Handle<Trusting> {
     handle
 }
 
-/// An SFTP session on a channel of its own.
+/// Opens a new channel and starts an SFTP session on it.
 pub async fn sftp(handle: &Handle<Trusting>) -> SftpSession {
     let channel = handle.channel_open_session().await.unwrap();
     channel.request_subsystem(true, "sftp").await.unwrap();

@@ -1,5 +1,5 @@
-//! Tests that panics are contained. A job's panic fails only its request, and a session's panic ends only its
-//! connection. The slot is freed, and the panic is logged.
+//! Tests that panics are contained. A panic in an SFTP request fails only that request. A panic in a session ends only
+//! its connection, which then stops counting against `max_sessions`. The panic is logged.
 
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,8 @@ use tracing::{Event, Metadata, Subscriber, span};
 use crate::world::{World, eventually};
 use crate::{client, openssh};
 
-/// Injects one panic at the point where the product logs with this `sender`. It also records logged errors.
+/// A `tracing` subscriber that injects one panic when the server logs an event with this `sender` field. It also
+/// records logged errors.
 #[derive(Clone)]
 struct Fault {
     sender: &'static str,

@@ -1,4 +1,5 @@
-//! Revocation: running, idle and stalled sessions end at once, and nothing new begins on their connections.
+//! Tests that disabling a user ends their running, idle and stalled sessions at once, and that no new request succeeds
+//! on those connections.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -50,7 +51,7 @@ async fn disabling_ends_a_running_upload_and_nothing_of_it_is_visible() {
     assert_eq!(staged(&world), 0);
 }
 
-/// Bytes in the staging folders.
+/// Returns the total size of the files in the staging folders, where unfinished uploads are written.
 fn staged(world: &World) -> u64 {
     let mut sum = 0;
     let mut folders = vec![world.scratch("files/.flotilla")];
@@ -67,8 +68,11 @@ fn staged(world: &World) -> u64 {
     sum
 }
 
-/// Relays one client. It stops reading from the server while `stalled` is set, and then counts the bytes that it can
-/// still read. Returns its listening port, its source port towards the server, and that count.
+/// Starts a TCP relay for one client. It stops reading from the server while `stalled` is set, and afterwards reads
+/// until the connection ends.
+///
+/// Returns its listening port and two receivers. The first yields the relay's source port towards the server. The
+/// second yields the bytes read after the stall, and whether the connection was reset.
 fn relay(server: SocketAddr, stalled: &Arc<AtomicBool>) -> (u16, mpsc::Receiver<u16>, mpsc::Receiver<(usize, bool)>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();

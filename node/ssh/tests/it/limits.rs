@@ -12,7 +12,8 @@ use crate::machine::Cable;
 use crate::world::{PASSWORD, USER, World, content, eventually};
 use crate::{client, openssh};
 
-/// KB/s count 1000 bytes; a quarter of a second's worth may pass at once.
+/// A transfer of 1.5 MB at a limit of 500 KB/s takes at least 2.6 seconds, in either direction. A KB is 1000 bytes, and
+/// a quarter of a second's worth may pass at once.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bytes_over_time_keep_to_the_users_bandwidth() {
     let world = World::build().await;
@@ -87,7 +88,10 @@ async fn a_silent_client_that_lives_keeps_its_slot() {
     sftp.create("still-here").await.unwrap();
 }
 
-/// Otherwise the channel would take the next free slot, and hold it as long as its connection lives.
+/// A client closes a channel that is waiting because the user is at `max_sessions`. When another session ends, a new
+/// login must succeed.
+///
+/// If the closed channel kept waiting, it would take the free place and hold it for as long as its connection lives.
 #[tokio::test]
 async fn a_channel_that_is_closed_while_it_waits_takes_no_slot() {
     let world = World::build().await;
@@ -146,7 +150,8 @@ async fn who_asks_for_channels_without_end_while_keys_are_to_be_exchanged_is_cut
     }
 }
 
-/// russh answers each of these by itself, and keeps the answers until keys are exchanged.
+/// A client that stalls a key exchange and keeps sending keepalive requests is disconnected. russh would otherwise
+/// queue their answers without limit until the exchange completes.
 #[tokio::test]
 async fn who_leaves_a_key_exchange_open_cannot_ask_for_answers_without_end() {
     let world = World::with(|config| config.limits.rekey_bytes = 64 << 10).await;

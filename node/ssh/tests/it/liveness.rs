@@ -83,7 +83,8 @@ async fn a_running_session_takes_over_another_idle_time() {
     eventually("it is idle by now", || world.sessions() == 0).await;
 }
 
-/// Nothing comes from a client that waits for the answer to its password.
+/// With `max_sessions` of 1, a client waits silently for the delayed answer to its password. A second login must be
+/// refused, and must not evict the first client as dead.
 #[tokio::test]
 async fn a_login_that_takes_long_is_no_ghost_to_a_rival() {
     let mut between = None;

@@ -19,8 +19,8 @@ impl Cable {
         (cable, TcpStream::from_std(stream).unwrap())
     }
 
-    /// Drops all packets to the client, so that its kernel acknowledges nothing. The client still sends and
-    /// retransmits, so wait for its pending replies first.
+    /// Drops all packets to the client, so that its kernel acknowledges nothing. Call it only when all requests are
+    /// answered, because the client's retransmissions would still reach the server.
     pub fn pull(&self) {
         // BPF_RET | BPF_K with 0: keep no byte of any packet.
         SockRef::from(&self.0).attach_filter(&[SockFilter::new(0x06, 0, 0, 0)]).unwrap();

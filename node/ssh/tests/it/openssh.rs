@@ -37,7 +37,7 @@ fn options(world: &World, command: &mut Command) {
 
 const STRICT: [&str; 2] = ["-o", "StrictHostKeyChecking=yes"];
 
-/// `sftp` with the password, or another one; extra arguments go before the host.
+/// Builds an `sftp` command that logs in with `password`. The `extra` arguments go before the host.
 pub fn sftp(world: &World, password: &str, extra: &[&str]) -> Command {
     let mut command = Command::new("sshpass");
     command.args(["-p", password, "sftp"]);
@@ -63,7 +63,7 @@ pub fn sftp_with_key(world: &World, key: &std::path::Path) -> Command {
     sftp_with_key_and(world, key, &[])
 }
 
-/// Extra arguments go before the host.
+/// Builds an `sftp` command that logs in with the private key file `key`. The `extra` arguments go before the host.
 pub fn sftp_with_key_and(world: &World, key: &std::path::Path, extra: &[&str]) -> Command {
     let mut command = Command::new("sftp");
     options(world, &mut command);

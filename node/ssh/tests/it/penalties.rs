@@ -1,4 +1,4 @@
-//! Tests that failed connections ban their own source, unless the client is not at fault.
+//! Tests that repeated failed logins get the client's address banned, and that failures caused by the server do not.
 
 use std::time::Duration;
 
@@ -11,14 +11,15 @@ use tokio::net::TcpStream;
 use crate::world::{PASSWORD, USER, World, eventually};
 use crate::{client, openssh};
 
-/// Starts a node that does not exempt loopback. Three failures cause a ban, and no penalty expires during a test.
+/// Starts a node that bans an address, even loopback, after three failed logins. No penalty expires during a test.
 async fn strict() -> World {
     strict_about(HOUR / 60).await
 }
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-/// Like `strict`, with this penalty for connections that try no credential.
+/// Starts a node that bans an address after three failed logins. `no_auth` is the penalty for a connection that tries
+/// no credential.
 async fn strict_about(no_auth: Duration) -> World {
     World::with(|config| {
         config.limits.penalties = PenaltyRules {

@@ -1,4 +1,4 @@
-//! The PROXY protocol on the wire.
+//! Tests of the PROXY protocol over real TCP connections.
 
 use std::time::Duration;
 
@@ -60,7 +60,8 @@ async fn a_connection_without_a_header_or_from_elsewhere_is_closed() {
     assert!(is_closed_silently(&suspicious, b"PROXY TCP4 203.0.113.7 192.0.2.1 54321 22\r\n").await);
 }
 
-/// A proxy's health checks come from the address that all of its clients connect through.
+/// A trusted proxy's health checks never log in, but must not get the proxy's address banned. All of its clients
+/// connect through that address.
 #[tokio::test]
 async fn a_proxys_own_connections_are_neither_penalised_nor_refused() {
     let world = World::with(|config| {

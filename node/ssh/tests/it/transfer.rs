@@ -48,6 +48,9 @@ fn packet(kind: u8, fields: &[&[u8]]) -> Vec<u8> {
     string(&[&[kind][..], &7_u32.to_be_bytes(), &fields.concat()].concat())
 }
 
+/// A client sends WRITE and CLOSE for 16 files, and disconnects without reading the replies. All 16 files must be
+/// stored.
+///
 /// Scripts behave like this when the garbage collector closes their files.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_client_asks_for_last_is_done_although_it_does_not_wait_for_an_answer() {

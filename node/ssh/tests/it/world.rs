@@ -1,4 +1,4 @@
-//! One node on a loopback port: state, storage, session core and front end.
+//! The test fixture: an SSH server on a loopback port, with a one-node cluster and a temporary storage folder.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -54,7 +54,8 @@ impl World {
         Self::behind(|cluster| cluster, change).await
     }
 
-    /// Starts a node with a wrapper between the core and the cluster.
+    /// Starts a node whose calls to the cluster go through the wrapper that `between` builds, so that a test can
+    /// intercept them. `change` adjusts the configuration.
     pub async fn behind<C: Cluster>(
         between: impl FnOnce(Arc<LocalCluster>) -> Arc<C>,
         change: impl FnOnce(&mut Config),
@@ -92,7 +93,7 @@ impl World {
         self.handle.addresses()[0]
     }
 
-    /// A file in demo's home.
+    /// Returns the path on disk of `below` in the test user's home folder.
     pub fn home(&self, below: &str) -> PathBuf {
         self.folder.path().join("files").join(USER).join(below)
     }
@@ -102,7 +103,7 @@ impl World {
         self.folder.path().join(name)
     }
 
-    /// Live sessions of the user in the log's state.
+    /// Returns the number of the test user's open sessions in the replicated state.
     pub fn sessions(&self) -> usize {
         self.cluster.state().user_sessions(&name(USER)).count()
     }
@@ -118,7 +119,7 @@ impl World {
     }
 }
 
-/// Content that is different in every block.
+/// Returns `bytes` bytes of test data in which no two blocks are equal.
 pub fn content(bytes: usize) -> Vec<u8> {
     (0..bytes / 8 + 1)
         .flat_map(|word| (word as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes())
