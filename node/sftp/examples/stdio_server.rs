@@ -1,6 +1,7 @@
 //! An SFTP server on stdin and stdout, which the tests start through `sftp -D`.
 //!
-//! It serves the folder in `FLOTILLA_TEST_ROOT`. `FLOTILLA_TEST_CACHED=0` makes every read a job.
+//! It serves the folder in `FLOTILLA_TEST_ROOT`. With `FLOTILLA_TEST_CACHED=0`, every read is treated as a page cache
+//! miss and runs in its own task.
 
 use std::{fs::File, io, os::fd::AsFd as _, sync::Arc};
 

@@ -54,7 +54,8 @@ impl Checksum {
     }
 }
 
-/// Opens a file for a checksum. That reveals content, so it needs the download permission, but it is not a download.
+/// Opens a file to compute its checksum. A checksum reveals content, so this needs the download permission, but it does
+/// not count as a download.
 pub async fn open(files: &dyn Files, path: &[u8]) -> Result<Arc<dyn OpenFile>, FileError> {
     RequestSource::Command
         .scope(files.open(path, OpenFlags { read: true, ..OpenFlags::default() }, SetStat::default()))

@@ -33,10 +33,11 @@ use shared::EngineCore;
 
 use crate::codec::Assembler;
 
-/// The cap on reply memory if the storage reads ahead. More concurrent READs would only waste memory.
+/// The cap on a session's reply memory if the storage backend prefetches file data itself. With such a backend, more
+/// concurrent READs would only waste memory.
 const MAX_REPLY_BYTES_WITH_READ_AHEAD: usize = 1 << 20;
 
-/// The output for inline replies, which the caller provides during [`Engine::feed`].
+/// The output for inline replies, which are those that are ready before [`Engine::feed`] returns.
 pub trait InlineSink: Send {
     /// Queues a whole reply. Must not block.
     fn reply(&mut self, reply: Bytes);
@@ -44,10 +45,12 @@ pub trait InlineSink: Send {
     fn window_open(&self) -> bool;
 }
 
-/// The output for the replies of jobs. It is called from one task at a time.
+/// The output for replies that are sent in the background, outside [`Engine::feed`]. It is called from one task at a
+/// time.
 #[async_trait]
 pub trait ReplySink: Send + Sync + 'static {
-    /// Waits until the reply, which must stay contiguous on the channel, is accepted.
+    /// Sends one reply, and waits until the channel has accepted it. Its bytes must not be interleaved with other
+    /// output.
     async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed>;
     /// Closes the channel. Nothing is sent afterwards. It is called at most once, and never after
     /// [`FeedResult::Close`].
@@ -95,19 +98,24 @@ pub struct Config {
     pub payload_bytes: usize,
     /// The maximum bytes of data, listing and name replies that are being built or wait to be sent.
     pub reply_bytes: usize,
-    /// The bytes of such replies that may wait only for the client, before further such requests are delayed. Running
-    /// ahead of a slow client gains nothing. Replies that wait for an earlier reply do not count.
+    /// The bytes of finished replies that may wait for a slow client. Beyond this, requests for data, listings and
+    /// names are delayed, because working further ahead gains nothing.
+    ///
+    /// Replies that are waiting for an earlier request to finish do not count.
     pub unsent_bytes: usize,
-    /// The maximum bytes of inline replies in one `feed`.
+    /// The maximum bytes of replies that one call of [`Engine::feed`] writes directly to its [`InlineSink`].
     pub inline_bytes: usize,
     pub open_handles: usize,
-    /// The payload memory that all sessions of the node share. A session can always hold one payload.
+    /// The memory for WRITE data and paths that all sessions of the node share. Even if it is used up, each session may
+    /// hold one request.
     pub node_payloads: Budget,
-    /// The reply memory that all sessions of the node share. A session can always hold one reply.
+    /// The memory for replies that all sessions of the node share. Even if it is used up, each session may hold one
+    /// reply.
     pub node_replies: Budget,
     /// How long [`Engine::finish`] waits for jobs.
     pub finish_limit: Duration,
-    /// Whether the client's SYMLINK has the link before the target. That is the draft's order, and not OpenSSH's.
+    /// Whether the client's SYMLINK has the link before the target. The SFTP specification has that order, and OpenSSH
+    /// has the reverse.
     pub links_come_first: bool,
 }
 
@@ -146,7 +154,8 @@ impl Engine {
         Self { shared, assembler: Assembler::default(), initialized: false }
     }
 
-    /// Processes bytes from the channel. It may wait for payload memory, but never for output.
+    /// Processes bytes received on the channel. It may wait for memory to hold a request, but never for the client to
+    /// read replies.
     pub async fn feed(&mut self, bytes: &[u8], inline: &mut dyn InlineSink) -> FeedResult {
         match self.dispatch(bytes, inline).await {
             Ok(()) => FeedResult::Continue,

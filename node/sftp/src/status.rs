@@ -84,7 +84,8 @@ mod tests {
         assert!(reply.ends_with(b"\0\0\0\x02en"));
     }
 
-    /// Scripts and paramiko's own tests match some of these messages.
+    /// Each error's status text begins with OpenSSH's message for its status code, because scripts and paramiko's own
+    /// tests match some of those messages.
     #[test]
     fn every_text_begins_with_openssh_s_words_for_the_code() {
         let table = [

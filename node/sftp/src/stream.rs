@@ -14,7 +14,7 @@ use tokio::{
 use crate::engine::{ChannelClosed, CloseReason, Config, Engine, FeedResult, InlineSink, ReplySink};
 
 const READ_BYTES: usize = 64 << 10;
-/// The number of bytes queued for the writer at which jobs wait and inline replies stop.
+/// The limit on reply bytes queued for the output stream. Once it is reached, further replies wait.
 const QUEUED_BYTES: usize = 1 << 20;
 
 /// Serves one client until it leaves or violates the protocol, or the session ends. Abandons open files before it

@@ -85,7 +85,7 @@ pub enum Request<'a> {
         id: u32,
         path: &'a [u8],
     },
-    /// SYMLINK, parsed in OpenSSH's order with the target first. The draft puts the link first.
+    /// SYMLINK, parsed in OpenSSH's order with the target first. The SFTP specification puts the link first.
     Symlink {
         id: u32,
         target: &'a [u8],
@@ -170,8 +170,8 @@ pub struct ChecksumRequest {
     pub offset: u64,
     pub length: u64,
     pub block: u32,
-    /// Whether the reply has the name `check-file` before the algorithm, as paramiko expects. The replies to the two
-    /// requests of draft-ietf-secsh-filexfer-extensions-00, section 3, omit it.
+    /// Whether the reply has the string `check-file` before the algorithm, as paramiko expects. Replies to
+    /// `check-file-handle` and `check-file-name` omit it (draft-ietf-secsh-filexfer-extensions-00, section 3).
     pub names_extension: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Admission control. It limits outstanding requests, and waits for payload memory where that cannot deadlock.
+//! Admission control. It limits the number of outstanding requests, and makes a request wait for memory unless that
+//! could deadlock.
 
 use std::sync::Arc;
 
@@ -23,10 +24,10 @@ impl EngineCore {
         Ok(())
     }
 
-    /// Reserves memory for a request's bytes.
+    /// Reserves memory for a request's WRITE data or paths, waiting for running requests to free some if necessary.
     ///
-    /// The connection's loop reads no input while it waits here, so the wait must not depend on the client's window.
-    /// Running jobs end by themselves. If none is running, all queued work waits for output, and this call fails.
+    /// Fails if memory is short and no request is running. Only a window update from the client could then free memory,
+    /// and the connection reads no input during this wait.
     pub async fn payload(self: &Arc<Self>, bytes: usize) -> Result<Payload, CloseReason> {
         self.wait_for(|state| try_payload(state, bytes, &self.config)).await
     }

@@ -1,5 +1,5 @@
-//! A memory budget that many sessions share. It never blocks. A session that gets nothing waits for its own memory to
-//! be freed.
+//! A memory budget that many sessions share. Reserving from it never blocks. If a reservation fails, the session waits
+//! for its own earlier requests to free memory.
 
 use std::sync::{
     Arc,
@@ -8,11 +8,11 @@ use std::sync::{
 
 use super::memory;
 
-/// The divisor of the process's memory. Payloads and replies get an eighth each. The rest is for the cluster's state,
-/// the SSH library's send buffers and the page cache.
+/// The process's memory is divided by this number to size a budget, so requests and replies get an eighth each. The
+/// rest is for the cluster's state, the SSH library's send buffers and the page cache.
 const SHARE: usize = 8;
-/// The minimum and maximum budget. They suffice for one session at full speed on a small machine, and for any number of
-/// sessions on a large one.
+/// The minimum and maximum size of a budget, in bytes. The minimum lets one session run at full speed, and the maximum
+/// suffices for any number of sessions.
 const BOUNDS: (usize, usize) = (32 << 20, 1 << 30);
 
 /// A shared count of the bytes that may still be reserved.
@@ -57,7 +57,7 @@ impl BudgetPermit {
         Self { bytes: 0, from: None }
     }
 
-    /// Returns the excess over `bytes` to the budget.
+    /// Shrinks the reservation to `bytes`, and gives the rest back to the budget.
     pub fn shrink_to(&mut self, bytes: usize) {
         if let (Some(budget), Some(excess)) = (&self.from, self.bytes.checked_sub(bytes)) {
             budget.free.fetch_add(excess, Ordering::Relaxed);

@@ -103,8 +103,8 @@ fn complete(state: &mut State, next: &mut DeferredEffects, ticket: Ticket, outco
     }
 }
 
-/// Registers a new handle and builds its reply. If the session has ended meanwhile, the handle is abandoned with the
-/// other idle ones.
+/// Registers a newly opened file or directory, and builds its HANDLE reply. If the session has ended meanwhile, the
+/// session's cleanup releases this handle too.
 fn opened(state: &mut State, id: u32, target: Target, path: Vec<u8>) -> Bytes {
     handles::reply(id, state.schedule.add_handle(target, path))
 }

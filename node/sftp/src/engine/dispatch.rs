@@ -1,4 +1,4 @@
-//! Dispatches each packet to an inline reply or a job.
+//! Parses each incoming packet, and either answers it at once or schedules a job for it.
 
 use flotilla_session::FileError;
 use flotilla_vfs::VfsError;
@@ -256,7 +256,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Applies a change to the state. A job that it starts runs inline if that is allowed, and as a task otherwise.
+    /// Runs `change`, which queues a request, on the engine's state. If a job can then start, it runs on the caller's
+    /// task when `is_inline` is set, and is spawned otherwise.
     async fn submit<T>(
         &self,
         is_inline: bool,

@@ -1,4 +1,4 @@
-//! Sends inline replies, within a limit for each call of `feed`.
+//! Sends replies directly from `Engine::feed` ("inline"), up to a limit for each call.
 
 use std::sync::Arc;
 
@@ -6,10 +6,11 @@ use bytes::Bytes;
 
 use super::{InlineSink, reorder::Reply, shared::EngineCore};
 
-/// The maximum number of inline jobs in one `feed`. Only a flooding client has more in 32 KiB of input.
+/// The maximum number of requests that one call of `Engine::feed` runs on the connection's own task. Only a flooding
+/// client packs more into 32 KiB of input.
 const MAX_INLINE_JOBS: usize = 64;
 
-/// The caller's output during one `feed`.
+/// The reply output for one call of `Engine::feed`, with the bytes and jobs that the call may still use.
 pub(super) struct InlineContext<'a> {
     out: &'a mut dyn InlineSink,
     left: usize,
@@ -26,7 +27,8 @@ impl<'a> InlineContext<'a> {
         bytes <= self.left && self.out.window_open()
     }
 
-    /// Counts one inline job. Returns `false` if the limit is reached.
+    /// Counts one more job that runs directly in `Engine::feed`. Returns `false` if [`MAX_INLINE_JOBS`] have already
+    /// run in this call.
     pub fn try_count_job(&mut self) -> bool {
         let has_turn = self.jobs_left > 0;
         self.jobs_left -= usize::from(has_turn);
@@ -38,8 +40,8 @@ impl<'a> InlineContext<'a> {
         self.out.reply(reply);
     }
 
-    /// Replies to a request that needed no job. The reply goes inline if it is next in order and fits, and through the
-    /// sender task otherwise.
+    /// Sends a reply that is known without running a job. It is written directly if all earlier requests are answered
+    /// and the output has space. Otherwise it is queued for the sender task.
     pub fn answer(&mut self, shared: &Arc<EngineCore>, bytes: Bytes) {
         if self.has_room(bytes.len()) && shared.lock().is_idle() {
             self.reply(bytes);

@@ -1,4 +1,5 @@
-//! Runs a job inside `feed` until it would wait. Most jobs finish by then, and need no task, queue or sender.
+//! Runs a request directly in `Engine::feed`, and spawns a task only if the request has to wait. Most requests finish
+//! at once, and so avoid the cost of a task and of the reply queue.
 
 use std::{
     future::{Future, poll_fn},
@@ -10,7 +11,8 @@ use std::{
 
 use super::{complete::Job, inline::InlineContext, reorder::Reply, schedule::StartedJob, shared::EngineCore};
 
-/// The minimum inline output space needed to run a job inline. It covers statuses, attributes and names.
+/// The output space, in bytes, that must be free before a request runs directly in `Engine::feed`. It is enough for a
+/// status, attributes or a name.
 const SMALL_REPLY: usize = 8192;
 
 impl EngineCore {

@@ -6,7 +6,7 @@ use std::{
     sync::LazyLock,
 };
 
-/// The amount to assume if neither can be read.
+/// The memory size to assume if neither a cgroup limit nor `/proc/meminfo` can be read.
 const FALLBACK_BYTES: usize = 1 << 30;
 
 /// The available memory. It is read once, so a change needs a restart.
@@ -25,8 +25,8 @@ fn memory_under(root: &Path) -> usize {
     usize::try_from(limits.min().unwrap_or(FALLBACK_BYTES as u64)).unwrap_or(usize::MAX)
 }
 
-/// Returns the folders of the process's memory cgroups and their ancestors. A container sees its own group as the root,
-/// regardless of its path.
+/// Returns the folders of the process's memory cgroups and of all their ancestors. The root is included, because a
+/// container finds its own cgroup there, whatever path `/proc/self/cgroup` gives.
 fn group_folders(root: &Path) -> Vec<PathBuf> {
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
     let mut folders = Vec::new();

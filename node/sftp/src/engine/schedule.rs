@@ -56,7 +56,8 @@ struct OpenHandle {
     closing: bool,
     waiting: VecDeque<Job<HandleWork>>,
     running: Vec<RunningJob>,
-    /// The sequence numbers of the unfinished requests that change the file, or are ordered like a change.
+    /// The sequence numbers of this file's unfinished requests other than READs. Later operations on the file's path
+    /// wait for them.
     changes: BTreeSet<u64>,
 }
 
@@ -95,7 +96,7 @@ pub(super) struct Schedule {
     payload_bytes: usize,
     /// The reply memory held by running jobs and unsent replies.
     reply_bytes: usize,
-    /// The part of `reply_bytes` that waits only for the client.
+    /// The part of `reply_bytes` held by replies that are ready to send, and wait only for the client to read.
     unsent_bytes: usize,
 }
 
@@ -129,7 +130,8 @@ impl Schedule {
         })
     }
 
-    /// Tries to reserve memory for a request's bytes. That always succeeds for a session that holds none.
+    /// Tries to reserve memory for a request's WRITE data or paths. It always succeeds if the session holds no such
+    /// memory yet.
     pub fn try_payload(&mut self, bytes: usize, config: &Config) -> Option<Payload> {
         let taken = if self.payload_bytes == 0 {
             config.node_payloads.try_take(bytes).unwrap_or_else(BudgetPermit::unbudgeted)
@@ -166,7 +168,8 @@ impl Schedule {
         self.waiting += 1;
     }
 
-    /// Dequeues a job that may start now. `awaited` is the request whose reply all others wait for.
+    /// Dequeues a job that may start now. `awaited` is the sequence number of the request whose reply must be sent
+    /// next.
     pub fn start_next(&mut self, awaited: Option<u64>, config: &Config) -> Option<StartedJob> {
         if self.running >= config.running_jobs {
             return None;
@@ -246,10 +249,10 @@ impl Schedule {
         if reply_bytes == 0 { Some(None) } else { self.try_reply_memory(reply_bytes, is_awaited, config).map(Some) }
     }
 
-    /// Tries to reserve reply memory.
+    /// Tries to reserve memory for a reply.
     ///
-    /// That always succeeds for a session that holds none, and for the request whose reply all others wait for. The
-    /// next request is awaited only after that reply is sent, so at most one reply exceeds the limits.
+    /// It ignores the limits if the session holds no reply memory, or if this reply must be sent next (`is_awaited`).
+    /// No other reply gets that exemption until this one is sent, so at most one reply exceeds the limits.
     fn try_reply_memory(&mut self, bytes: usize, is_awaited: bool, config: &Config) -> Option<ReplyMemory> {
         let taken = if self.reply_bytes == 0 || is_awaited {
             config.node_replies.try_take(bytes).unwrap_or_else(BudgetPermit::unbudgeted)

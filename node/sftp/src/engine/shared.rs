@@ -22,7 +22,7 @@ pub(super) struct EngineCore {
     pub out: Arc<dyn ReplySink>,
     pub config: Config,
     state: Mutex<State>,
-    /// Notified when a job, a send, the abandoning of a file, or the session ends.
+    /// Notified when a job finishes, a reply has been sent, an unclosed file has been cleaned up, or the session ends.
     changed: Notify,
     /// Becomes `true` when replies can no longer be delivered.
     pub client_gone: watch::Sender<bool>,
@@ -63,7 +63,8 @@ impl State {
         self.outstanding() == 0 && !self.is_sending
     }
 
-    /// Returns the request whose reply could be sent at once. All other replies wait for it.
+    /// Returns the sequence number of the oldest unanswered request, or `None` while earlier replies are still being
+    /// sent.
     fn awaited(&self) -> Option<u64> {
         (self.replies.is_empty() && !self.is_sending).then(|| self.reorder.first())
     }
@@ -101,8 +102,8 @@ impl State {
         }
     }
 
-    /// Ends the session from within a job, and closes the channel. For an inline job, `feed` returns
-    /// `FeedResult::Close` instead.
+    /// Ends the session from within a job, and arranges for the channel to be closed. If the job runs directly in
+    /// `Engine::feed`, that call returns `FeedResult::Close` and its caller closes the channel.
     pub fn end_and_close(&mut self, reason: CloseReason, next: &mut DeferredEffects) {
         if self.close_reason.is_none() {
             next.close = (!self.is_inline).then(|| reason.clone());
@@ -110,7 +111,8 @@ impl State {
         }
     }
 
-    /// Starts the jobs and the sender that can start now. After the session's end, it abandons idle files instead.
+    /// Adds the work that can start now to `next`: queued jobs, and the task that sends replies. If the session has
+    /// ended, it instead adds the cleanup of open files that no job is using.
     fn advance(&mut self, config: &Config, next: &mut DeferredEffects) {
         if self.close_reason.is_some() {
             let idle = self.schedule.take_idle_files();
@@ -144,7 +146,8 @@ impl EngineCore {
         self.state.lock()
     }
 
-    /// Changes the state and then carries out the effects. All work is started this way.
+    /// Runs `change` on the locked state, and then spawns the jobs and other tasks that have become ready. All work is
+    /// started this way.
     pub fn change<T>(self: &Arc<Self>, change: impl FnOnce(&mut State, &mut DeferredEffects) -> T) -> T {
         self.change_and_keep(false, change).0
     }

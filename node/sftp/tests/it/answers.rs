@@ -22,7 +22,8 @@ impl Random {
     }
 }
 
-/// Returns a random request, the call that it causes, if any, and the type of its reply.
+/// Returns a random request packet, the name of the mock storage call that it causes (if any), and the packet type of
+/// its reply.
 fn request(random: &mut Random, id: u32, handles: &[Bytes; 2]) -> (Vec<u8>, Option<String>, u8) {
     let file = random.below(2);
     let (handle, name) = (&handles[file], ["a", "b"][file]);
@@ -40,7 +41,8 @@ fn request(random: &mut Random, id: u32, handles: &[Bytes; 2]) -> (Vec<u8>, Opti
     }
 }
 
-/// Blocks all calls and then releases them in random order. Early replies hold memory that other requests wait for.
+/// Sends 60 random requests, lets their storage calls finish in random order, and asserts that the replies arrive in
+/// request order. Replies that finish early hold memory that other requests wait for.
 async fn all_are_answered_in_order(seed: u64, config: Config) {
     const REQUESTS: u32 = 60;
     let mut random = Random(seed);

@@ -39,7 +39,8 @@ async fn feed_never_waits_for_output_and_reads_ahead_a_bounded_amount() {
     assert_eq!(data, 2000 * MOST as usize);
 }
 
-/// Each reply to REALPATH or READLINK contains its name of 4 KiB twice.
+/// A client sends 200 REALPATH or READLINK requests and reads no replies. Fewer than 20 may run until it reads, because
+/// each reply holds a 4 KiB name twice.
 #[tokio::test]
 async fn names_are_not_told_far_ahead_of_a_client_that_does_not_read() {
     for kind in [16, 19] {

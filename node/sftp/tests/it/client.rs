@@ -1,4 +1,4 @@
-//! russh-sftp's client over a byte stream.
+//! Tests the server with russh-sftp's client, over an in-memory byte stream.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The codec against russh-sftp's types and against arbitrary bytes.
+//! Tests that the codec is compatible with russh-sftp's, and that it survives arbitrary bytes.
 
 use bytes::Bytes;
 use flotilla_session::{OpenFlags, SetStat};

@@ -128,7 +128,8 @@ async fn finish_waits_for_what_runs_and_abandons_what_opens_late() {
     assert!(rig.gates.has("end abandon late"));
 }
 
-/// Simulates a client that does not wait for its last replies.
+/// A client leaves without waiting for its last replies. Its pending WRITEs and CLOSE still run, its READ is dropped,
+/// and no reply is sent.
 #[tokio::test]
 async fn finish_does_what_was_asked_for_on_open_files_and_tells_nothing() {
     let mut rig = Rig::new().await;
@@ -148,7 +149,8 @@ async fn finish_does_what_was_asked_for_on_open_files_and_tells_nothing() {
     assert_eq!(rig.replies_there(), 0);
 }
 
-/// The client's next session may already rely on these names, so a late REMOVE must not run.
+/// A client leaves while a RENAME and a REMOVE are queued. Neither may run, because the client's next session may
+/// already rely on those paths.
 #[tokio::test]
 async fn finish_drops_path_operations_that_have_not_begun() {
     let mut rig = Rig::new().await;
@@ -188,8 +190,9 @@ async fn a_lost_connection_ends_a_send_that_waits() {
     assert!(rig.gates.has("end abandon a"));
 }
 
-/// Closing a removed file's last descriptor frees its extents. That must not happen on the session's thread or under
-/// its lock.
+/// A removed file is dropped on another thread, before its CLOSE is answered.
+///
+/// Closing its last descriptor frees its disk blocks, which is too slow for the session's thread or lock.
 #[tokio::test]
 async fn a_removed_file_is_let_go_elsewhere_before_its_close_is_answered() {
     let mut rig = Rig::new().await;

@@ -21,7 +21,7 @@ impl Dice {
     }
 }
 
-/// One request of every kind, on handles that exist and on others.
+/// Returns a request packet of every kind. Some use the valid `handle`, and others use unknown handles.
 fn conversation(handle: &Bytes) -> Vec<Vec<u8>> {
     let mut packets = vec![
         packet::open(1, "a", 2),

@@ -1,4 +1,4 @@
-//! OpenSSH's own client over pipes (`sftp -D`).
+//! Tests the server with OpenSSH's `sftp` client, connected through pipes (`sftp -D`).
 
 use std::{
     fs,

@@ -1,4 +1,5 @@
-//! Extensions that take more than one call: copies, checksums, homes and names of owners.
+//! The SFTP extensions that need more than one file operation: server-side copies, checksums, `~` expansion, and the
+//! lookup of user and group names.
 
 use bytes::Bytes;
 use flotilla_session::{FileError, Files, OpenFile};
