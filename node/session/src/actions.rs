@@ -1,4 +1,6 @@
-//! Calls the operator's hook, and runs the pending actions that are recorded in the Raft log (protocol section 12).
+//! Calls the operator's hook for file events, which are called actions (protocol section 12).
+//!
+//! An action that no client waits for is queued in the Raft log, and runs in the background.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,8 +26,8 @@ pub struct HookCall<'a> {
     /// The action's name, such as `upload` or `pre-upload`.
     pub action: &'a str,
     pub event: &'a FileEvent,
-    /// The id of a logged action, which stays the same if the action runs again. `None` if a client waits for this
-    /// call.
+    /// The id of an action that was queued in the Raft log. It stays the same if the action runs again. `None` for a
+    /// synchronous call, which a client waits for.
     pub id: Option<u64>,
     pub flags: OpenFlags,
     /// The path of an unpublished upload, relative to the storage.
@@ -58,7 +60,7 @@ pub enum HookError {
 pub struct Actions {
     hook: Box<dyn Hook>,
     pub(crate) on: BTreeSet<String>,
-    /// The actions in `on` that the client waits for.
+    /// The names of the synchronous actions, for which the client's reply waits until the hook has returned.
     pub(crate) sync: BTreeSet<String>,
     running: Mutex<BTreeSet<u64>>,
     is_stopping: AtomicBool,
@@ -104,7 +106,10 @@ impl Actions {
         }
     }
 
-    /// Runs an action and logs it as done. If `adopt` is set, only submits that command, and the action runs later.
+    /// Calls the hook for a queued action, and records in the Raft log that it is done.
+    ///
+    /// If `adopt` is set, only submits that command, which takes the action over from an ended lease. The hook is
+    /// called later.
     async fn run_or_adopt(
         self: Arc<Self>,
         cluster: Arc<dyn Cluster>,

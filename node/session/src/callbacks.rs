@@ -1,4 +1,6 @@
-//! The node's callbacks for the cluster. They cut sessions, wake the ledger and answer probes.
+//! The callbacks through which the cluster layer reaches this node's sessions.
+//!
+//! They end revoked sessions, pass state changes to the quota ledger, and check whether clients are still alive.
 
 use std::sync::Arc;
 
@@ -12,7 +14,7 @@ use crate::login_monitor::LoginMonitor;
 use crate::registry::Registry;
 use crate::storages::Storages;
 
-/// The maximum number of sessions in one probe.
+/// The maximum number of sessions whose clients are checked for liveness in one request.
 const MAX_PROBED: usize = 64;
 
 pub(crate) struct CoreCallbacks {

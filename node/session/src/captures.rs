@@ -1,7 +1,7 @@
-//! Tracks, per account, the captured files that this node is still measuring.
+//! Counts, per account, the removed files whose size this node must still measure before their quota is freed.
 //!
-//! An operation that is short of quota waits for them before it requests a grant. So it can use the quota freed by a
-//! REMOVE that was just acknowledged.
+//! An operation that is short of quota waits for these measurements before it requests more from the cluster. So it can
+//! use the quota freed by a REMOVE that was just acknowledged.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use flotilla_model::AccountId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The timeout of the wait for measurements. Each takes only a folder sync and an unlink.
+/// The longest wait for the sizes of removed files to be measured. A measurement takes only a folder sync and an
+/// unlink.
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
@@ -26,7 +27,7 @@ pub(crate) struct Captures {
     by_account: Mutex<HashMap<AccountId, Arc<PendingCaptures>>>,
 }
 
-/// Counts one captured file as being measured until it is dropped.
+/// A guard that exists while the size of one removed file is being measured.
 pub(crate) struct Capture {
     pending: Arc<PendingCaptures>,
 }
@@ -40,7 +41,7 @@ impl Captures {
         Capture { pending }
     }
 
-    /// Waits until no captured file of the account is being measured, for at most [`MAX_WAIT`].
+    /// Waits until this node has measured all files that it removed from the account, for at most [`MAX_WAIT`].
     pub async fn wait_until_measured(&self, account: AccountId) {
         let pending = self.by_account.lock().get(&account).cloned();
         if let Some(pending) = pending {

@@ -1,4 +1,5 @@
-//! An accepted connection, with its gate, its addresses and the liveness of its client (protocol rule 2.5).
+//! The state of an accepted connection: its addresses, the liveness of its client (protocol rule 2.5), and the [`Gate`]
+//! that can stop its IO.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -15,7 +16,7 @@ use crate::login_monitor::KeyOffers;
 pub const SILENCE: Duration = Duration::from_secs(2);
 /// The time in which a probed client must answer.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// A send queue that is stalled for this long counts as silence, even while a job is running.
+/// The time after which a client that reads no replies counts as silent, even while one of its requests is running.
 pub const SEND_STALL: Duration = Duration::from_secs(8);
 
 /// The liveness of a client, as far as it is known without a probe.
@@ -159,7 +160,8 @@ impl Connection {
         let _ = self.probe.set(hook);
     }
 
-    /// Counts a job as running until the result is dropped. Meanwhile the session counts as alive and keeps its slot.
+    /// Counts a job, such as a file operation, as running until the returned guard is dropped. Meanwhile the session is
+    /// considered alive, and still counts towards the user's session limit.
     pub fn job(self: &Arc<Self>) -> Job {
         self.jobs.fetch_add(1, Ordering::AcqRel);
         Job { connection: Arc::clone(self) }
@@ -169,7 +171,8 @@ impl Connection {
         self.jobs.load(Ordering::Acquire)
     }
 
-    /// Waits until no job is running. Jobs check the gate, so none starts after a cut.
+    /// Waits until none of the connection's operations is running. No new operation starts once the connection was
+    /// ended by force.
     pub async fn jobs_done(&self) {
         loop {
             let idle = self.idle.notified();
@@ -192,8 +195,8 @@ impl Connection {
         }
     }
 
-    /// Returns whether an unanswered probe proves nothing, because it is queued after unsent data. That holds until the
-    /// send queue has been stalled for [`SEND_STALL`].
+    /// Returns whether a liveness probe would be stuck after unsent data, so that a missing answer proves nothing.
+    /// Returns `false` again once sending has been blocked for [`SEND_STALL`].
     pub fn is_probe_blocked(&self) -> bool {
         self.gate.stalled().is_some_and(|since| since < SEND_STALL)
     }
@@ -210,7 +213,7 @@ impl Connection {
     }
 }
 
-/// A running job of a connection.
+/// A guard that counts one operation of a connection as running until it is dropped.
 pub struct Job {
     connection: Arc<Connection>,
 }

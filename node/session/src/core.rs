@@ -98,8 +98,8 @@ impl Core {
         self.draining.is_cancelled()
     }
 
-    /// Ends all sessions of this node, and waits up to `within` for them to release their slots. Returns the number of
-    /// sessions left.
+    /// Ends all sessions of this node, and waits up to `within` until the cluster has recorded them as closed. Returns
+    /// the number of sessions left.
     pub async fn end_sessions(&self, reason: EndReason, within: std::time::Duration) -> usize {
         self.drain();
         let begun = Instant::now();

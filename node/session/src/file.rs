@@ -1,4 +1,7 @@
-//! The open files of a session. A file is either accessed in place, or staged as an upload until its first CLOSE.
+//! The open files of a session.
+//!
+//! A handle either accesses the stored file directly ("in place"), or writes an upload to a staging file that gets its
+//! final name at the first CLOSE.
 
 mod directory;
 mod in_place;

@@ -70,8 +70,8 @@ pub struct SpaceLeft {
     pub read_only: bool,
 }
 
-/// The file operations of a session. Each call checks permissions and the gate, and returns [`FileError::SessionOver`]
-/// after a cut or a lost lease.
+/// The file operations of a session. Each call checks the user's permissions. It returns [`FileError::SessionOver`] if
+/// the session was ended by force or the node has lost its lease.
 #[async_trait]
 pub trait Files: Send + Sync + 'static {
     async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, FileError>;
@@ -110,8 +110,9 @@ pub trait Files: Send + Sync + 'static {
 /// An open file. Reads and writes may run concurrently. The front end must keep the order that its protocol needs.
 #[async_trait]
 pub trait OpenFile: Send + Sync + 'static {
-    /// Appends data from the page cache to `out` without blocking, after the usual checks. Returns `None` if the caller
-    /// must use [`Self::read`]. The bytes are not counted until [`Self::note_read`].
+    /// Appends data from the page cache to `out` without blocking. Returns `None` if the caller must use
+    /// [`Self::read`], which makes the same access checks. The bytes count as downloaded only after
+    /// [`Self::note_read`].
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, FileError>>;
     /// Counts bytes from [`Self::read_now`] that are sent to the client. Bytes that are discarded and read again do not
     /// count.

@@ -1,4 +1,4 @@
-//! The gate of a connection, which a cut closes permanently.
+//! The gate of a connection, a switch that stops all its IO permanently. Closing the gate is called a cut.
 //!
 //! Every socket write, and every system call made for the client, checks the gate first (protocol rules 2.3 and 3.2).
 
@@ -13,8 +13,8 @@ use flotilla_vfs::{Guard, Stopped};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The maximum number of wakers per connection. They belong to its reader, its writer and other tasks that await the
-/// cut.
+/// The maximum number of tasks per connection that register to be woken when it is ended by force, such as its reader
+/// and its writer.
 const MAX_WAKERS: usize = 8;
 
 /// The reason why the server ended a connection.
@@ -63,13 +63,14 @@ struct SendState {
     blocked: bool,
 }
 
-/// Stops all IO of one connection after a cut or the loss of the lease.
+/// Stops all IO of one connection once the server ends it by force or the node loses its lease in the cluster.
 ///
-/// The gate has no lease until the session is admitted, so the handshake can pass.
+/// The lease is checked only after a successful login, so the handshake works without one.
 pub struct Gate {
     lease: OnceLock<Arc<Lease>>,
     ended: OnceLock<EndReason>,
-    /// Held during each write's system call, and by a cut while it resets the connection.
+    /// The progress of socket writes. The lock is held during each write's system call, and while [`Self::cut`] resets
+    /// the connection.
     sending: Mutex<SendState>,
     /// The hooks that reset the connection's sockets. They are changed and run only while `sending` is locked.
     aborts: Mutex<Vec<Option<AbortHook>>>,
@@ -95,7 +96,8 @@ impl Gate {
         Arc::new(Gate::default())
     }
 
-    /// Registers a hook that resets one socket at a cut. If the gate is already cut, the hook runs at once.
+    /// Registers a hook that resets one socket when the gate closes. If the gate is already closed, the hook runs at
+    /// once.
     ///
     /// The hook runs under the gate's lock, so it must not block or call the gate.
     pub fn add_abort(&self, hook: AbortHook) -> AbortId {
@@ -112,7 +114,7 @@ impl Gate {
         AbortId(index)
     }
 
-    /// Removes a hook, after any cut in progress has run it.
+    /// Unregisters a hook that resets a socket. If the gate is just being closed, first waits until the hook has run.
     pub fn remove_abort(&self, AbortId(index): AbortId) {
         let _no_cut_runs = self.sending.lock();
         self.aborts.lock()[index] = None;
@@ -127,7 +129,8 @@ impl Gate {
         self.lease.get()
     }
 
-    /// Fails if the gate is cut or the lease is over. Call it directly before each system call or backend request.
+    /// Fails if the connection was ended by force or the node's lease is over. Call it directly before each system call
+    /// or backend request.
     pub fn check(&self) -> Result<(), EndReason> {
         if let Some(reason) = self.ended.get() {
             return Err(reason.clone());
@@ -147,15 +150,14 @@ impl Gate {
         self.check().is_ok()
     }
 
-    /// Returns the reason for the cut, if there was one.
+    /// Returns the reason why the server ended the connection, if it has done so.
     pub fn ended(&self) -> Option<&EndReason> {
         self.ended.get()
     }
 
-    /// Checks the gate and runs a non-blocking socket write, both under the lock that a cut takes. So no write starts
-    /// after [`Self::cut`] has returned.
+    /// Runs a non-blocking socket write, or fails with `ConnectionAborted` if the gate is closed.
     ///
-    /// Fails with `ConnectionAborted` if the gate is closed.
+    /// The check and the write hold the same lock as [`Self::cut`], so no write starts after that method has returned.
     pub fn write(&self, syscall: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
         let mut sending = self.sending.lock();
         if let Err(reason) = self.check() {
@@ -199,7 +201,8 @@ impl Gate {
         self.changed.notify_waiters();
     }
 
-    /// Registers a waker for the cut. A socket's `poll_*` methods call this before they return `Pending`.
+    /// Registers a waker to be woken when the gate closes. A socket's `poll_*` methods call this before they return
+    /// `Pending`.
     pub fn register(&self, waker: &Waker) {
         if self.ended.get().is_some() {
             return waker.wake_by_ref();
@@ -217,7 +220,7 @@ impl Gate {
         }
     }
 
-    /// Waits until the gate is cut, and returns the reason.
+    /// Waits until the server ends the connection, and returns the reason.
     pub async fn closed(&self) -> EndReason {
         loop {
             let changed = self.changed.notified();

@@ -1,4 +1,5 @@
-//! Submits file events to the history in batches, at most ten commands a second (protocol rule 12.1).
+//! Adds file events to the cluster's event history in batches, with at most ten Raft commands a second (protocol rule
+//! 12.1).
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! A background task that ends sessions whose lease is over or whose user has expired.
+//! A background task that ends sessions when the node's lease is over or their user has expired.
 //!
-//! It supplements the gate's checks at each call and write (protocol rule 2.3).
+//! Each storage call and socket write also checks the lease by itself (protocol rule 2.3).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use flotilla_cluster::Cluster;
 
 use crate::registry::Registry;
 
-/// The maximum sleep between checks. Each renewal moves the deadline, and a timer that was stopped must be noticed
-/// soon.
+/// The maximum sleep between two checks of the lease. One long sleep is not enough, because renewals move the lease's
+/// deadline and the timer may stop for a while.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(cluster: Arc<dyn Cluster>, registry: Arc<Registry>) {

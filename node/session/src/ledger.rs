@@ -1,23 +1,24 @@
 //! The node's side of quota accounting (protocol section 4 to rule 8.5).
 //!
-//! The ledger drives one quota engine ([`flotilla_quota::QuotaEngine`]) per account and epoch. The engine holds
-//! the rules.
-//! The ledger also fences dead epochs and scans marked accounts. The node calls [`Ledger::reconcile`] after each
-//! applied batch.
+//! An account is the usage of one root folder, and an epoch is the lifetime of one node lease. The ledger drives one
+//! [`flotilla_quota::QuotaEngine`], which holds the rules, per account and epoch. It also removes the staged uploads of
+//! ended epochs, and scans accounts whose usage may be wrong. The node calls [`Ledger::reconcile`] after each applied
+//! batch of Raft entries.
 //!
 //! A session uses the ledger as follows:
 //!
 //! 1. It calls [`Ledger::enter`] once, after this node has applied its `OpenSession` and before its first file
 //!    operation.
 //! 2. It calls [`AccountHandle::before_change`] before every change to the storage. That call charges nothing.
-//! 3. It creates a [`Charge`] for each upload, in-place growth or link. [`Charge::try_raise`] is the fast path, with
-//!    one short lock. If that fails, [`Charge::raise`] waits up to about 10 s. A staged upload that is refused must be
-//!    discarded at once.
+//! 3. It reserves quota with a [`Charge`] for each upload, in-place growth or link. [`Charge::try_raise`] is the fast
+//!    path, with one short lock. If that fails, [`Charge::raise`] waits up to about 10 s. A staged upload that is
+//!    refused must be discarded at once.
 //! 4. It calls [`Charge::publish`] after publishing an upload, or after each write that grew a file in place. It calls
 //!    [`Charge::give_back`] after unlinking a staged file.
-//! 5. It calls [`AccountHandle::begin_capture`] before capturing a file, and [`CaptureGuard::measure_now`] before
-//!    measuring it. Then it calls [`CaptureGuard::credit`], or [`CaptureGuard::hold`] if the file is open on this node.
-//!    If the file earns no credit, it drops the guard, and calls [`AccountHandle::mark`] if usage is over-counted.
+//! 5. It calls [`AccountHandle::begin_capture`] before removing or replacing a file, and [`CaptureGuard::measure_now`]
+//!    before measuring the file's size. Then it frees the quota with [`CaptureGuard::credit`], or calls
+//!    [`CaptureGuard::hold`] if the file is open on this node. If no quota can be freed, it drops the guard, and calls
+//!    [`AccountHandle::mark`] if usage is over-counted.
 //! 6. It reports operations that a scan can miss, with [`AccountHandle::begin_rename`], [`AccountHandle::begin_shrink`]
 //!    and [`AccountHandle::begin_in_place_write`].
 //! 7. It calls [`AccountHandle::leave`] after all jobs and charges have ended, and before `CloseSession`.
@@ -66,12 +67,13 @@ use crate::storages::Storages;
 /// The ledger's thresholds and timeouts. The defaults are those of `docs/protocol.md`.
 #[derive(Clone, Debug)]
 pub struct LedgerConfig {
-    /// The interval between settlements. One is sent earlier once `settle_bytes` are unsettled.
+    /// The interval at which usage changes are reported to the Raft log. A report is sent earlier once `settle_bytes`
+    /// are unreported.
     pub settle_every: Duration,
     pub settle_bytes: i64,
     /// The time that a request waits for quota (protocol rule 5.3).
     pub wait_for_room: Duration,
-    /// The timeout of one attempt to submit an unnumbered command.
+    /// The timeout of one attempt to submit an idempotent command to the Raft log.
     pub submit_deadline: Duration,
     /// The interval between checks for accounts that need a scan.
     pub scan_every: Duration,
@@ -79,7 +81,8 @@ pub struct LedgerConfig {
     pub scans: bool,
     /// The interval between scheduled scans of an account. Zero disables them.
     pub scan_interval: Duration,
-    /// Whether scheduled scans cover all accounts, not only the limited ones that were used since their last scan.
+    /// Whether scheduled scans cover all accounts. Otherwise they cover only accounts that have a quota and were used
+    /// since their last scan.
     pub scans_all: bool,
     /// The time that a scan waits for the nodes that are using the account. An unreachable node has lost its lease by
     /// then.
@@ -115,15 +118,16 @@ pub enum EnterError {
     Unavailable(String),
 }
 
-/// The session that enters an account, with the values of its applied `OpenSession`.
+/// Identifies a session that starts to use a quota account. The values come from its applied `OpenSession` command.
 #[derive(Clone)]
 pub struct EnterRequest {
     pub session: SessionId,
     pub account: AccountId,
     pub username: Username,
-    /// The user's creation index.
+    /// The Raft log index at which the user was created.
     pub incarnation: LogIndex,
-    /// Shows whether the session is stuck. Its waiting uploads then count as the youngest (protocol rule 5.2).
+    /// Shows whether the session is stuck. When uploads compete for quota, those of a stuck session lose their priority
+    /// by age (protocol rule 5.2).
     pub progress: Arc<Progress>,
 }
 
@@ -139,19 +143,20 @@ pub(crate) struct Inner {
     config: LedgerConfig,
     runtime: tokio::runtime::Handle,
     engines: Mutex<BTreeMap<EngineKey, Arc<Driver>>>,
-    /// The accounts that the watcher task must reconcile next.
+    /// The accounts whose quota engines the background task must update from the replicated state.
     touched: Mutex<BTreeSet<AccountId>>,
     touch: Notify,
-    /// The quota engines that have something to settle.
+    /// The quota engines that have changes to report to the Raft log.
     due: Mutex<BTreeSet<EngineKey>>,
     settle_now: Notify,
-    /// The last state passed to `reconcile`. The quota engines have received all first grants in it.
+    /// The last state passed to `reconcile`. All quota that was granted at logins up to that state has reached the
+    /// quota engines.
     seen: Mutex<Arc<State>>,
-    /// Sessions whose first grant is in a quota engine, but which have not yet entered or closed. The engine already
-    /// counts them as entered.
+    /// The sessions that were granted quota at login, but have neither called [`Ledger::enter`] nor closed yet. Their
+    /// quota engine already counts them as active.
     reserved: Mutex<BTreeMap<SessionId, EngineKey>>,
-    /// Incremented when an epoch may have ended. A session that fenced at a lower count must check again (protocol rule
-    /// 8.5).
+    /// A counter that rises whenever some node's lease may have ended. Each session must then check again for staged
+    /// uploads of ended leases before it changes the storage (protocol rule 8.5).
     epoch_changes: AtomicU64,
     scans: scan::Candidates,
     recounts: recount::Recounts,
@@ -211,21 +216,23 @@ impl Ledger {
         }
     }
 
-    /// Returns the quota to request with a login's `OpenSession`. It is zero if the account needs no grants or has
-    /// waiters, or if this node holds enough.
+    /// Returns the quota to request in advance with a login's `OpenSession`. It is zero if the account is unlimited, if
+    /// uploads are waiting for its quota, or if this node holds enough.
     pub fn wanted_at_open(&self, user: &User) -> Amount {
         self.inner.wanted_at_open(user)
     }
 
-    /// Starts a session's use of its account. This node must have applied its `OpenSession`, under `lease`.
+    /// Starts a session's use of its quota account. This node must have applied the session's `OpenSession`, under
+    /// `lease`.
     ///
-    /// The first use of a limited root counts its contents. If that takes too long, a scan counts them, and no quota is
-    /// granted until then.
+    /// The first use of a root folder with a quota counts its existing files. If that takes too long, a background scan
+    /// counts them, and no quota is granted until then.
     pub async fn enter(&self, request: EnterRequest, lease: Arc<Lease>) -> Result<AccountHandle, EnterError> {
         account::enter(&self.inner, request, lease).await
     }
 
-    /// Stops the ledger's tasks, after the sessions have left. Unsettled usage stays charged until a scan.
+    /// Stops the ledger's tasks. Call it after all sessions have ended. Quota whose use is not yet reported to the Raft
+    /// log stays charged until a scan.
     pub fn stop(&self) {
         self.inner.stop.cancel();
         // Each driver holds the ledger, so this breaks a reference cycle.
@@ -233,8 +240,8 @@ impl Ledger {
     }
 }
 
-/// Waits for a charge in progress, which may have read an older state. A new or lower limit binds from then on
-/// (protocol rule 4.4).
+/// Waits for any quota reservation in progress, which may still use the old limits. After this call, every reservation
+/// obeys a new or lowered limit (protocol rule 4.4).
 fn wait_for_running_charge(engine: &Arc<Driver>) {
     drop(engine.lock());
 }
@@ -280,7 +287,8 @@ impl Inner {
             .collect()
     }
 
-    /// Queues a quota engine for the next settlement. With `at_once`, that settlement starts immediately.
+    /// Queues a quota engine for the next usage report to the Raft log. With `at_once`, that report is sent
+    /// immediately.
     fn schedule_settlement(&self, key: EngineKey, at_once: bool) {
         self.due.lock().expect("no panic while locked").insert(key);
         if at_once {

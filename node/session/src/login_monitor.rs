@@ -1,4 +1,4 @@
-//! The login monitor of a node. Operators can query it through any node.
+//! Keeps track of a node's refused logins and banned addresses. Operators can query them through any node.
 
 mod cause;
 mod history;
@@ -36,8 +36,8 @@ pub(crate) struct RefusedClient<'a> {
     pub method: &'static str,
     /// Whether the username exists. Records of unknown names never evict those of real users.
     pub is_user: bool,
-    /// Whether the client left without guessing a credential. Its log line then has another `sender`, so that tools
-    /// which count failed logins skip it.
+    /// Whether the client left without sending a password or a signature. Its log line then has a different `sender`
+    /// field, so that tools which count failed logins skip it.
     pub guessed_nothing: bool,
 }
 

@@ -1,7 +1,7 @@
 //! A mount is one root folder in a session's view, with its storage, its quota account and its open uploads.
 //!
-//! Each verb first resolves its path with [`Session::resolve`], and then works on that mount. The user's home is the
-//! only mount, at `/`.
+//! Each file operation first finds the mount of its path with [`Session::resolve`]. The user's home is the only mount,
+//! at `/`.
 
 mod change;
 mod command_log;
@@ -46,7 +46,7 @@ pub(crate) struct Mount {
 pub(crate) struct MountState {
     pub account_id: AccountId,
     location: flotilla_model::Root,
-    /// `None` once the session has left its account.
+    /// The handle on the mount's quota account, or `None` once the ending session has released it.
     account: Mutex<Option<Arc<AccountHandle>>>,
     storage: Arc<StorageState>,
     pub root: ReadOnly<dyn Root>,
@@ -71,7 +71,7 @@ impl Mount {
 }
 
 impl MountState {
-    /// Opens the user's home and enters its quota account. The error is the refusal text for the client.
+    /// Opens the user's home and its quota account. The error is the refusal text for the client.
     pub async fn open_home(
         services: &Arc<Services>,
         user: &User,
@@ -101,7 +101,8 @@ impl MountState {
         })
     }
 
-    /// Leaves the quota account. Call it after the session's last job has ended.
+    /// Releases the quota account, and waits until the session's usage is reported. Call it after the session's last
+    /// operation has ended.
     pub async fn leave_account(&self) {
         let account = self.account.lock().take();
         // The jobs have returned, so this should be the last reference. Otherwise the handle leaves when it is dropped.

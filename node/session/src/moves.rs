@@ -1,4 +1,5 @@
-//! Adopts the moves of user homes that have no runner, and makes one attempt at each (protocol section 15).
+//! Moves users' home folders to another location (protocol section 15). This node takes on the moves that no node is
+//! working on, and makes one attempt at each.
 
 mod attempt;
 mod clear;

@@ -1,7 +1,7 @@
 //! Tracks the inodes that are open on this node.
 //!
-//! Each has a charged size, so that growth in place is charged exactly once. A removed file also holds its credit until
-//! its last handle closes, because it takes disk space until then.
+//! Each records the size for which quota is already charged, so that growth in place is charged exactly once. The quota
+//! of a removed file is freed only when its last handle closes, because the file takes disk space until then.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,14 +16,15 @@ use crate::ledger::{CaptureGuard, HeldCredit};
 
 /// A file that has open handles on this node.
 pub(crate) struct OpenInode {
-    /// The largest logical size that any node has charged for the file. Only a scan lowers it, because shrinking in
-    /// place earns no credit (protocol rule 6.3).
+    /// The largest file size for which any node has charged quota. Only a usage scan lowers it, because shrinking a
+    /// file in place frees no quota (protocol rule 6.3).
     charged: AtomicU64,
-    /// The account's last scan at the time when `charged` was determined.
+    /// The log index of the account's latest usage scan when the `charged` size was determined.
     known_at: AtomicU64,
     /// Whether this node created the file, and knows of no other node that has extended it.
     own: AtomicBool,
-    /// The value of `AccountHandle::alone_since` at the file's last stat, or 0 if it was `None`.
+    /// The log index since which only this node had used the account, as of the file's last stat. It is 0 if another
+    /// node was using the account then.
     alone_since_at_stat: AtomicU64,
     growing: AsyncMutex<()>,
     handle_state: Mutex<HandleState>,
@@ -32,7 +33,7 @@ pub(crate) struct OpenInode {
 #[derive(Default)]
 struct HandleState {
     handles: usize,
-    /// The credit of a removed or replaced file, which is released with the last handle.
+    /// The quota to free when the last handle closes, if the file was removed or replaced.
     held: Option<HeldCredit>,
 }
 
@@ -41,7 +42,8 @@ impl OpenInode {
         self.charged.load(Ordering::Acquire)
     }
 
-    /// Raises the charged size to an observed size, for which its writer has paid. Returns the previous value.
+    /// Records that quota is charged for at least `size` bytes, an observed size of the file. Writers always charge
+    /// before they write. Returns the previous charged size.
     pub fn observe_size(&self, size: u64) -> u64 {
         self.charged.fetch_max(size, Ordering::AcqRel)
     }
@@ -51,13 +53,14 @@ impl OpenInode {
         self.own.store(true, Ordering::Release);
     }
 
-    /// Returns whether the charged size predates `scan`, so that part of it may no longer be counted.
+    /// Returns whether the file's charged size was recorded before the usage scan `scan`, which may have counted fewer
+    /// bytes.
     pub fn is_stale(&self, scan: LogIndex) -> bool {
         self.known_at.load(Ordering::Acquire) < scan
     }
 
-    /// Returns whether this node removed or replaced the file while it was open. Its credit then waits for the last
-    /// handle.
+    /// Returns whether this node removed or replaced the file while it was open. Its quota is then freed when the last
+    /// handle closes.
     pub fn is_removed(&self) -> bool {
         self.handle_state.lock().held.is_some()
     }
@@ -68,7 +71,7 @@ impl OpenInode {
         GrowthLock { inode: self, _held: held }
     }
 
-    /// Credits the file's whole charged size, including growth after it was measured.
+    /// Frees all quota charged for the removed file, including that for growth after its removal.
     fn credit(&self, held: HeldCredit) {
         held.release(self.charged(), self.known_at.load(Ordering::Acquire));
     }
@@ -105,8 +108,8 @@ impl GrowthLock<'_> {
         self.inode.alone_since_at_stat.store(alone_since.unwrap_or(0), Ordering::Release);
     }
 
-    /// Updates the charged size from `stat`. Returns `true` if another node has extended a file that this node created,
-    /// so both may have paid for the same bytes.
+    /// Raises the file's charged size to the size in `stat`. Returns `true` if another node has extended a file that
+    /// this node created, so that both may have charged quota for the same bytes.
     pub fn observe_stat(&self, stat: &FileStat) -> bool {
         // A file that another node has removed is credited by that node, so its size does not count as paid for.
         if stat.links == 0 && !self.inode.is_removed() {
@@ -122,7 +125,7 @@ impl GrowthLock<'_> {
     }
 }
 
-/// One handle on an open inode. Dropping the last one credits the file, if it was removed meanwhile.
+/// One handle on an open inode. Dropping the last one frees the file's quota, if the file was removed meanwhile.
 pub(crate) struct InodeHandle(Arc<OpenInode>);
 
 impl InodeHandle {
@@ -149,8 +152,8 @@ impl Drop for InodeHandle {
     }
 }
 
-/// An account, an epoch and an inode. The epoch separates a cut session's handles from those of its successors, so no
-/// credit crosses epochs.
+/// The account, lease epoch and inode of an open file. The epoch keeps the handles of an ended lease separate, so that
+/// quota is never freed under the wrong lease.
 type Key = (AccountId, u64, InodeName);
 
 #[derive(Default)]
@@ -166,8 +169,8 @@ struct Table {
 }
 
 impl OpenInodes {
-    /// Registers an open handle. Check the file's link count afterwards. If it is zero, the file may have been captured
-    /// before the handle was registered.
+    /// Registers an open handle. Check the file's link count afterwards. If it is zero, the file was removed, and its
+    /// quota may have been freed before the handle was registered.
     pub fn enter(&self, account: AccountId, epoch: u64, inode: InodeName) -> InodeHandle {
         let mut table = self.table();
         let known = table.by_name.get(&(account, epoch, inode)).and_then(Weak::upgrade);
@@ -176,7 +179,7 @@ impl OpenInodes {
         InodeHandle(known)
     }
 
-    /// Credits a captured file, now or once its last handle is closed.
+    /// Frees the quota of a removed file, now or once its last handle is closed.
     pub fn credit(&self, account: AccountId, epoch: u64, measuring: CaptureGuard, claim: CreditClaim) {
         let known = self.table().by_name.get(&(account, epoch, claim.inode)).and_then(Weak::upgrade);
         let Some(inode) = known else { return measuring.credit(claim) };

@@ -1,6 +1,6 @@
-//! The node's table of sessions, which serves cuts and other nodes' probes.
+//! The node's table of sessions, used to end sessions by force and to answer other nodes' liveness checks.
 //!
-//! A session's gate is registered here before its `OpenSession` is proposed (protocol rule 3.3).
+//! A connection is registered here before its `OpenSession` is proposed (protocol rule 3.3).
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -21,9 +21,9 @@ pub(crate) struct Entry {
     pub username: Username,
     pub connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
-    /// Whether the session's row has appeared in the state. A missing row then means that the session is over.
+    /// Whether the session has appeared in the replicated state. If it is missing there afterwards, it is over.
     opened: AtomicBool,
-    /// Whether the session is ending and will release its slots.
+    /// Whether the session is ending, and will soon stop counting towards the user's session limit.
     pub closing: AtomicBool,
 }
 
@@ -106,7 +106,8 @@ impl Registry {
         self.tables.lock().by_id.get(&id).cloned()
     }
 
-    /// Checks the sessions that `effects` concern, and cuts those that the state has ended.
+    /// Disconnects the sessions that the replicated state has ended or revoked. Checks only those affected by
+    /// `effects`.
     pub fn reconcile_rows(&self, state: &State, node: NodeId, effects: &[Effect]) {
         if self.tables.lock().by_id.is_empty() {
             return;
@@ -136,7 +137,8 @@ impl Registry {
         over.len()
     }
 
-    /// Ends the sessions of expired users. No log entry marks the moment of expiry.
+    /// Ends the sessions of expired users. It must be called periodically, because no Raft entry marks the moment of
+    /// expiry.
     pub fn end_expired(&self, state: &State) {
         let now = WallTime(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64));
         for entry in self.all() {
@@ -146,7 +148,8 @@ impl Registry {
         }
     }
 
-    /// Checks whether a session of this node is alive, and cuts it if its client does not answer (protocol rule 2.5).
+    /// Checks whether a session of this node is alive, and disconnects it if its client does not answer (protocol rule
+    /// 2.5).
     pub async fn probe(&self, id: SessionId) -> ProbeAnswer {
         match self.get(id) {
             None => ProbeAnswer::Gone,

@@ -1,10 +1,13 @@
-//! Checks a user's permissions in a folder. The deepest matching entry decides (see `flotilla_model::rights`).
+//! Checks a user's permissions in a folder.
 //!
-//! Each operation is checked twice. The first check uses the path that the client sent. The second uses the resolved
-//! folder, once the storage has it open.
+//! A user has permission entries, each for a path or a pattern. The deepest matching entry decides (see
+//! `flotilla_model::rights`).
 //!
-//! Entries apply to paths, so a path with its own entry is pinned. It cannot be the source or target of a rename, and
-//! no symlink can be created there.
+//! Each operation is checked twice. The first check uses the path that the client sent. The second uses the folder with
+//! symlinks resolved, once the storage has it open.
+//!
+//! Entries do not move with their folders, so a path with its own entry is "pinned". It cannot be the source or target
+//! of a rename, and no symlink can be created there.
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -50,7 +53,8 @@ impl Deref for StorageUser {
     }
 }
 
-/// Lowercases the paths of the entries. Entries that collide keep only their common permissions.
+/// Lowercases the paths of a user's permission entries. Entries whose paths become equal keep only their common
+/// permissions.
 fn folded(entries: &Permissions) -> Permissions {
     let mut folded = Permissions::new();
     for (path, rights) in entries {
@@ -73,7 +77,8 @@ pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> 
     rights_in(&entries, &folder).iter().any(|held| covers(*held, wanted))
 }
 
-/// Returns whether the user has several entries, so that a symlink could lead to a folder with other permissions.
+/// Returns whether the user has permissions set for several paths, so that a symlink could lead to a folder with other
+/// permissions.
 pub(crate) fn differ_by_folder(user: &StorageUser) -> bool {
     user.permissions.len() > 1
 }
@@ -97,11 +102,12 @@ pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
         }
 }
 
-/// Returns whether `path` is pinned, because an entry names it or a path below it.
+/// Returns whether `path` may not be renamed or become a symlink, because a permission entry names it or a path below
+/// it.
 ///
-/// A literal entry pins any kind of file, because a folder may later take a file's name. A pattern matches many names,
-/// mostly of regular files, so it pins only the kinds that can act as folders. None of those can be renamed to a
-/// matching name, so one that appears there meanwhile was created there.
+/// An entry with a literal path protects any kind of file, because a folder may later take a file's name. An entry with
+/// a pattern exempts regular files, because it matches many of them. The exemption is safe in a race, since no folder
+/// or symlink can be renamed to a matching name.
 fn is_pinned(user: &StorageUser, path: &VPath, kind: FileKind) -> bool {
     let (entries, path) = user.normalized(path);
     match entry_from(&entries, &path) {
@@ -128,14 +134,16 @@ fn require_any(user: &StorageUser, folder: &VPath, wanted: &[Permission]) -> Res
     }
 }
 
-/// Authorizes `path` as the source or target of a rename. A pinned path is refused.
+/// Authorizes `path` as the source or target of a rename. Refuses it if a permission entry protects it or a path below
+/// it.
 fn require_rename(user: &StorageUser, path: &VPath, kind: FileKind) -> Result<(), FileError> {
     let right = right_to_move(kind);
     require(user, &path.parent(), &[right])?;
     if is_pinned(user, path, kind) { Err(FileError::NotAllowed(right.name())) } else { Ok(()) }
 }
 
-/// Refuses a new symlink at a pinned path. It would make files that the entry does not protect appear under that path.
+/// Refuses a new symlink at or above a path that has its own permission entry. The link would make files that the entry
+/// does not protect appear under that path.
 fn refuse_pinned_symlink(user: &StorageUser, link: &VPath, needed: &[Permission]) -> Result<(), FileError> {
     let right = Permission::CreateSymlinks;
     let stands_in = needed.contains(&right) && is_pinned(user, link, FileKind::Symlink);
@@ -147,12 +155,13 @@ enum RequiredRights {
     All(Vec<Permission>),
     /// One of these permissions is required to learn whether the name exists.
     Any(&'static [Permission]),
-    /// The rename permission for the kind of file that the storage finds. It is also required in the folders that the
-    /// client named.
+    /// A rename needs `rename_files` or `rename_dirs`, depending on the kind of file. The permission is required in the
+    /// folders that the client named, and in those that symlinks lead to.
     Move { from: VPath, to: VPath },
 }
 
-/// A storage guard that checks the session's gate, and one operation's permissions in the resolved folder.
+/// The checks that the storage calls during one operation. The session must still be open, and the user must have the
+/// permissions in the folder that symlinks lead to.
 pub(crate) struct RightsGuard {
     gate: GuardRef,
     user: StorageUser,
@@ -194,8 +203,8 @@ impl RightsGuard {
         Arc::clone(self) as GuardRef
     }
 
-    /// Returns the resolved folder of the operation, if permissions differ by folder. A handle stays bound to that
-    /// folder.
+    /// Returns the operation's folder with symlinks resolved, or `None` if the user's permissions are the same
+    /// everywhere. Later requests on the opened handle are authorized against that folder.
     pub fn reached(&self) -> Option<VPath> {
         self.reached.lock().clone()
     }

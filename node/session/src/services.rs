@@ -24,7 +24,7 @@ use crate::storages::Storages;
 #[derive(Clone, Debug)]
 pub struct CoreConfig {
     pub durability: Durability,
-    /// Whether uploads are published at OPEN and written in place.
+    /// Whether an upload appears under its final name at OPEN and is written there, instead of appearing at CLOSE.
     pub in_place: bool,
     /// The time for which an interrupted upload is kept. Zero disables keeping.
     pub keep: Duration,
@@ -34,10 +34,11 @@ pub struct CoreConfig {
     pub create_missing_folders: bool,
     /// Whether changes of mode, owner and times are acknowledged but not applied.
     pub ignore_attributes: bool,
-    /// The maximum gap between the OPENs of a series on an object store. Zero disables series.
+    /// The maximum time between two OPENs for them to count as a bulk transfer, which needs fewer object store
+    /// requests. Zero disables this optimization.
     pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
-    /// Whether the hook reviews an upload before it is published.
+    /// Whether the `upload` hook accepts or refuses a file before it gets its final name.
     pub reviews_uploads: bool,
     /// Whether file events are recorded in the history.
     pub file_events: bool,

@@ -37,8 +37,8 @@ pub struct Bandwidth {
     pub download: u64,
 }
 
-/// The maximum number of captured files that a session measures in the background. Further ones are measured before the
-/// reply.
+/// The maximum number of removed files whose quota a session frees in the background. Beyond that, the client's reply
+/// waits for this work.
 const MAX_BACKGROUND_MEASUREMENTS: usize = 64;
 
 /// One authenticated connection. Implements `Files`.
@@ -61,7 +61,8 @@ pub struct Session {
     channels: channel::Channels,
     /// The open files, which are abandoned when the session ends.
     open_files: Mutex<HashMap<u64, Arc<dyn OpenFile>>>,
-    /// Each CLOSE of an upload holds a read lock, so that the session's end can wait for them.
+    /// A lock that each CLOSE of an upload holds for reading. An ending session takes it for writing, to wait for those
+    /// CLOSEs.
     pub(crate) publishing: tokio::sync::RwLock<()>,
     next_handle: AtomicU64,
     bytes_uploaded: AtomicU64,
@@ -69,8 +70,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Opens the root, enters the account and creates the session. The slot must already be taken. The text of an error
-    /// goes to the client.
+    /// Opens the user's home and quota account, and creates the session. Its `OpenSession` must already be applied. The
+    /// text of an error goes to the client.
     pub(crate) async fn enter(
         services: &Arc<Services>,
         connection: &Arc<Connection>,

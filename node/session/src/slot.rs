@@ -1,7 +1,7 @@
-//! Takes one of a user's session slots, for a login or an additional channel.
+//! Takes a slot, one unit of a user's `max_sessions`, for a login or an additional channel.
 //!
-//! At the limit, it probes the slot holders and waits for dead ones to end, so that they cannot lock the user out
-//! (protocol rule 2.5).
+//! At the limit, it checks whether the user's other sessions are alive and waits for dead ones to end, so that they
+//! cannot lock the user out (protocol rule 2.5).
 
 mod holders;
 
@@ -15,31 +15,33 @@ use tokio_util::sync::CancellationToken;
 use crate::connection::Connection;
 pub(crate) use holders::ending_sessions;
 
-/// The maximum wait for slot holders that may be dead (protocol rule 2.5).
+/// The longest wait for sessions that may be dead to end, as when they use up a user's session limit (protocol rule
+/// 2.5).
 pub(crate) const DEAD_SESSION_WAIT: Duration = Duration::from_secs(8);
 
-/// The reason why no slot was granted.
+/// The reason why the user was not granted another session or channel.
 pub(crate) enum SlotError {
-    /// All slots are held. The text names the holders.
+    /// The user's session limit is reached. The text names the sessions that use it.
     Full(String),
-    /// The log refused for another reason.
+    /// The cluster refused for a reason other than the session limit.
     Refused(Refusal),
     Unavailable(String),
 }
 
-/// A request for a slot.
+/// A request for one unit of a user's session limit.
 pub(crate) struct SlotRequest<'a> {
     pub cluster: &'a dyn Cluster,
     pub connection: &'a Connection,
     pub username: &'a Username,
-    /// The session that requests an additional slot. It is known to be alive.
+    /// The session that wants an additional channel, or `None` for a login. That session needs no liveness check.
     pub session: Option<SessionId>,
     /// Cancelled when the client stops waiting.
     pub gone: CancellationToken,
     pub latest: Instant,
 }
 
-/// Calls `ask` until it gets a slot. Gives up if live sessions hold all slots, the time runs out or the client leaves.
+/// Calls `ask`, and retries if the user's session limit is reached but another session ends. Gives up if live sessions
+/// use the whole limit, the time runs out or the client leaves.
 pub(crate) async fn take<T, F>(request: &SlotRequest<'_>, ask: impl Fn() -> F) -> Result<T, SlotError>
 where
     F: Future<Output = Result<T, SlotError>>,

@@ -1,6 +1,7 @@
 //! Verifies that each configured storage is present and belongs to this cluster (protocol rule 8.1).
 //!
-//! A background task, separate from lease renewal, checks each marker every TTL/4.
+//! A marker file in each storage names the storage and its cluster. A background task, separate from lease renewal,
+//! reads it four times per lease TTL.
 
 mod restore;
 
@@ -20,7 +21,7 @@ use crate::user_storages::{UserStorageCache, UserStorageFactory};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);
-/// The timeout of a marker check, after which the storage counts as hung.
+/// The timeout for checking the marker file that identifies a storage. After it, the storage counts as hung.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The error for sessions that opened the storage before it was remounted.
@@ -32,7 +33,7 @@ pub(crate) struct StorageState {
     name: StorageName,
     /// The reason why the storage is unusable, or `None` if it is usable.
     refused: ArcSwap<Option<String>>,
-    /// Whether this process has ever seen the right marker in the storage.
+    /// Whether this process has ever verified that the storage belongs to this cluster.
     was_usable: AtomicBool,
 }
 
@@ -107,10 +108,10 @@ impl Storages {
         self.by_name.keys().cloned().collect()
     }
 
-    /// Returns the storage of a root.
+    /// Returns the storage that holds a root folder.
     ///
-    /// A per-user storage has no marker. It is opened with the keys of `by`. If that is `None`, it uses those of a user
-    /// of the account, preferably one who may write.
+    /// A per-user storage is not checked for a marker file. It is opened with the credentials of the user `by`. If `by`
+    /// is `None`, any user with this home is chosen, preferably one who may write.
     pub(crate) async fn of(&self, root: &Root, by: Option<&Username>) -> Result<Arc<StorageState>, VfsError> {
         let state = self.cluster.state();
         if let Some(account) = state.account_by_root(root).filter(|_| !self.by_name.contains_key(&root.storage)) {
@@ -279,7 +280,7 @@ impl Storages {
 
 enum MarkerCheck {
     Usable,
-    /// The adoption has advanced, so the check must be repeated.
+    /// One step of registering the storage with the cluster is done, so the check must be repeated.
     Again,
     /// No file descriptor was left to read the marker.
     NoDescriptors,

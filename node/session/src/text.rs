@@ -19,8 +19,6 @@ pub(crate) fn bounded_text(mut text: String) -> String {
 }
 
 /// Formats milliseconds since the Unix epoch as `2026-11-25 00:14:01 UTC`.
-///
-/// The conversion from days to a civil date is from Hinnant, "chrono-compatible low-level date algorithms".
 pub(crate) fn utc(ms: u64) -> String {
     let time = i64::try_from(ms).ok().and_then(DateTime::from_timestamp_millis).unwrap_or(DateTime::<Utc>::MAX_UTC);
     time.format("%F %T UTC").to_string()

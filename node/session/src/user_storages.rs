@@ -10,8 +10,10 @@ use flotilla_vfs::{Storage, VfsResult, sample};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The idle time before eviction. It exceeds a scan's wait for Swift's listings, because the scan needs the keys after
-/// the last session has ended.
+/// The idle time after which a user's storage is evicted from the cache.
+///
+/// A usage scan needs the cached credentials after the last session has ended. So this exceeds the time that a scan
+/// waits for Swift's listings to catch up.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 /// Opens per-user storages, and verifies passwords with a store's own authentication service.
@@ -19,8 +21,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 pub trait UserStorageFactory: Send + Sync + std::fmt::Debug {
     /// Opens the storage that a user's sealed secret describes. It sends no request yet.
     fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>>;
-    /// Returns whether a store's service verifies the password of the user with this home. `None` stands for a user
-    /// without a record.
+    /// Returns whether the object store's authentication service verifies the password of the user with this home.
+    /// `home` is `None` for a username that the cluster does not know.
     fn checks_password(&self, home: Option<&Root>) -> bool;
     /// Logs in to the store's service. Returns `None` if it rejects the password, and an error if it does not answer.
     async fn log_in(&self, username: &str, password: &str) -> Result<Option<ExternalUser>, LoginUnavailable>;
@@ -87,8 +89,8 @@ impl UserStorageCache {
         }))
     }
 
-    /// Checks a user's passphrase at the first login after the storage was opened. A configured storage has a marker
-    /// for that.
+    /// Checks that the passphrase of a per-user storage fits the stored files, at the first login after the storage was
+    /// opened. Storages in the node's configuration are checked through their marker file instead.
     pub async fn check_passphrase(
         &self,
         username: &Username,

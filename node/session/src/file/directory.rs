@@ -16,7 +16,8 @@ pub(crate) struct OpenDirectory {
     pub dir: Box<dyn Dir>,
     /// The user's interrupted uploads, which are listed first.
     pub kept: Vec<DirEntry>,
-    /// The names in `kept`. Stored files with these names are omitted from the listing.
+    /// The names of the user's interrupted uploads in this directory. Stored files with these names are omitted from
+    /// the listing.
     pub hidden: HashSet<Vec<u8>>,
     pub _handle: OwnedSemaphorePermit,
 }

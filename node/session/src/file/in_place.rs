@@ -1,6 +1,7 @@
 //! Files that are read and written in place, without staging.
 //!
-//! Growth is charged before it is written. Shrinking earns no credit (protocol rule 6.3).
+//! Growth is charged to the quota before it is written. Shrinking a file frees no quota until a scan recounts the
+//! account (protocol rule 6.3).
 
 mod growth;
 
@@ -160,7 +161,8 @@ impl InPlaceFile {
     }
 }
 
-/// Resizes a file in place. Growth is charged first. Shrinking earns no credit and marks the account for a scan.
+/// Resizes a file in place. Growth is charged to the quota first. Shrinking frees no quota at once, but flags the
+/// account for a usage scan.
 pub(crate) async fn resize(
     mount: &Mount,
     change: &Change<'_>,
@@ -180,10 +182,10 @@ pub(crate) async fn resize(
     done.map_err(|error| mount.failure(error))
 }
 
-/// Releases an open inode, and returns whether this node removed the file while it was open.
+/// Unregisters an open inode, and returns whether this node removed the file while it was open.
 ///
-/// If the file was `changed` and another node removed it, the account is marked for a scan. That node's credit does not
-/// cover growth after the removal.
+/// If the file was `changed` here and another node removed it, the account is flagged for a usage scan. The other node
+/// has freed no quota for bytes written after the removal.
 pub(crate) async fn release_inode(
     mount: &Mount,
     file: &ReadOnly<impl File + ?Sized>,

@@ -19,14 +19,15 @@ pub(crate) struct Transfer {
     path: VPath,
     /// The resolved folder of the file, if the user's permissions differ by folder.
     folder: Option<VPath>,
-    /// Whether the handle edits an existing file. A hook's refusal does not remove such a file, because the client
-    /// cannot send its old content again.
+    /// Whether the handle edits an existing file. Such a file is not removed if the `upload` hook refuses it, because
+    /// the client cannot send the old content again.
     is_edit: bool,
     via: RequestSource,
     started: Instant,
     read: AtomicU64,
     written: AtomicU64,
-    /// The first failed READ. Its client still closes the file as usual.
+    /// The error of the first failed READ. It is saved for the transfer's report, because the client's CLOSE still
+    /// succeeds.
     read_error: OnceLock<String>,
     skips_hook: AtomicBool,
 }
@@ -62,7 +63,8 @@ impl Transfer {
         failure
     }
 
-    /// Suppresses the hook call at the end of the transfer, for an upload that the hook has already reviewed.
+    /// Suppresses the hook call at the end of the transfer. Used if the hook was already called before the upload got
+    /// its final name.
     pub fn skip_hook(&self) {
         self.skips_hook.store(true, Ordering::Relaxed);
     }

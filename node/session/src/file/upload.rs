@@ -1,6 +1,7 @@
 //! An upload, shared by all its handles.
 //!
-//! It is staged, charged for its largest size and published by its first CLOSE (protocol rules 8.2 and 8.3).
+//! The data goes to a staging file, and quota is reserved for the largest size reached. The first CLOSE publishes the
+//! file under its final name (protocol rules 8.2 and 8.3).
 
 mod end;
 mod note;
@@ -46,20 +47,26 @@ pub(crate) struct Upload {
     staged: ReadOnly<dyn StagedUpload>,
     room: UploadQuota,
     written: Mutex<WrittenRanges>,
-    /// The state of the upload's note. It stays locked while a change is submitted to the log.
+    /// Whether the Raft log records this upload as resumable. The lock is held while a change to that record is
+    /// submitted.
     note: AsyncMutex<NoteState>,
-    /// Whether the upload is noted as a replacement. Such a note outlives a failure (protocol rule 11.7).
+    /// Whether the Raft log records that this upload replaces a stored file. That record stays even if the upload fails
+    /// (protocol rule 11.7).
     pub replaces: AtomicBool,
-    /// The size that a replacement without TRUNC must reach without a gap, or 0 if there is none.
+    /// The size that the client must write without a gap before CLOSE, or 0 for no minimum. It applies to an upload
+    /// that replaces a file without TRUNC.
     min_size: AtomicU64,
-    /// Whether the upload began at a free name without TRUNC, and its client has not seen or set its size. A hole at
-    /// its start then means that the client is resuming an upload which was not kept.
+    /// Whether the client may be trying to resume an earlier upload whose data is gone. A hole at the start of the file
+    /// then fails the CLOSE.
+    ///
+    /// True if the client opened an unused name without TRUNC, and has neither queried nor set the size.
     pub may_resume_blindly: AtomicBool,
-    /// Cancelled once the upload is published, discarded or kept.
+    /// Cancelled once the upload is published, discarded, or set aside for resuming.
     unstaged: CancellationToken,
-    /// Writes take this lock shared. Resizing, publishing and discarding take it exclusively.
+    /// Whether the upload is staged, published or discarded. Writes take the lock shared. Resizing, publishing and
+    /// discarding take it exclusively.
     phase: RwLock<Phase>,
-    /// The largest size while staged.
+    /// The size that the staging file has reached, in bytes.
     size: AtomicU64,
     /// Whether the upload began with the content of a stored file.
     pub(super) is_version: AtomicBool,
@@ -82,7 +89,8 @@ pub(crate) struct Upload {
 }
 
 impl Upload {
-    /// Creates an upload with one handle. `announced` is the size that is already charged.
+    /// Creates an upload with one handle. `announced` is the size that the client gave at OPEN, for which quota is
+    /// already reserved.
     pub fn new(staged: ReadOnly<dyn StagedUpload>, room: UploadQuota, announced: u64) -> Arc<Self> {
         let (size, note) = room.resumed().map_or((0, NoteState::NotYet), |length| (length, NoteState::Confirmed));
         Arc::new(Upload {
@@ -109,7 +117,7 @@ impl Upload {
         })
     }
 
-    /// Sets the initial size of a version, which starts with the content of its base file.
+    /// Records that the upload starts with the content of a stored file of `size` bytes.
     pub fn inherit(&self, size: u64) {
         self.size.store(size, Ordering::Release);
         self.is_version.store(size > 0, Ordering::Release);
@@ -228,7 +236,8 @@ impl Upload {
         grows_ahead && self.room.charge.is_outdated()
     }
 
-    /// Releases the quota that was reserved ahead, so that it is requested again. No write may be running.
+    /// Releases the unused quota that was reserved for the size announced at OPEN, so that later writes request it
+    /// under the current limits. No write may be running.
     async fn give_back_old_room(&self) {
         if self.is_reserved_ahead.swap(false, Ordering::AcqRel) {
             self.room.lower_to(self.size.load(Ordering::Acquire)).await;
@@ -242,8 +251,8 @@ impl Upload {
         if self.room.has_borrowed() { self.give_up_part(mount).await } else { Ok(()) }
     }
 
-    /// Sets attributes. A new size of a staged file is charged or refunded exactly, since no other session sees the
-    /// file.
+    /// Sets the file's attributes. Resizing a staged file reserves or releases exactly the difference in quota, since
+    /// no other session sees the file.
     pub async fn set_stat(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), FileError> {
         let done = self.change(mount, work, wanted).await;
         if let Err(failure @ (FileError::QuotaExceeded(_) | FileError::Unavailable(_))) = &done {
@@ -335,7 +344,8 @@ impl Upload {
         Ok(true)
     }
 
-    /// Removes a handle. The last one ends the charge, whose quota was already published or released.
+    /// Records that one handle has closed. After the last handle, ends the upload's quota reservation and unregisters
+    /// its inode.
     pub async fn remove_handle(&self, mount: &Mount) {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.room.charge.publish();

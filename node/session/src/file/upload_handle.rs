@@ -1,4 +1,5 @@
-//! A handle on an upload. The first CLOSE of a writable handle publishes the file. Other handles continue in place.
+//! A handle on an upload. The first CLOSE of a writable handle gives the file its final name. Handles that are still
+//! open then access the stored file directly.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,7 +25,7 @@ pub(crate) struct UploadHandle {
 }
 
 impl UploadHandle {
-    /// Creates a handle on a new or joined upload, and registers it with the session.
+    /// Creates a handle on a new or already open upload, and registers it with the session.
     pub fn open(
         mount: Mount,
         upload: Arc<Upload>,

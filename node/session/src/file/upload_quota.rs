@@ -1,6 +1,7 @@
 //! Reserves quota for an upload (protocol section 10).
 //!
-//! The upload takes free quota first, then borrows from the file that it replaces, and then evicts kept uploads.
+//! The upload takes free quota first. If that is not enough, it borrows the quota of the file that it will replace,
+//! which is called a loan. As a last resort, it deletes interrupted uploads that were kept for resuming.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -16,15 +17,16 @@ use crate::mount::{Mount, ReadOnly};
 use crate::path::VPath;
 use crate::session::{Work, credited_inode};
 
-/// The maximum number of attempts to borrow. A scan or another upload to the name can invalidate a claim before its
-/// loan.
+/// The maximum number of attempts to borrow the quota of the file being replaced. A concurrent scan, or another upload
+/// to the same name, can make an attempt fail.
 const MAX_CLAIM_ATTEMPTS: usize = 3;
 
 pub(crate) struct UploadQuota {
     pub charge: Charge,
     /// For a resumed upload, the bytes that already count as stored. The file is already in the file count too.
     resumed: Option<AtomicU64>,
-    /// The file whose quota is borrowed, and its size. Locked while quota is being acquired.
+    /// The stored file that this upload will replace and whose quota it has borrowed, with the file's size. Locked
+    /// while quota is being acquired.
     loan: Mutex<Option<(CreditedInode, u64)>>,
     has_borrowed: AtomicBool,
 }
@@ -61,8 +63,8 @@ impl UploadQuota {
         self.resumed.as_ref().map(|bytes| bytes.load(Ordering::Acquire))
     }
 
-    /// Lowers the stored size of a resumed upload that is truncated. That earns no credit, and growing again is
-    /// charged.
+    /// Records that a resumed upload was truncated to `size`. This frees no quota, and growth beyond `size` is charged
+    /// again.
     pub fn shrink_resumed(&self, size: u64) {
         self.resumed.iter().for_each(|bytes| _ = bytes.fetch_min(size, Ordering::AcqRel));
     }
@@ -128,14 +130,15 @@ impl UploadQuota {
         Ok(None)
     }
 
-    /// Returns whether the upload has no loan, or still replaces the file that it borrowed from.
+    /// Returns whether the file whose quota the upload borrowed is still at `place` and has not shrunk. Returns `true`
+    /// if nothing is borrowed.
     pub async fn fits(&self, mount: &Mount, work: &Work, place: PublishTarget<'_>) -> bool {
         let Some((file, size)) = *self.loan.lock().await else { return true };
         place.replaced(mount, work).await.is_some_and(|now| now.0 == file && now.1 >= size)
     }
 
-    /// Returns whether the upload ever took a loan. Unlike [`Self::borrows`], it does not wait for a pending quota
-    /// request.
+    /// Returns whether the upload ever borrowed the quota of the file that it replaces. Unlike [`Self::borrows`], it
+    /// does not wait for a pending quota request.
     pub fn has_borrowed(&self) -> bool {
         self.has_borrowed.load(Ordering::Acquire)
     }
@@ -144,28 +147,30 @@ impl UploadQuota {
         self.loan.lock().await.is_some()
     }
 
-    /// Lowers the charge to `size`, but not below the loan. Other uploads must not get borrowed quota while the old
-    /// file exists.
+    /// Lowers the reserved quota to `size`, but keeps all quota borrowed from the file being replaced. Other uploads
+    /// must not get that quota while the old file exists.
     pub async fn lower_to(&self, size: u64) {
         let (bytes, files) = self.cost(size);
         let (bytes, files) = self.loan.lock().await.map_or((bytes, files), |(_, lent)| (bytes.max(lent), 1));
         self.charge.lower_to(bytes, files);
     }
 
-    /// Counts the upload as stored with `size` bytes. Call [`Self::end_loan`] once the replaced file is credited.
+    /// Turns the reservation into stored usage for a file of `size` bytes. Call [`Self::end_loan`] once the quota of
+    /// the replaced file is freed.
     pub fn publish(&self, size: u64) {
         let (bytes, files) = self.cost(size);
         self.charge.lower_to(bytes, files);
         self.charge.publish();
     }
 
-    /// Ends the loan and counts `size` bytes as stored, for a file that replaces nothing.
+    /// Counts `size` bytes as stored, for an upload that ends without replacing a file. First gives back any quota
+    /// borrowed from an old file.
     pub async fn store(&self, mount: &Mount, size: u64) {
         self.end_loan(mount).await;
         self.publish(size);
     }
 
-    /// Ends the loan and releases all quota that is still reserved.
+    /// Releases all quota that is still reserved, including any borrowed from the file being replaced.
     pub async fn give_back(&self, mount: &Mount) {
         self.end_loan(mount).await;
         self.charge.give_back();
@@ -179,7 +184,7 @@ impl UploadQuota {
         }
     }
 
-    /// Counts all reserved quota as stored, and marks the account so that a scan corrects it.
+    /// Counts all reserved quota as used, and flags the account for a scan that corrects its usage.
     pub fn write_off(&self, mount: &Mount) {
         self.charge.publish();
         mount.account().iter().for_each(|account| account.mark());

@@ -1,4 +1,4 @@
-//! The handle through which a session charges and credits its account.
+//! The handle through which a session reserves and frees quota in its account.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -18,19 +18,20 @@ pub struct RemainingQuota {
     pub files: Option<LimitBalance>,
 }
 
-/// A limit, and the part of it that is available to this node now. Other nodes' grants count as taken, but may be
-/// returned.
+/// A quota limit, and how much of it is available to this node now. Quota reserved by other nodes counts as taken,
+/// although they may return it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LimitBalance {
     pub limit: u64,
     pub left: u64,
 }
 
-/// A session's handle on its account. End it with [`Self::leave`]. Dropping it also leaves the account, but does not
-/// wait for the settlement.
+/// A session's handle on its quota account. End it with [`Self::leave`]. Dropping it works too, but does not wait until
+/// the session's usage is in the Raft log.
 pub struct AccountHandle {
     pub(super) context: Arc<ChargeContext>,
-    /// The value of `Inner::epoch_changes` at which all dead epochs were last fenced.
+    /// The value of the counter `Inner::epoch_changes` when this session last removed the staged uploads of ended
+    /// leases.
     pub(super) fenced_at: AtomicU64,
 }
 
@@ -54,8 +55,10 @@ pub(super) async fn enter(
 }
 
 impl Inner {
-    /// Returns the quota engine for the lease's holder row, and creates it if needed. If `enters` returns `true`, a
-    /// session enters under the table's lock, so the engine cannot be removed in between.
+    /// Returns the quota engine for this account and lease, and creates it if needed.
+    ///
+    /// If `enters` returns `true`, also adds a session to the engine. Both steps share one lock, so the engine cannot
+    /// be removed in between.
     pub(super) fn open_engine(
         self: &Arc<Self>,
         row: &Account,
@@ -75,23 +78,23 @@ impl Inner {
 }
 
 impl AccountHandle {
-    /// Creates an empty charge for an upload or an in-place change.
+    /// Creates an empty quota reservation for an upload or an in-place change.
     pub fn charge(&self) -> Charge {
         Charge::new(Arc::clone(&self.context))
     }
 
-    /// Begins a capture. Call it before the file is removed or replaced.
+    /// Returns the guard through which a file's quota is freed. Call it before the file is removed or replaced.
     pub fn begin_capture(&self) -> CaptureGuard {
         CaptureGuard::begin(Arc::clone(&self.context.driver))
     }
 
-    /// Marks the account for a scan, because some usage is over-counted and cannot be credited.
+    /// Flags the account for a scan, because its recorded usage may be too high by an unknown amount.
     pub fn mark(&self) {
         self.context.driver.on(Event::Mark);
     }
 
-    /// Returns a log index since which only this node has used the account, or `None` if another node uses it. A node
-    /// that starts to use it later knows about this one.
+    /// Returns a log index since which only this node has used the account, or `None` if another node uses it. Any node
+    /// that starts to use the account later sees that it is shared.
     pub fn alone_since(&self) -> Option<LogIndex> {
         let (state, lease) = (self.context.driver.inner.cluster.state(), &self.context.driver.lease);
         let own = (lease.node(), lease.epoch());
@@ -119,9 +122,10 @@ impl AccountHandle {
         RemainingQuota { bytes: room(limits.bytes, left.bytes), files: room(limits.files, left.files) }
     }
 
-    /// Leaves the account, and waits until the log has the session's deltas and credits or the epoch is over.
+    /// Ends the session's use of the account. Waits until the Raft log has all its usage changes, or the node's lease
+    /// has ended.
     ///
-    /// Call it after all charges and jobs have ended, and before `CloseSession`.
+    /// Call it after all quota reservations and file operations have ended, and before `CloseSession`.
     pub async fn leave(self) {
         let driver = Arc::clone(&self.context.driver);
         drop(self);

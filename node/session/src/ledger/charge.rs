@@ -1,4 +1,4 @@
-//! The quota that one upload reserves. It is raised before a write, and published or released afterwards.
+//! The quota reservation of one upload. It grows before each write, and finally becomes stored usage or is released.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,9 +10,10 @@ use tokio::time::{Instant, sleep};
 
 use super::charge_context::ChargeContext;
 
-/// The interval at which a waiting request checks its guard.
+/// The interval at which a request that waits for quota checks whether its session has ended.
 const GUARD_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// The extra time after `wait_for_room` at which a request gives up, even without a decision from the log.
+/// How long a quota request waits beyond its usual timeout, `wait_for_room`, for the cluster's decision before it gives
+/// up.
 const GRACE: Duration = Duration::from_secs(20);
 
 /// The quota reserved for one upload. End it with [`Self::give_back`].
@@ -46,7 +47,8 @@ impl Charge {
         self.charge(ChargeAmount::More(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// Like [`Self::try_raise`], but takes a total. A staged upload's total is its largest size and one file.
+    /// Like [`Self::try_raise`], but takes the new total instead of an increment. For a staged upload, pass its largest
+    /// size and one file.
     pub fn try_raise_to(&self, bytes: u64, files: u64) -> bool {
         self.try_charge(ChargeAmount::Total(Amount::of(bytes, files)))
     }
@@ -55,12 +57,14 @@ impl Charge {
         self.charge(ChargeAmount::Total(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// Like [`Self::raise_to`], but takes only quota that is free now. After `false`, the log recalls unspent grants.
+    /// Like [`Self::raise_to`], but returns `false` instead of waiting if too little quota is free. The cluster then
+    /// requests that nodes return their unused quota.
     pub async fn raise_if_free(&self, bytes: u64, files: u64, guard: &GuardRef) -> bool {
         self.charge(ChargeAmount::Total(Amount::of(bytes, files)), true, guard).await.is_ok()
     }
 
-    /// Accepts a loan that the log granted at `index`.
+    /// Adds quota that the upload borrows from the file it will replace. `index` is the Raft log entry that allowed
+    /// this.
     pub fn take_loan(&self, limits: Limits, amount: Amount, index: LogIndex) {
         self.context.driver.on(Event::Lent { upload: self.upload, limits, amount, index });
     }
@@ -103,7 +107,8 @@ impl Charge {
         }
     }
 
-    /// Reports the state of the wait to the quota engine. Returns when the request must stop or has timed out.
+    /// While a request waits for quota, reports to the quota engine whether its time is up or its session is stuck.
+    /// Returns only when the request must stop or has timed out.
     async fn watch_wait(&self, guard: &GuardRef) -> QuotaError {
         let (driver, upload) = (&self.context.driver, self.upload);
         let (timeout, mut begun) = (driver.inner.config.wait_for_room, None);

@@ -1,4 +1,5 @@
-//! Credits for captured files. A credit is held back while its file is open on this node.
+//! Frees the quota of removed and replaced files. The freed amount, called a credit, is held back while the file is
+//! open on this node.
 
 use std::sync::Arc;
 
@@ -10,19 +11,19 @@ use flotilla_vfs::{CreditClaim, InodeName};
 
 use super::driver::Driver;
 
-/// A guard for a file that is being captured and measured. Until it is credited or dropped, the log retains the records
-/// that detect a duplicate credit.
+/// A guard held from before a file is removed until its quota is freed. Meanwhile the cluster remembers whose quota it
+/// has freed, so that no file is subtracted twice.
 ///
-/// Create it before the capture. Otherwise another node could capture the same file, and the log could forget that
-/// node's credit in between.
+/// If it were created after the removal, another node could free the quota of the same file, and the cluster could
+/// forget that in between.
 pub struct CaptureGuard {
     driver: Arc<Driver>,
     token: u64,
     index: LogIndex,
 }
 
-/// The credit of a removed file that still takes disk space. If it is dropped without [`Self::release`], the credit is
-/// lost and the account is marked for a scan.
+/// The quota of a removed file that is still open, to be freed by [`Self::release`]. If this is dropped instead, the
+/// quota stays charged and the account is flagged for a scan.
 pub struct HeldCredit {
     measuring: CaptureGuard,
     released: bool,
@@ -35,25 +36,29 @@ impl CaptureGuard {
         CaptureGuard { driver, token, index }
     }
 
-    /// Records that the measurement begins now, after the index that this node has applied.
+    /// Records this node's applied log index as the time at which the removed file is measured. Call it just before
+    /// measuring.
     pub fn measure_now(&mut self) {
         self.index = self.driver.inner.cluster.state().applied_index();
         self.driver.on(Event::Unlink(self.token));
     }
 
-    /// Credits the measured file. The quota is usable once the credit is applied.
+    /// Frees the quota of the removed file. The quota is usable once the Raft log has applied the change.
     pub fn credit(self, claim: CreditClaim) {
         self.driver.on(Event::Credit(self.item(claim)));
     }
 
-    /// Credits the bytes that were truncated from a part. The credit uses a synthetic inode name, because the real one
-    /// is needed when the file is removed.
+    /// Frees the quota of `bytes` that were truncated from an interrupted upload.
+    ///
+    /// Quota is freed only once per inode. So this reports a synthetic inode, and leaves the real one for the file's
+    /// removal.
     pub fn credit_tail(self, part: InodeName, bytes: u64) {
         let inode = InodeName { inode: !part.inode, birth_ns: self.index.cast_signed() };
         self.credit(CreditClaim { bytes, files: 0, inode, handle: None });
     }
 
-    /// Holds the credit back. If too many are held, it is lost and the account is marked for a scan.
+    /// Defers freeing the quota of a removed file that is still open. If too many files are deferred, the quota stays
+    /// charged and the account is flagged for a scan.
     pub fn hold(self, claim: CreditClaim) -> HeldCredit {
         self.driver.on(Event::HoldCredit { token: self.token, item: self.item(claim) });
         HeldCredit { measuring: self, released: false }
@@ -70,10 +75,10 @@ impl CaptureGuard {
 }
 
 impl HeldCredit {
-    /// Releases the credit after the file's last handle has closed.
+    /// Frees the quota of the removed file after its last handle has closed.
     ///
-    /// `charged` is the file's final charged size. It replaces a smaller measured size, but only if `known_at` is still
-    /// the latest scan.
+    /// `charged` is the final size for which the file was charged. It is used if it exceeds the size measured at
+    /// removal, unless a scan newer than `known_at` has begun.
     pub fn release(mut self, charged: u64, known_at: LogIndex) {
         self.released = true;
         self.measuring.driver.on(Event::ReleaseCredit { token: self.measuring.token, charged, known_at });

@@ -13,7 +13,7 @@ use tokio::sync::{Notify, OnceCell, oneshot};
 
 use super::Inner;
 
-/// A scan's confirmation waits this long for writes in place that began before it.
+/// How long this node waits for running in-place writes before it confirms that a usage scan may start.
 const WAIT_FOR_WRITES: Duration = Duration::from_secs(1);
 
 type Decision = Result<(), QuotaError>;
@@ -24,7 +24,7 @@ pub(super) struct Driver {
     pub lease: Arc<Lease>,
     /// Notified after the engine has received a reply or reconciled with the state.
     pub changed: Notify,
-    /// Set once the root has been inspected before its first use.
+    /// Set once the root folder has been checked for existing files, before the account's first use.
     pub inspected: OnceCell<()>,
     numbers: AtomicU64,
     state: Mutex<DriverState>,
@@ -56,7 +56,7 @@ impl Driver {
         self.lock().on(event);
     }
 
-    /// Returns a new id for an upload or a capture.
+    /// Returns a new id for an upload or a file removal.
     pub fn number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed)
     }
@@ -65,16 +65,18 @@ impl Driver {
         self.lock().reconcile();
     }
 
-    /// Feeds a proposal's reply to the engine, and reconciles under the same lock. So a command that was waiting for
-    /// the reply is sent before a settlement can take its place.
+    /// Passes the reply to a Raft command to the quota engine, and updates the engine from the replicated state.
+    ///
+    /// Both steps share one lock, so that a periodic usage report cannot overtake a command that was waiting for this
+    /// reply.
     pub fn on_reply(self: &Arc<Self>, kind: ProposalKind, reply: Option<&Reply>) {
         let mut locked = self.lock();
         locked.on(Event::Replied(kind, reply));
         locked.reconcile();
     }
 
-    /// Submits a proposal and feeds back its reply. It runs as a task, since a grant must reach the engine even if the
-    /// requester is gone.
+    /// Submits a command to the Raft log, and passes the reply to the quota engine. It runs as its own task, since
+    /// granted quota must reach the engine even if the requester is gone.
     async fn send(self: Arc<Self>, kind: ProposalKind, command: AccountCommand) {
         let inner = &self.inner;
         let reply = match kind {

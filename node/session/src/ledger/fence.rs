@@ -1,7 +1,9 @@
-//! Fences the dead epochs of an account before its next change or scan (protocol rule 8.5).
+//! Fences ended node leases (epochs) before an account's next change or scan (protocol rule 8.5).
 //!
-//! The staging folders of other ended epochs are swept too, because a power cut can bring back unlinked files. A file
-//! found there marks the account, because a scan may have counted it.
+//! Fencing removes the lease's staging folder, so that its node can no longer publish an upload.
+//!
+//! The staging folders of leases that ended cleanly are removed too, because a power cut can bring back unlinked files.
+//! If one holds a file, the account is flagged for a new scan, because an earlier scan may have counted that file.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,13 +16,14 @@ use tokio::task::JoinHandle;
 use super::Inner;
 use super::account::AccountHandle;
 
-/// The task that reports a completed fence to the log.
+/// The task that reports to the Raft log that an ended lease's staging folder is removed.
 type FenceReportTask = JoinHandle<Option<flotilla_model::Reply>>;
 
 impl AccountHandle {
-    /// Fences the account's dead epochs, so that their late publishes cannot replace files stored from now on.
+    /// Removes the account's staged uploads of nodes that lost their lease, so that those uploads cannot replace files
+    /// stored from now on.
     ///
-    /// Call it before every change to the storage. It is cheap if no epoch has ended since the last call.
+    /// Call it before every change to the storage. It is cheap if no lease has ended since the last call.
     pub async fn before_change(&self, guard: &GuardRef) -> VfsResult<()> {
         let ends = self.context.driver.inner.epoch_changes.load(Ordering::Acquire);
         if self.fenced_at.load(Ordering::Acquire) == ends {
@@ -31,7 +34,7 @@ impl AccountHandle {
         Ok(())
     }
 
-    /// Fences every epoch of the account that is dead in the local state.
+    /// Removes the account's staging folders of all leases that this node knows to have ended.
     pub(crate) async fn fence_now(&self, guard: &GuardRef) -> VfsResult<()> {
         let inner = &self.context.driver.inner;
         let state = inner.cluster.state();
@@ -43,7 +46,7 @@ impl AccountHandle {
 }
 
 impl super::Ledger {
-    /// Fences the dead epochs of a home's account, and waits for the reports to the log.
+    /// Removes the staging folders that ended leases left for `home`, and waits until that is reported to the Raft log.
     pub(crate) async fn fence_ended(&self, home: &Root, guard: &GuardRef) -> VfsResult<()> {
         let state = self.inner.cluster.state();
         let Some(row) = state.account_by_root(home) else { return Ok(()) };
@@ -60,7 +63,8 @@ impl Inner {
         Ok(Arc::clone(&found.storage))
     }
 
-    /// Removes the staging folders of all ended epochs. Returns the tasks that report the fences to the log.
+    /// Removes the account's staging folders of all ended leases. Returns the tasks that report the removals to the
+    /// Raft log.
     pub(super) async fn clear_ended(
         self: &Arc<Self>,
         state: &State,
@@ -74,7 +78,8 @@ impl Inner {
         Ok(reported)
     }
 
-    /// Fences each dead epoch on the storage, and reports it to the log in the background.
+    /// Removes the staging folder of each lease that ended while it used the account. Reports each removal to the Raft
+    /// log in the background.
     async fn fence_all(
         self: &Arc<Self>,
         storage: &dyn Storage,
@@ -96,8 +101,8 @@ impl Inner {
         Ok(reported)
     }
 
-    /// Removes the staging folders of epochs that ended cleanly. They need no fence, but a power cut can bring back
-    /// their unlinked files, which every scan would then count.
+    /// Removes the staging folders of leases that ended cleanly. No upload runs there, but a power cut can bring back
+    /// unlinked files, which every scan would then count.
     async fn sweep(&self, storage: &dyn Storage, state: &State, row: &Account, guard: &GuardRef) -> VfsResult<()> {
         let known = state.applied_index();
         let alive: Vec<u64> = state.nodes().filter(|node| node.alive).map(|node| node.last_epoch.0).collect();
@@ -114,10 +119,10 @@ impl Inner {
         Ok(())
     }
 
-    /// Marks the account before an ended epoch's files are removed, since a scan may have counted them. The mark is
-    /// logged first, so it survives a crash of this node.
+    /// Flags the account for a new scan, since an earlier scan may have counted an ended lease's leftover files. Call
+    /// it before removing them, so that the flag survives a crash of this node.
     ///
-    /// The command is a settlement for an epoch without a holder row, which marks the account and changes no number
+    /// The flag is sent as a usage report for a lease that holds no quota in the account, so it changes no totals
     /// (protocol rule 7.1).
     pub(super) async fn mark_for_ended(&self, row: &Account, epoch: Epoch) -> VfsResult<()> {
         let (account, node) = (row.id, self.cluster.node());

@@ -1,6 +1,7 @@
-//! Handles the first grant, which comes with a session's `OpenSession` (protocol rule 2.1).
+//! Handles a session's first grant, the quota that its `OpenSession` reserves in advance (protocol rule 2.1).
 //!
-//! The quota engine receives it as soon as the session's row appears, so no answer to a recall can miss it.
+//! The quota engine receives it as soon as the session appears in the replicated state. So the engine cannot overlook
+//! it when the cluster requests unused quota back.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,8 +25,8 @@ impl Inner {
         if enough { Amount::ZERO } else { INITIAL_PREFETCH }
     }
 
-    /// Passes the first grants of newly opened sessions to their quota engines. `reconcile` calls it once per state, in
-    /// order.
+    /// Passes the quota that new sessions were granted at login to their quota engines. `reconcile` calls it once per
+    /// state, in order.
     pub(super) fn take_first_grants(self: &Arc<Self>, state: &Arc<State>, changed: &StateChange) {
         let before = self.seen.lock().expect("no panic while locked").applied_index();
         let own = self.cluster.node();
@@ -70,13 +71,15 @@ impl Inner {
         engine.on(Event::FirstGrant(first, session.opened_index));
     }
 
-    /// Removes the session's reservation. Returns `true` if it had one, so the engine already counts it as entered.
+    /// Removes the session from those that the quota engine has counted in advance, at login. Returns `true` if it was
+    /// among them, and so must not be counted again.
     pub(super) fn take_reserved(&self, session: SessionId, key: EngineKey) -> bool {
         let mut reserved = self.reserved.lock().expect("no panic while locked");
         reserved.get(&session) == Some(&key) && reserved.remove(&session).is_some()
     }
 
-    /// Releases the reservations of sessions that ended without entering.
+    /// Removes from their quota engines the sessions that were granted quota at login, but ended before they used the
+    /// account.
     fn forget_reserved(&self, over: impl Fn(SessionId) -> bool) {
         let gone: Vec<EngineKey> = {
             let mut reserved = self.reserved.lock().expect("no panic while locked");
@@ -88,7 +91,7 @@ impl Inner {
         }
     }
 
-    /// Returns the latest state whose first grants have all reached their quota engines.
+    /// Returns the latest replicated state for which all quota granted at logins has reached the quota engines.
     pub(super) fn seen(&self) -> Arc<State> {
         Arc::clone(&self.seen.lock().expect("no panic while locked"))
     }

@@ -1,4 +1,5 @@
-//! Counts the contents of a root before its first use. A count that takes too long is left to a scan.
+//! Counts the existing files of a root folder before its first use. If that takes too long, a background scan counts
+//! them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use tokio::time::{Instant, timeout_at};
 use super::driver::Driver;
 use super::{EnterError, Inner};
 
-/// The timeout of the count. A login waits for it, and has only a few seconds in total.
+/// The timeout for counting a root folder's existing files. It is short because a login, which has only a few seconds,
+/// waits for the count.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A guard that stops a count at a deadline, on any thread.
@@ -23,9 +25,10 @@ impl Guard for DeadlineGuard {
 }
 
 impl Inner {
-    /// Inspects a root that no session has used yet. The log accepts the first result, and gives no grants before it.
+    /// Determines the initial usage of a root folder that no session has used yet. The cluster accepts the first
+    /// result, and grants no quota before it.
     ///
-    /// Concurrent logins share one inspection. Its result is submitted even if they have all left.
+    /// Concurrent logins share one count. Its result is submitted even if their clients have all left.
     pub(super) async fn inspect(self: &Arc<Self>, engine: &Arc<Driver>) -> Result<(), EnterError> {
         let (inner, engine) = (Arc::clone(self), Arc::clone(engine));
         let looked = self.runtime.spawn(async move {
@@ -45,7 +48,8 @@ impl Inner {
         }
     }
 
-    /// Returns the root's usage, or `None` if a scan must count it. A limited account gets no grant before that scan.
+    /// Returns the root folder's usage, or `None` if a background scan must count it. An account with a limit is
+    /// granted no quota before that scan.
     async fn count_with_timeout(&self, row: &Account) -> VfsResult<Option<Amount>> {
         let until = Instant::now() + COUNT_TIMEOUT;
         match timeout_at(until, self.initial_usage(row, &(Arc::new(DeadlineGuard(until)) as GuardRef))).await {

@@ -1,6 +1,7 @@
-//! Maintains kept uploads outside of sessions (protocol section 11).
+//! Maintains the partial files ("parts") of interrupted uploads outside of sessions (protocol section 11).
 //!
-//! It saves them from a fence, expires them, and removes orphaned parts before a scan.
+//! It saves them before an ended lease's staging folder is removed, expires them, and removes orphaned ones before a
+//! scan.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use super::Inner;
 
 const EXPIRE_EVERY: Duration = Duration::from_secs(60);
 
-/// Expires old upload notes until the ledger stops.
+/// Periodically expires old records of unfinished uploads, until the ledger stops.
 pub(super) async fn expire(inner: Arc<Inner>) {
     while inner.stop.run_until_cancelled(tokio::time::sleep(EXPIRE_EVERY)).await.is_some() {
         let state = inner.cluster.state();
@@ -24,10 +25,10 @@ pub(super) async fn expire(inner: Arc<Inner>) {
     }
 }
 
-/// Turns an epoch's noted uploads into parts before the epoch is fenced.
+/// Moves the resumable uploads out of an ended lease's staging folder, before that folder is removed.
 ///
-/// A state that contains the epoch's end contains all its notes. Notes of any writer are tried, because another session
-/// may have taken one over since.
+/// If `state` shows the lease as ended, it lists all those uploads. Uploads recorded for other sessions are tried too,
+/// because such a session may have taken one over since.
 pub(super) async fn rescue(
     storage: &dyn Storage,
     state: &State,
@@ -46,8 +47,8 @@ pub(super) async fn rescue(
 }
 
 impl Inner {
-    /// Removes the parts that have no note. A file is noted before it becomes a part, so one that a later state does
-    /// not list is an orphan.
+    /// Removes the partial upload files that have no record in the Raft log. The record is always written first, so a
+    /// file that an up-to-date state does not list is an orphan.
     pub(super) async fn remove_unnoted_parts(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
         let is_unnoted = |file: &String| {

@@ -1,4 +1,5 @@
-//! Requests the scans that find other programs' changes, at a bounded rate and on a schedule (protocol rule 7.4).
+//! Requests usage scans, which find the changes that other programs made to the storage (protocol rule 7.4). Scans are
+//! requested on demand, at a bounded rate, and on a schedule.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{Inner, Ledger};
 
-/// A request waits this long for the account to become idle, because only an idle scan is exact.
+/// How long a scan request is delayed while the account is in use. Only the scan of an idle account is exact.
 const IDLE_WAIT: Duration = Duration::from_secs(15);
 /// The minimum cooldown before this node requests another scan. The cooldown is [`COOLDOWN_FACTOR`] times the scan's
 /// duration.
@@ -92,9 +93,11 @@ impl Ledger {
         self.inner.cluster.state().account(account).inspect(|row| self.inner.recounts.request(row, cause));
     }
 
-    /// Requests a scan at once if a removal has probably freed quota without a credit. Returns whether it did.
+    /// Requests a usage scan at once if a file was probably removed without its quota being freed. Returns whether a
+    /// scan was requested.
     ///
-    /// Each removal through this node allows one such scan. A mark by another node allows one per cooldown.
+    /// Each such removal through this node allows one scan. If another node has flagged the account, at most one scan
+    /// per cooldown period is requested.
     pub(crate) async fn recount_now(&self, account: AccountId) -> bool {
         let is_marked = self.inner.cluster.state().account(account).is_some_and(|row| row.marked);
         let is_due = {

@@ -1,4 +1,5 @@
-//! Scans accounts that are marked or that dead epochs left unsettled.
+//! Recounts an account's files if its usage is flagged as inexact, or if a node lost its lease before reporting its
+//! usage.
 //!
 //! A scan waits until the account is idle (protocol rule 7.2), unless it is urgent (protocol rule 7.3).
 
@@ -21,14 +22,16 @@ use super::Inner;
 const ACCOUNTS_PER_YIELD: usize = 10_000;
 /// The pause after a failed scan, in multiples of `scan_every`. Other accounts go first meanwhile.
 const PAUSE_AFTER_FAILURE: u32 = 5;
-/// The pause for an account that is still marked after a scan, in multiples of the scan's duration.
+/// The pause before rescanning an account whose usage is still inexact after a scan, in multiples of that scan's
+/// duration.
 const PAUSE_AFTER_SCAN: u32 = 10;
 /// The maximum number of concurrent scans on this node.
 const MAX_CONCURRENT_SCANS: usize = 2;
 
 /// The accounts that may need a scan.
 pub(super) struct Candidates {
-    /// The time at which each account is ready for a scan, if known. The nodes take turns from then on.
+    /// The candidate accounts, each with the time from which it can be scanned, if known. Each node adds a different
+    /// delay to that time.
     noted: Mutex<BTreeMap<AccountId, Option<Instant>>>,
     all: AtomicBool,
     permits: Arc<Semaphore>,
@@ -59,8 +62,8 @@ impl Guard for LeaseGuard {
     }
 }
 
-/// Returns whether a scan must wait. Either a dead epoch's process may still write, or the account is in use and the
-/// scan is not urgent.
+/// Returns whether a scan must wait. It must if a node that lost its lease may still be writing, or if the account is
+/// in use and the scan is not urgent.
 fn has_to_wait(state: &State, row: &Account) -> bool {
     match state.scan_obstacle(row, row.forced) {
         None => false,
@@ -115,10 +118,10 @@ async fn collect_candidates(inner: &Inner, state: &State) {
 }
 
 impl Inner {
-    /// Returns the accounts that this node should fence or scan now, most urgent first.
+    /// Returns the accounts that this node should now scan or clear of ended leases' staged uploads, most urgent first.
     ///
-    /// An account stays a candidate as long as it needs a scan, because an obstacle can disappear without a change to
-    /// its row.
+    /// An account whose scan is blocked is checked again at the next call, because the obstacle can disappear without
+    /// any change to the account's record.
     fn most_urgent_first(&self) -> Vec<AccountId> {
         let Some(lease) = self.cluster.lease().filter(|lease| !lease.is_dead()) else { return Vec::new() };
         let mut urgent = Vec::new();
@@ -150,8 +153,8 @@ impl Inner {
         urgent.into_iter().map(|(_, account)| account).collect()
     }
 
-    /// Removes the staging folders of deleted accounts. This is safe because a row is deleted only once no epoch holds
-    /// anything in it, and ids are never reused.
+    /// Removes the staging folders of deleted accounts. This is safe because an account is deleted only once no node
+    /// uses it, and its id is never reused.
     fn clean_up_deleted_accounts(self: &Arc<Self>) {
         let gone: Vec<AccountId> = {
             let mut noted = self.scans.noted.lock().expect("no panic while locked");
@@ -197,8 +200,8 @@ impl Inner {
         self.scans.noted.lock().expect("no panic while locked").insert(account, Some(Instant::now() + pause));
     }
 
-    /// Waits before a walk, so that unanswered store requests can take effect (protocol rule 13.7). Another scan may
-    /// use this one's permit meanwhile.
+    /// Waits before a scan lists the files, so that unanswered object store requests can take effect (protocol rule
+    /// 13.7). Meanwhile this scan does not count towards the limit of concurrent scans.
     pub(super) async fn await_late(&self, row: &Account) -> VfsResult<()> {
         let late = self.storage_of(row).await?.max_lag();
         if !late.is_zero() {
@@ -217,7 +220,8 @@ impl Inner {
         Ok(Amount::of(usage.bytes, usage.files))
     }
 
-    /// Runs one scan. Its steps are fence, begin, count and commit.
+    /// Runs one scan. It removes the staged uploads of ended leases, announces the scan in the Raft log, counts the
+    /// files and commits the result.
     async fn scan(self: &Arc<Self>, state: &State, row: &Account, lease: Arc<Lease>) -> Result<(), VfsError> {
         let guard: GuardRef = Arc::new(LeaseGuard(Arc::clone(&lease)));
         for reported in self.clear_ended(state, row, None, &guard).await? {

@@ -1,4 +1,4 @@
-//! Guards for operations that a scan's walk can miss (protocol rule 7.3).
+//! Guards for renames and in-place changes, which can make a concurrent usage scan miscount (protocol rule 7.3).
 //!
 //! The quota engine tracks these operations while they run, and reports them afterwards.
 
@@ -41,7 +41,8 @@ impl AccountHandle {
         InPlaceWriteGuard { driver: Arc::clone(&self.context.driver), scan: locked.engine().last_scan() }
     }
 
-    /// Returns the last scan that this node confirmed. The charged sizes of open files from before that scan are stale.
+    /// Returns the log index of the last usage scan whose start this node confirmed. File sizes cached before that scan
+    /// must be read again before growth is charged.
     pub(crate) fn last_scan(&self) -> LogIndex {
         self.context.driver.lock().engine().last_scan()
     }

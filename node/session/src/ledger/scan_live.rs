@@ -1,10 +1,10 @@
-//! Scans an account that is in use (protocol rule 7.3).
+//! Recounts the usage of an account while sessions use it (protocol rule 7.3).
 //!
-//! The nodes confirm, one walks the tree, and the nodes report. A rename during the walk restarts the scan. Apply
-//! counts the attempts.
+//! First, all nodes that use the account confirm the scan's start. Then one node walks the tree, and all report their
+//! concurrent changes. A rename during the walk restarts the scan. The state machine counts the attempts.
 //!
-//! The walk's total plus the usage settled after the barrier is an upper bound. If that sum may count a file twice, it
-//! only bounds the old count, and the account stays marked until a quiet scan.
+//! The walk's total plus the usage reported since the confirmations is an upper bound. If that sum may count a file
+//! twice, it only caps the old usage, and the account stays flagged until a scan runs undisturbed.
 
 use std::sync::Arc;
 
@@ -17,8 +17,10 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Inner;
 
-/// The maximum number of attempts per scan. Apply takes the larger count after fewer disturbed attempts than this. The
-/// rest allow for leases that end during the scan.
+/// The maximum number of attempts per scan.
+///
+/// If concurrent changes keep disturbing the scan, the state machine ends it sooner, with the larger of the old and new
+/// usage. The spare attempts are for leases that end during the scan.
 const MAX_ATTEMPTS: usize = 6;
 
 /// The outcome of one attempt.
@@ -141,7 +143,7 @@ impl Inner {
         LiveScanOutcome::Done
     }
 
-    /// Returns whether the log has the scan's walk, or the scan is over.
+    /// Returns whether the Raft log has the totals that this scan counted, or the scan is over.
     fn is_walked(&self, account: AccountId, begun: LogIndex) -> bool {
         let state = self.cluster.state();
         let live = |row: &Account| scan_of(row, begun).map(|scan| scan.live.is_some_and(|live| live.walked.is_some()));

@@ -1,4 +1,4 @@
-//! Settles usage, credits and returned grants in batches, with many accounts in one command.
+//! Sends settlements, which report used, freed and returned quota to the Raft log. One command covers many accounts.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use flotilla_quota::{Action, Event, ProposalKind};
 use super::Inner;
 use super::driver::Driver;
 
-/// Sends due settlements until the ledger stops.
+/// Periodically reports usage changes to the Raft log, until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     loop {
         tokio::select! {
@@ -21,7 +21,7 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Submits all due settlements, in commands of bounded size.
+    /// Submits all pending usage reports to the Raft log, in commands of bounded size.
     async fn settle_due(self: &Arc<Self>) {
         let due = std::mem::take(&mut *self.due.lock().expect("no panic while locked"));
         let mut engines: Vec<Arc<Driver>> = due.into_iter().filter_map(|key| self.engine(key)).collect();
@@ -34,7 +34,7 @@ impl Inner {
         }
     }
 
-    /// Settles as many quota engines as fit into one command.
+    /// Submits the usage reports of as many quota engines as fit into one command.
     async fn settle_some(&self, engines: &mut std::slice::Iter<'_, Arc<Driver>>) {
         let applied = self.cluster.state().applied_index();
         let (mut packed, mut accounts, mut credits) = (Vec::new(), Vec::new(), 0);

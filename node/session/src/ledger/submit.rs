@@ -12,8 +12,8 @@ use super::Inner;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Inner {
-    /// Submits a numbered command until it is answered. Returns `None` if the epoch has ended or the node is shutting
-    /// down.
+    /// Submits a command with a sequence number against duplicates, and retries until it is answered. Returns `None` if
+    /// the lease has ended or the node is shutting down.
     pub(super) async fn submit_numbered(
         &self,
         lease: &Lease,
@@ -24,7 +24,8 @@ impl Inner {
         Some(self.stop.run_until_cancelled(self.cluster.submit_with_retry(retried, numbered)).await?.ok()?.reply)
     }
 
-    /// Submits a settlement. Pauses if the log does not accept it, because the quota engine will send it again.
+    /// Submits a usage report to the Raft log. If it is not accepted, pauses before returning, to slow down the quota
+    /// engine's retries.
     pub(super) async fn submit_settlement(&self, lease: &Lease, command: AccountCommand) -> Option<Reply> {
         let verb = verb(&command);
         let reply = self.submit_numbered(lease, command, drop).await;

@@ -1,4 +1,5 @@
-//! Reconciles quota engines with changed account rows, creates missing engines and removes finished ones.
+//! The task that updates quota engines when their accounts change in the replicated state. It also creates missing
+//! engines and removes finished ones.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use flotilla_model::{AccountId, Epoch, NodeId};
 use super::Inner;
 use super::driver::Driver;
 
-/// Reconciles changed accounts until the ledger stops.
+/// Updates the quota engines of changed accounts until the ledger stops.
 pub(super) async fn run(inner: Arc<Inner>) {
     loop {
         let touched = std::mem::take(&mut *inner.touched.lock().expect("no panic while locked"));
@@ -30,10 +31,11 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Creates quota engines for this process's holder rows that have none.
+    /// Creates the missing quota engine for each lease of this process that the replicated state lists as using the
+    /// account.
     ///
-    /// Their sessions have not entered yet, or never will because their open was applied after the lease ended. Such a
-    /// row must still answer recalls and scans, and be settled once its epoch is over.
+    /// An engine is missing if a login is still in progress, or was applied after the lease ended. The node must still
+    /// answer scans and requests to return quota, and send a final usage report after the lease.
     fn open_unknown_holders(self: &Arc<Self>, account: AccountId) {
         let Some(lease) = self.cluster.lease() else { return };
         // Read the state after the lease, so that it includes this process's registration. Only a scan can count an
@@ -63,7 +65,7 @@ impl Inner {
     }
 }
 
-/// Returns a dead lease for an ended epoch.
+/// Returns an already expired `Lease` that stands for the node's earlier lease `epoch`.
 fn ended(node: NodeId, epoch: Epoch) -> Lease {
     let lease = Lease::new(node, epoch, Arc::new(SystemClock), Clocks::default());
     lease.kill();

@@ -1,4 +1,7 @@
-//! Admits a session by taking its slot in the log, entering its account and opening its root (protocol rule 2.1).
+//! Starts the session of an authenticated user (protocol rule 2.1).
+//!
+//! It reserves a slot, one unit of the user's session limit, in the Raft log. Then it opens the home folder and its
+//! quota account.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +36,8 @@ pub(super) enum Admission {
     Unavailable(String),
 }
 
-/// A login that has proposed its `OpenSession`. Dropping it releases the slot, unless `kept` is set.
+/// A login that has proposed its `OpenSession` to the Raft log. Dropping it closes that session again, unless `kept` is
+/// set.
 struct PendingLogin {
     lifecycle: Arc<Lifecycle>,
     kept: bool,
@@ -41,7 +45,7 @@ struct PendingLogin {
     _job: Job,
 }
 
-/// A slot that the log has granted, with the session's id and lease.
+/// A place within the user's session limit that the cluster has granted, with the session's id and the node's lease.
 struct GrantedSlot {
     pending: PendingLogin,
     lease: Arc<Lease>,
@@ -108,7 +112,8 @@ async fn open(login: &Login<'_>, user: &User) -> Result<GrantedSlot, SlotError> 
     }
 }
 
-/// Returns a live lease of an epoch other than `over`. Waits for one as long as a login waits for an election.
+/// Returns this node's valid lease, ignoring the ended lease `over`. Returns `None` if there is none within
+/// [`Login::election_wait`].
 async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Lease>> {
     let mut changes = login.core.services.cluster.lease_changes();
     let lives = |lease: &Arc<Lease>| !lease.is_dead() && Some(lease.epoch()) != over;
@@ -116,8 +121,8 @@ async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Leas
     tokio::time::timeout(login.election_wait(), wait).await.ok()?.ok()?.clone()
 }
 
-/// Hands the `OpenSession` to an owner task, which outlives this login. Waits for the outcome as long as for an
-/// election.
+/// Spawns the task that proposes `OpenSession` and later closes the session, even if this login is dropped. Waits up to
+/// [`Login::election_wait`] for the proposal's outcome.
 async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(PendingLogin, OpenReport), String> {
     let open = OpenSession {
         username: user.username.clone(),
@@ -154,8 +159,8 @@ fn is_key(line: &str, key: &PublicKey) -> bool {
     PublicKey::parse_line(line).is_ok_and(|known| known == *key)
 }
 
-/// Checks the login filters again after the slot is taken, and creates the session. The state is at least as new as the
-/// open, and any later revocation cuts the gate.
+/// Checks the user's login restrictions again after `OpenSession` is applied, and creates the session. This check sees
+/// every earlier revocation, and a later revocation ends the connection.
 async fn finish(login: &Login<'_>, user: &User, open: GrantedSlot) -> Admission {
     let GrantedSlot { mut pending, lease, id } = open;
     let current = login.core.services.cluster.state().user(&user.username).cloned();

@@ -42,8 +42,8 @@ impl From<Decision> for AuthOutcome {
 impl Core {
     /// Verifies a credential, and opens a session if it is valid.
     ///
-    /// It may wait 5 s for an election and 8 s for dead sessions to free their slots, but never past `deadline`. Drop
-    /// the future if the client leaves. That releases the slot.
+    /// It may wait 5 s for an election, and 8 s for dead sessions to end if the user is at the session limit, but never
+    /// past `deadline`. Drop the future if the client leaves. That closes any session it has opened.
     pub async fn authenticate(
         self: &Arc<Self>,
         connection: &Arc<Connection>,

@@ -1,6 +1,6 @@
-//! Logins whose password is verified by a store's own authentication service.
+//! Logins whose password is verified by an object store's own authentication service.
 //!
-//! Such a user gets a record, so that limits, kicks and bans apply.
+//! The first such login creates a user in the cluster, so that limits, forced disconnects and bans apply.
 
 use flotilla_model::command::CreateUser;
 use flotilla_model::level::FILESYSTEMS;
@@ -13,8 +13,8 @@ use crate::login_monitor::RefusalCause;
 use crate::user_storages::ExternalUser;
 
 impl Login<'_> {
-    /// Falls back to the external service if the cluster has rejected a password. An ordinary user's password is never
-    /// sent there.
+    /// Tries the object store's authentication service if the cluster has rejected a password. The password of a user
+    /// whom the cluster authenticates itself is never sent there.
     pub async fn or_external(&self, verdict: LoginVerdict) -> LoginVerdict {
         let (record, factory) = (self.record(), self.core.services.storages.user_storages.factory.as_ref());
         let factory = factory.filter(|factory| factory.checks_password(record.as_ref().map(|user| &user.home)));

@@ -1,7 +1,7 @@
-//! Reports clients that leave without guessing a credential.
+//! Reports clients that leave without having sent a password or a signature.
 //!
-//! Clients find the right key by offering one after another, so a rejected offer is not a failed login. A client that
-//! tries nothing else counts as one refusal, so that the operator sees the reason.
+//! Clients find the right public key by offering one after another, so a rejected offer is not a failed login. If a
+//! client leaves after only such offers, one refusal is recorded, so that the operator sees the reason.
 
 use flotilla_auth::name;
 

@@ -1,10 +1,10 @@
-//! The task that owns one session's slot (protocol rule 2.4).
+//! The task that opens and closes one session in the Raft log (protocol rule 2.4).
 //!
 //! It proposes `OpenSession` until the outcome is known, even after the client has left, and later proposes
 //! `CloseSession`.
 //!
-//! A client may leave without reading its last replies. The owner closes the gate when the requests on open files are
-//! done, or after 5 s. Any other cut, or a lost lease, stops them at once.
+//! A client may leave without reading its last replies. The task then gives the requests on open files up to 5 s to
+//! finish. A forced end of the session, or a lost lease, stops them at once.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,17 +21,19 @@ use crate::gate::EndReason;
 use crate::registry::Entry;
 use crate::session::Lifecycle;
 
-/// The time allowed for the last requests of a client that has left. It is shorter than a login's wait for the slot.
+/// The time allowed for the last requests of a client that has left. It is shorter than the time that a new login waits
+/// if the user is at the session limit.
 const LAST_REQUESTS_TIMEOUT: Duration = Duration::from_secs(5);
-/// The additional wait for a CLOSE in progress, which covers a hook's longest timeout. libssh2 reports an SCP upload as
-/// done without waiting for the CLOSE.
+/// The extra time for a running CLOSE to finish after its client has left. It covers a hook's longest timeout.
+///
+/// The CLOSE must finish because libssh2 reports an SCP upload as done without waiting for it.
 const LAST_CLOSE_TIMEOUT: Duration = Duration::from_secs(330);
 
 pub(super) enum OpenReport {
     Opened(SessionId),
     Refused(Refusal),
     LeaseOver,
-    /// The open was not applied, and never will be.
+    /// The `OpenSession` command was not applied, and never will be.
     Unavailable(String),
 }
 
@@ -42,7 +44,8 @@ struct SlotOwner {
     lifecycle: Arc<Lifecycle>,
 }
 
-/// Spawns the task that proposes the open. `timeout` is the time that the login can wait.
+/// Spawns the task that proposes `OpenSession` and later closes the session. `timeout` is the time that the login can
+/// wait.
 pub(super) fn start(
     core: &Arc<Core>,
     connection: &Arc<Connection>,
@@ -73,8 +76,8 @@ impl SlotOwner {
         self.lifecycle.note_closed();
     }
 
-    /// Proposes the open, whose command number identifies the session. The gate is registered first (protocol rule
-    /// 3.3).
+    /// Proposes `OpenSession`, whose sequence number becomes part of the session id. The connection is registered on
+    /// this node first, so that no revocation can miss it (protocol rule 3.3).
     async fn open(&self, open: OpenSession, timeout: Duration, entry: &mut Option<Arc<Entry>>) -> OpenReport {
         let (registry, username) = (&self.core.registry, open.username.clone());
         if registry.len() >= self.core.services.config.sessions {
@@ -96,7 +99,8 @@ impl SlotOwner {
         }
     }
 
-    /// Waits for the session to end, cleans up, and releases all slots of the connection together (protocol rule 2.2).
+    /// Waits for the session to end, cleans up, and proposes `CloseSession`. That frees the connection's whole share of
+    /// the user's session limit at once (protocol rule 2.2).
     async fn close_when_ended(&self, entry: &Entry) {
         let reason = self.lifecycle.ended().await;
         entry.closing.store(true, Ordering::Release);

@@ -72,8 +72,8 @@ impl Login<'_> {
         name::find_login_user(&self.core.services.cluster.state(), self.username).cloned()
     }
 
-    /// Verifies the credential against the local state. Also returns the incarnation and credential revision that it
-    /// used.
+    /// Verifies the credential against the local state. Also returns the version of the user that was checked, as the
+    /// log indexes of the user's creation and last credential change.
     pub async fn verify_local(&self) -> (Option<(LogIndex, LogIndex)>, LoginVerdict) {
         let record = self.record();
         let seen = record.as_deref().map(identity);

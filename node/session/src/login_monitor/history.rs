@@ -9,9 +9,10 @@ use flotilla_cluster::login_monitor::RefusedLogin;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The capacity of each of the two lists. With names and reasons of usual length, both together take 1 MB.
+/// The number of refusal records kept for existing users, and again for unknown usernames. With names and reasons of
+/// usual length, all together take 1 MB.
 const MAX_ROWS: usize = 1_000;
-/// The minimum interval between two log lines for one row.
+/// The minimum interval between two log lines about repeats of the same refusal.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]

@@ -1,4 +1,5 @@
-//! Types that make the compiler enforce a fence before every change to the storage (protocol rule 8.5).
+//! Types that allow a change to the storage only after the staged uploads of ended node leases are removed (protocol
+//! rule 8.5). The compiler enforces this order.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use crate::files::FileError;
 use crate::ledger::AccountHandle;
 use crate::session::Work;
 
-/// Proof that the account's dead epochs are fenced, so that an operation may change the storage.
+/// A token that lets an operation change the storage. It proves that nodes known to have lost their lease can no longer
+/// publish uploads in this account.
 pub(crate) struct Change<'a> {
     work: &'a Work,
     mount: &'a Mount,
@@ -21,7 +23,7 @@ pub(crate) struct Change<'a> {
 }
 
 impl Change<'_> {
-    /// Returns the writable root of the mount whose account was fenced for this change.
+    /// Returns write access to the mount's root folder.
     pub fn root(&self) -> &dyn Root {
         &*self.mount.root.0
     }
@@ -43,8 +45,8 @@ impl Mount {
         Ok(Change { work, mount: self, account })
     }
 
-    /// Fences again after a change, before the reply. An epoch may have ended during a sync, and its late publish must
-    /// not undo an acknowledged change.
+    /// Removes the staged uploads of ended leases again, between a change and its reply. A node may have lost its lease
+    /// during a sync, and its late upload must not undo an acknowledged change.
     pub(crate) async fn before_answer(&self, work: &Work) -> Result<(), FileError> {
         self.begin_change(work).await.map(drop)
     }
@@ -143,7 +145,7 @@ impl<T: File + ?Sized> ReadOnly<T> {
     }
 }
 
-/// No other session sees a staged file, so retargeting and removing it need no fence.
+/// No other session sees a staged file, so changing its destination or removing it needs no [`Change`] token.
 impl ReadOnly<dyn StagedUpload> {
     pub fn target(&self) -> (InodeName, Vec<u8>) {
         self.0.target()

@@ -1,4 +1,4 @@
-//! Logs one line for each successful command, with SFTPGo's senders and fields.
+//! Logs one line for each successful command, with the same fields and `sender` values as SFTPGo.
 
 use chrono::DateTime;
 use flotilla_vfs::SetStat;

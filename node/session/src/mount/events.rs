@@ -33,9 +33,10 @@ impl Mount {
         }
     }
 
-    /// Calls the verb's `pre-` hook. Returns the file's size if the hook was called for an existing file.
+    /// Calls the hook that may refuse an operation, such as `pre-upload`. Returns the file's size if the hook was
+    /// called for an existing file.
     ///
-    /// Skips the hook if the user has none of the `any` permissions, because the verb is refused anyway.
+    /// Skips the hook if the user has none of the permissions in `any`, because the operation is refused anyway.
     pub(crate) async fn call_pre_hook(
         &self,
         verb: FileVerb,
@@ -58,7 +59,7 @@ impl Mount {
         }
     }
 
-    /// Returns whether the hook reviews uploads before they are published, rather than afterwards.
+    /// Returns whether the `upload` hook checks a file before it gets its final name, rather than afterwards.
     pub(crate) fn reviews_uploads(&self) -> bool {
         let config = self.config();
         let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;

@@ -1,4 +1,5 @@
-//! Shows a user's interrupted uploads at their names, and decides how an OPEN resumes them (protocol section 11).
+//! Shows a user's interrupted uploads as files in stats and listings, and decides how an OPEN resumes them (protocol
+//! section 11).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -12,20 +13,23 @@ use super::Mount;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, VPath};
 
-/// The time for which a shown size is remembered. A client requests the size just before it resumes.
+/// How long the session remembers a file size that it reported to the client. A client requests the size just before it
+/// resumes an upload.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
-/// The maximum number of remembered sizes. It equals the limit on an account's notes.
+/// The maximum number of reported file sizes that a session remembers. It equals the limit on an account's records of
+/// unfinished uploads.
 const MAX_SHOWN: usize = 1_024;
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The source of a size that the client was shown. It will send only the bytes after that size.
+/// A size that was reported to the client, of either an interrupted upload or the stored file. A resuming client sends
+/// only the bytes after that size.
 #[derive(PartialEq)]
 enum ShownSize {
     OfPart(String, u64),
     OfStored(u64),
 }
 
-/// The sizes that the client was shown at names with a note.
+/// The file sizes that were reported to the client for names with an unfinished upload.
 #[derive(Default)]
 pub(super) struct ShownSizes(Mutex<VecDeque<(UploadTarget, ShownSize, Instant)>>);
 
@@ -58,14 +62,15 @@ impl ShownSizes {
     }
 }
 
-/// The effect of the user's notes on an OPEN without TRUNC.
+/// How an OPEN without TRUNC treats an earlier, unfinished upload to the same name.
 pub(crate) enum Resume {
-    /// The OPEN concerns the stored file, or a free name.
+    /// Nothing is resumed. The OPEN accesses the stored file or creates a new one.
     No,
     Part(NotedUpload),
-    /// The client was shown an empty file, and sends all of it again.
+    /// The interrupted upload was reported to the client as empty, so the client sends the whole file again.
     FromStart,
-    /// The client may mistake the old file, of this size, for its own upload. So it must write the whole file.
+    /// The client must write the whole file, because it may mistake the old stored file for its interrupted upload. The
+    /// value is the old file's size.
     OnlyWhole(u64),
 }
 
@@ -75,7 +80,8 @@ fn interrupted(length: u64) -> FileError {
 }
 
 impl Mount {
-    /// Returns the user's unexpired notes of these targets, oldest first, after dead writers have ended.
+    /// Returns the unexpired records of the user's unfinished uploads whose target matches `at`, oldest first. If an
+    /// uploading session's client is dead, first waits for that session to end.
     async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
         let notes = |state: &State| {
             self.own_notes(state, |noted| at(&noted.target) && !state.is_expired(self.account_id, noted))
@@ -129,7 +135,8 @@ impl Mount {
         Ok(Some(FileStat { kind, size, mode: 0o100_600, atime: time, mtime: time, links: 1, inode, ..owner }))
     }
 
-    /// Like [`Self::noted_target`], but follows a final symlink, as an upload does.
+    /// Returns the folder and name that an upload to `path` would write, following a final symlink. Returns `None` if
+    /// no unfinished upload is known by that name.
     async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         if self.session.state().noted_uploads(self.account_id).is_empty() && !self.shown_sizes.any(|_| true) {
             return Ok(None);
@@ -144,8 +151,11 @@ impl Mount {
         }
     }
 
-    /// Returns the entry that a client sees at a name: an interrupted upload, or else the result of `stat`.
-    /// The notes come first, because their writer may publish while it is awaited.
+    /// Returns the attributes that a client sees at `path`: those of an interrupted upload, or else the result of
+    /// `stat`.
+    ///
+    /// `stat` runs last, because the lookup of uploads may wait for another session, which may complete its upload
+    /// meanwhile.
     pub(crate) async fn or_kept(
         &self,
         work: &Work,
@@ -170,7 +180,8 @@ impl Mount {
             .map_or_else(|failure| failure, |kept| interrupted(kept.size))
     }
 
-    /// Refuses the stored file to a client that was shown another size for it. That client would cut its copy short.
+    /// Fails a download if the size that the client was given for `path` was that of an interrupted upload. The client
+    /// would cut its copy of the stored file short.
     pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
         if self.own_notes(&self.session.state(), |noted| noted.target == target).is_empty() {

@@ -1,4 +1,5 @@
-//! Finds and ends the notes of a user's uploads, and removes their parts (protocol section 11).
+//! Finds and removes the Raft log's records of unfinished uploads ("notes") and their partial files ("parts"). See
+//! protocol section 11.
 
 use flotilla_model::command::NoteStep;
 use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
@@ -8,7 +9,7 @@ use super::Mount;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, VPath};
 
-/// The maximum number of kept uploads per account. The oldest is evicted first.
+/// The maximum number of interrupted uploads kept for resuming, per account. The oldest is evicted first.
 const MAX_KEPT: usize = 16;
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
@@ -42,14 +43,15 @@ impl Mount {
         }
     }
 
-    /// Ends the user's earlier uploads to a name that gets a new file, so that none is resumed with other content.
-    /// Returns whether one of them was a kept upload.
+    /// Forgets the user's unfinished uploads to a path that gets a new file, so that none is resumed with other
+    /// content. Returns whether one of them was interrupted and had data to resume.
     pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(false) };
         self.end_notes(|at| at.covers(&target), None).await
     }
 
-    /// Ends the user's notes of these targets, except that of the staged file `except`.
+    /// Removes the records and partial files of the user's unfinished uploads whose target matches `at`. Spares the
+    /// upload whose staging file is named `except`.
     pub(crate) async fn end_notes(
         &self,
         at: impl Fn(&UploadTarget) -> bool,
@@ -67,15 +69,15 @@ impl Mount {
         Ok(notes.iter().any(|noted| noted.length > 0 && state.living_writer(noted).is_none()))
     }
 
-    /// Returns the account's kept uploads that can be removed now, oldest first.
+    /// Returns the account's interrupted uploads whose data can be removed now, oldest first.
     pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
         let state = self.session.state();
         let notes = state.noted_uploads(self.account_id).iter();
         notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned().collect()
     }
 
-    /// Removes the oldest kept uploads until `room` is freed and at most [`MAX_KEPT`] remain. It ignores `room` if all
-    /// of them together would not free that much.
+    /// Removes the oldest interrupted uploads until the quota `room` is freed and at most [`MAX_KEPT`] remain. It
+    /// ignores `room` if all of them together would not free that much.
     pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), FileError> {
         let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
         let helps = room.fits(kept.iter().map(size).sum());
@@ -88,7 +90,8 @@ impl Mount {
         Ok(())
     }
 
-    /// Removes a note's part. The note stays, because the upload may have been a replacement (protocol rule 11.7).
+    /// Removes the partial file of an interrupted upload. Its record in the Raft log stays, so that a resuming client
+    /// does not append to an old file at that name (protocol rule 11.7).
     pub(crate) async fn remove_part(&self, file: &str) -> Result<(), FileError> {
         let step = if self.session.log_supports_replacements() {
             NoteStep::DropPart { has_failed: false }
@@ -98,8 +101,8 @@ impl Mount {
         if self.session.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
     }
 
-    /// Deletes and credits a part that the log no longer offers. A file still in staging is left to its writer or a
-    /// fence.
+    /// Deletes the partial file of an upload that is no longer resumable, and frees its quota. A file still in a
+    /// staging folder is left to its session, or to the cleanup after that node's lease.
     pub(crate) async fn delete_part(&self, file: &str) -> Result<(), FileError> {
         let (account, Ok(parts)) = (self.account()?, self.parts()) else { return Ok(()) };
         let measuring = account.begin_capture();

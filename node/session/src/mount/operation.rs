@@ -22,8 +22,8 @@ impl Mount {
         self.storage.check()?;
         Ok(work)
     }
-    /// Returns the user's record from the local state. Added permissions apply at once, and revoked ones have already
-    /// cut the session.
+    /// Returns the user's current record from the local state, so that added permissions apply at once. Revoking a
+    /// permission ends the session instead.
     pub(crate) fn user(&self) -> Result<StorageUser, FileError> {
         Ok(StorageUser::new(self.session.user_record()?, self.storage.storage.capability().case_folding))
     }
@@ -66,8 +66,8 @@ impl Mount {
         }
     }
 
-    /// Requires the `needed` permissions in the folder that the client named. Returns the guard that requires them in
-    /// the resolved folder too.
+    /// Checks the `needed` permissions in the folder that the client named. Returns a guard with which the storage
+    /// checks them again after resolving symlinks.
     pub(crate) fn authorize(
         &self,
         work: &Work,
@@ -96,7 +96,7 @@ impl Mount {
     }
 
     /// Registers the inode of a newly opened file, so that its quota is not freed while it is open. Fails with
-    /// `NotFound` if the file was removed meanwhile, because it may already be credited.
+    /// `NotFound` if the file was removed meanwhile, because its quota may already be freed.
     pub(crate) async fn note_inode(
         &self,
         work: &Work,

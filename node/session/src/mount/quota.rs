@@ -1,7 +1,7 @@
 //! Reserves quota for a session's operations.
 //!
-//! An operation uses the node's grant if it can. Otherwise it waits for this node's captured files to be measured, and
-//! requests more.
+//! An operation first uses the quota that this node already holds. If that is not enough, it waits for the quota of
+//! files just removed on this node, and requests more from the cluster.
 
 use flotilla_model::Amount;
 use flotilla_model::command::RecountCause;
@@ -12,7 +12,7 @@ use crate::ledger::{Charge, LimitBalance};
 use crate::session::Work;
 
 impl Mount {
-    /// Waits until every node that uses the account has answered the latest recall.
+    /// Waits until every node that uses the account has answered the latest request to return unused quota.
     pub(crate) async fn await_answers(&self) -> bool {
         // Do not use the index of the command that caused the recall. A repeated command is answered from a later
         // entry.
@@ -35,7 +35,8 @@ impl Mount {
         self.session.progress.wait()
     }
 
-    /// Raises `charge` to this total with quota from the log. Evicts kept uploads before it refuses.
+    /// Raises the reservation `charge` to this total with quota from the cluster. If quota is short, deletes
+    /// interrupted uploads to free some.
     pub(crate) async fn make_room(
         &self,
         work: &Work,
@@ -64,7 +65,7 @@ impl Mount {
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
 
-    /// Requests a scan to free the quota of a removed file that cannot be credited (protocol rule 7.4).
+    /// Requests a usage scan after the removal of a file whose quota cannot be freed directly (protocol rule 7.4).
     pub(crate) fn note_uncredited(&self) {
         self.account().iter().for_each(|account| account.mark());
         self.session.services.ledger.request_recount(self.account_id, RecountCause::UncreditedRemoval);
@@ -85,7 +86,8 @@ impl Mount {
     }
 }
 
-/// Counts a charge as stored, and ends it. Use it also when the outcome is uncertain.
+/// Turns a quota reservation into stored usage, and ends it. Use it also if it is uncertain whether the data was
+/// stored.
 pub(crate) fn settle(charge: Option<Charge>) {
     if let Some(charge) = charge {
         charge.publish();

@@ -24,12 +24,14 @@ impl Mount {
         self.root.has_objects() && !self.config().series_gap.is_zero()
     }
 
-    /// Returns whether an OPEN now continues a series whose previous OPEN was at `last`.
+    /// Returns whether the previous OPEN, at `last`, is recent enough for the next to belong to the same series of
+    /// transfers.
     fn follows(&self, last: Instant) -> bool {
         last.elapsed() <= self.config().series_gap
     }
 
-    /// Returns the account's activity index, which each login changes, or `None` if the account has another session.
+    /// Returns a log index that changes with each login to the account, or `None` if this is not the account's only
+    /// session.
     fn activity_if_alone(&self) -> Option<LogIndex> {
         let state = self.session.services.cluster.state();
         let account = state.account(self.account_id)?;

@@ -1,4 +1,5 @@
-//! Finds a session's unpublished uploads by parent inode and name (protocol rule 8.2), and credits captured files.
+//! Finds a session's unfinished uploads by parent inode and name (protocol rule 8.2), and frees the quota of removed or
+//! replaced files.
 
 use std::sync::Arc;
 
@@ -100,8 +101,8 @@ impl Mount {
         Ok(VPath::from_storage(real))
     }
 
-    /// Credits the file that an operation captured, even if the operation failed afterwards. A cut can come while
-    /// folders are being synced.
+    /// Frees the quota of the file that an operation removed or replaced, and returns the operation's result. It does
+    /// so even if a later step failed, as when the session is ended during a folder sync.
     pub(crate) async fn credit_taken(
         &self,
         account: Arc<AccountHandle>,
@@ -119,7 +120,8 @@ impl Mount {
         done.map_err(|error| self.failure(error))
     }
 
-    /// Measures and credits a captured file (protocol rule 6.1). The credit waits while the file is open on this node.
+    /// Measures a removed file and frees its quota (protocol rule 6.1). If the file is open on this node, the quota is
+    /// freed when it closes.
     ///
     /// This runs in the background, unless too many measurements are in flight.
     pub(crate) async fn credit(

@@ -1,4 +1,5 @@
-//! One node's attempt to run a move, from its adoption until it finishes, fails or is recalled.
+//! One node's attempt to move a user's home. It lasts until the move finishes or fails, or the cluster withdraws it
+//! from this node.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct MoveAttempt {
     pub services: Arc<Services>,
     pub lease: Arc<Lease>,
-    /// The move's row at adoption. A command that changes the move recalls the runner.
+    /// The move's record when this node took it on. Any command that changes the move stops this attempt.
     pub row: Arc<Move>,
     pub guard: GuardRef,
     pub has_advanced: AtomicBool,
@@ -99,7 +100,8 @@ impl MoveAttempt {
         submit(&self.services, &self.lease, &self.row.username, step).await
     }
 
-    /// Returns a guard for work that must continue after a pause or a cancel.
+    /// Returns a guard that checks only the node's lease, for work that must continue after the move is paused or
+    /// cancelled.
     pub fn lease_guard(&self) -> GuardRef {
         Arc::new(LeaseGuard(Arc::clone(&self.lease)))
     }
@@ -115,7 +117,7 @@ impl MoveAttempt {
         if is_known { Ok(()) } else { self.step(RunnerStep::Report(progress)).await }
     }
 
-    /// Reports progress to the log, and stops the work once this node is no longer the runner.
+    /// Reports progress to the Raft log, and stops the work once the move is no longer assigned to this node.
     async fn watch<Never>(&self) -> Never {
         loop {
             sleep(REPORT_EVERY).await;

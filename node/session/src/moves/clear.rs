@@ -1,4 +1,5 @@
-//! The last stage of a move. It empties the abandoned home, and counts the files that must stay (protocol rule 15.5).
+//! The last stage of moving a home. It empties the old home, or the new one if the move was cancelled, and reports
+//! files that cannot be removed safely (protocol rule 15.5).
 
 use std::collections::BTreeMap;
 use std::os::unix::ffi::OsStrExt;

@@ -25,7 +25,7 @@ pub(super) struct Copier<'a> {
     pub new: &'a Home,
     /// The limit for all files together in KiB/s, or 0 for none.
     bandwidth: u64,
-    /// The time at which the bytes admitted so far are within the bandwidth limit.
+    /// The time until which copying must pause, so that the bytes copied so far stay within the bandwidth limit.
     throttled_until: Mutex<Instant>,
 }
 

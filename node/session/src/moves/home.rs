@@ -1,4 +1,4 @@
-//! A move runner's access to the old or the new home.
+//! Access to the old or the new home folder, for the node that moves a user's files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,8 +15,8 @@ use crate::storages::StorageState;
 
 /// The number of files that are checked, copied or removed concurrently.
 pub(super) const MAX_CONCURRENT_FILES: usize = 8;
-/// The maximum number of files in a move. The journal takes about 120 bytes of memory for each, and a listing holds a
-/// whole folder.
+/// The maximum number of files in a move. It bounds memory, because the record of copied files takes about 120 bytes
+/// for each, and folders are listed whole.
 pub(super) const MAX_FILES: usize = 5_000_000;
 pub(super) const TOO_MANY: VfsError = VfsError::Unsupported("moving more than 5,000,000 files and folders");
 /// The maximum path length. It bounds the walk, because folders in a Tahoe grid can form cycles.
@@ -33,7 +33,8 @@ pub(super) struct Home {
 }
 
 impl Home {
-    /// Opens a home, and destroys the drafts that earlier runners left there (protocol rule 15.2).
+    /// Opens a home folder, and aborts the unfinished uploads of nodes that worked on this move before (protocol rule
+    /// 15.2).
     pub async fn open(attempt: &MoveAttempt, place: &Root) -> Result<Home, MoveError> {
         Home::try_open(attempt, place).await.map_err(|error| MoveError::at(&place.to_string(), &error))
     }
@@ -60,7 +61,8 @@ impl Home {
         Ok(Home { storage, root, place: place.clone(), guard, state, number, epoch })
     }
 
-    /// Fails if another folder has replaced the storage's, because the results of a walk are then meaningless.
+    /// Fails if the storage's base folder was swapped for a different folder. Listings of the home cannot be trusted
+    /// then.
     pub fn check_storage(&self) -> Result<(), MoveError> {
         Ok(self.state.check()?)
     }
@@ -125,7 +127,7 @@ impl Home {
         }
     }
 
-    /// Removes one of the move's own files.
+    /// Removes a bookkeeping file of the move, such as its journal.
     pub async fn remove_file(&self, path: &VPath) -> VfsResult<()> {
         self.remove(path, &self.guard).await
     }

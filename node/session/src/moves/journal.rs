@@ -1,5 +1,5 @@
-//! The record of a move's copied files. It is stored in the new home, so that the next runner can resume (protocol rule
-//! 15.3).
+//! The record of a move's copied files. It is stored in the new home, so that any node can resume the move (protocol
+//! rule 15.3).
 
 use std::collections::HashMap;
 use std::time::UNIX_EPOCH;
@@ -13,11 +13,12 @@ use super::copy::CHUNK;
 use super::home::{Home, MAX_FILES, TOO_MANY, unless_gone};
 use crate::path::VPath;
 
-/// A file that changed within this time gets no entry. A second change in the same tick of the storage's clock would
-/// leave no trace.
+/// The time for which a file must be unchanged before its copy is recorded as up to date. A second change within one
+/// tick of the storage's clock would not show in its stat.
 pub(super) const FRESH_SECONDS: u64 = 2;
 
-/// A digest of a path and the stats of its original and its copy. An outdated entry matches nothing.
+/// A journal entry: the digest of a file's path and of the stats of its original and its copy. It no longer matches
+/// once those stats change.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct Entry([u8; 16]);
 
@@ -54,7 +55,7 @@ pub(super) struct Journal {
 
 #[derive(Default)]
 struct Entries {
-    /// All entries, each with whether the current pass has visited it.
+    /// All journal entries, each with whether the current walk over the home has used it.
     all: HashMap<Entry, bool>,
     is_unsaved: bool,
 }
@@ -64,8 +65,8 @@ impl Journal {
         VPath::root().join(format!(".flotilla-move-{}", row.number).as_bytes())
     }
 
-    /// Returns the path of a second journal, in the old home. It lists the originals of the last pass for their
-    /// removal.
+    /// Returns the path of a second journal, in the old home. It lists the originals that the final round of copying
+    /// verified, which may be removed later.
     pub fn originals_path(row: &Move) -> VPath {
         VPath::root().join(format!(".flotilla-moved-{}", row.number).as_bytes())
     }
@@ -103,7 +104,7 @@ impl Journal {
         if entries.all.len() > 4 * MAX_FILES { Err(TOO_MANY) } else { Ok(()) }
     }
 
-    /// Drops the entries that the pass has not visited.
+    /// Ends a walk over the home, and drops the entries that the walk did not use.
     pub fn end_pass(&self) {
         self.entries.lock().all.retain(|_, is_met| std::mem::take(is_met));
     }

@@ -1,4 +1,5 @@
-//! One walk over both homes, which makes the new one match the old (protocol rule 15.3).
+//! A pass is one round of copying in a move. It walks the old and the new home, and makes the new one match the old
+//! (protocol rule 15.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,10 +26,11 @@ const NOT_OURS: VfsError = VfsError::Invalid(
 pub(super) struct Pass<'a> {
     copier: Copier<'a>,
     journal: &'a Journal,
-    /// The journal in which the last pass lists each original. That pass may not defer any file. `None` in earlier
-    /// passes.
+    /// The list of original files that may be removed after the move. Set only in the final round of copying, which may
+    /// not skip any file.
     originals: Option<&'a Journal>,
-    /// The time after which all of the user's changes are old enough for a journal entry.
+    /// The time from which files changed before this round of copying are old enough for their timestamps to reveal any
+    /// further change.
     settled_at: Instant,
     tally: Mutex<Tally>,
 }
@@ -49,8 +51,8 @@ impl<'a> Pass<'a> {
         Pass { copier, journal, originals, settled_at, tally: Mutex::default() }
     }
 
-    /// Runs the pass, and returns the usage of the new home. It continues after a refused file, so that one error
-    /// counts them all.
+    /// Copies all changes to the new home, and returns its usage. It continues after a file that cannot be moved, so
+    /// that the error can give the number of such files.
     pub async fn run(&self) -> Result<Amount, MoveError> {
         let mut folders = vec![(VPath::root(), None)];
         while let Some((folder, stat)) = folders.pop() {
@@ -82,7 +84,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Adds to the pass's total. The reported progress never falls, although each pass counts the same files again.
+    /// Adds to the bytes and files done in this round of copying. The reported progress never falls, although each
+    /// round counts from zero.
     fn count(&self, more: Amount) {
         let (mut tally, mut shown) = (self.tally.lock(), self.copier.attempt.progress());
         tally.copied += more;
@@ -145,8 +148,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Removes the copies whose originals have gone, and returns the names of the others.
-    /// Files of other programs stay, and are counted.
+    /// Removes from a folder of the new home the copies whose originals are gone. Returns the names that still have an
+    /// original. Files that other programs put there stay, and count as usage.
     async fn remove_surplus(
         &self,
         folder: &VPath,

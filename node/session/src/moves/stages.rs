@@ -1,4 +1,7 @@
-//! The stages of a move: claim, catch up, lock, last pass and switch (protocol section 15).
+//! The stages of moving a home (protocol section 15).
+//!
+//! The node claims the new home, copies while the user is active, locks the user out, copies the last changes, and
+//! switches the user to the new home.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -17,9 +20,10 @@ use super::journal::Journal;
 use super::pass::Pass;
 use crate::path::VPath;
 
-/// A pass no longer than this leaves few changes for the last pass.
+/// The duration up to which a round of copying counts as short, so that few changes are left to copy while the user is
+/// locked out.
 const SHORT_PASS: Duration = Duration::from_secs(10);
-/// The maximum wait for cut sessions to end, or for their node's lease to expire.
+/// The maximum wait for the user's forcibly disconnected sessions to end, or for their node's lease to expire.
 const SESSION_END_TIMEOUT: Duration = Duration::from_secs(30);
 /// The minimum pause between saves of the journal. The pause is also at least twenty times the duration of a save.
 const SAVE_EVERY: Duration = Duration::from_secs(2);
@@ -71,8 +75,8 @@ impl MoveAttempt {
 
     /// Claims the new home, after checking that it is empty and separate from the old one (protocol rule 15.1).
     ///
-    /// One location can have two names. So this creates the journal in the new home, and searches for it in the old
-    /// one.
+    /// Two storage names can lead to the same folder. To detect that, this creates the journal file in the new home,
+    /// and searches for it in the old one.
     async fn claim(&self, old: &Home, new: &Home) -> Result<(), MoveError> {
         let journal = Journal::path_of(&self.row);
         let check_empty = async || match new.list(&VPath::root()).await?.keys().all(|name| name == journal.name()) {
@@ -112,8 +116,8 @@ impl MoveAttempt {
         self.step(RunnerStep::Claim).await
     }
 
-    /// Runs passes while the user is active. Returns when few changes are left, and the user has logged out or the
-    /// grace period is over.
+    /// Repeatedly copies changes to the new home while the user is active. Returns when few changes are left, and the
+    /// user has logged out or the grace period is over.
     async fn catch_up(&self, homes: &Homes) -> Result<(), MoveError> {
         let (mut began, mut before) = (Instant::now(), Duration::MAX);
         self.pass(homes, None).await?;
@@ -158,8 +162,8 @@ impl MoveAttempt {
         self.wait_for("late requests and listings of the store", deadline, |_| false).await.map(drop)
     }
 
-    /// Runs one pass, and saves the journal even if the pass is stopped. The last pass is not throttled, since the user
-    /// waits for it.
+    /// Runs one round of copying, and saves the record of copied files even if the round is stopped. The final round is
+    /// not throttled, since the user is locked out meanwhile.
     async fn pass(
         &self,
         Homes { old, new, journal }: &Homes,

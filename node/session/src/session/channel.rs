@@ -1,4 +1,5 @@
-//! The file-transfer channels of a connection, and their slots (protocol rule 2.2).
+//! Counts a connection's file-transfer channels against the user's session limit. Each concurrent channel takes one
+//! unit of that limit, called a slot (protocol rule 2.2).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use crate::login_monitor::{RefusalCause, RefusedClient};
 use crate::slot::{self, DEAD_SESSION_WAIT, SlotError, SlotRequest};
 use crate::text::bounded_text;
 
-/// The time that an additional channel waits for a quorum, as a login does.
+/// The longest wait for a quorum when a connection opens an additional channel. Logins have the same timeout.
 const SLOT_WAIT: Duration = Duration::from_secs(5);
 /// The time reserved before the deadline for sending the reply.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
@@ -38,7 +39,8 @@ pub(super) struct Channels {
     counts: Mutex<Counts>,
     /// Notified when a channel closes.
     left: Notify,
-    /// Serializes slot requests, since the next channel may find a free slot.
+    /// Lets one channel at a time request more of the user's session limit, since the next channel may find that the
+    /// connection already has enough.
     request_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -60,7 +62,8 @@ impl Channels {
         free
     }
 
-    /// Like [`Self::take_free`], but waits for the slot of a channel that is ending.
+    /// Gives a new channel one of the connection's unused session slots, and returns whether there was one. If another
+    /// channel is ending, waits for its slot up to `until`.
     async fn take_or_wait(&self, until: Instant) -> bool {
         loop {
             let left = self.left.notified();
@@ -77,8 +80,8 @@ impl Channels {
 }
 
 impl Session {
-    /// Takes a slot for a file-transfer channel. The first channel uses the session's slot, and each concurrent one
-    /// needs another (protocol rule 2.2).
+    /// Counts a new file-transfer channel against the user's session limit. The login covers the first channel, and
+    /// each concurrent one counts as another session (protocol rule 2.2).
     ///
     /// Call it at the `subsystem` or `exec` request, from a separate task, because it may wait.
     pub async fn open_channel(&self) -> Result<(), ChannelRefused> {
@@ -103,7 +106,8 @@ impl Session {
         if self.channels.take_free() { Ok(()) } else { Err(ChannelRefused("no slot was left".into())) }
     }
 
-    /// Requests a slot. Gives up if live sessions hold all slots, `latest` passes or `gone` is cancelled.
+    /// Requests one more unit of the user's session limit from the cluster. Gives up if live sessions use the whole
+    /// limit, `latest` passes or `gone` is cancelled.
     async fn request_slot(&self, latest: Instant, gone: CancellationToken) -> Result<(), ChannelRefused> {
         let asker = SlotRequest {
             cluster: &*self.services.cluster,
@@ -124,8 +128,8 @@ impl Session {
         slot::take(&asker, || self.add_slot()).await.map_err(refused)
     }
 
-    /// Reports a refused channel to the login monitor. Clients that open a channel per transfer hit the limit here, not
-    /// at login.
+    /// Adds a channel that exceeded the session limit to the operator's list of refused logins. Clients that open a
+    /// channel per transfer hit the limit here, not at login.
     fn report_limit(&self, text: &str) {
         let visitor = RefusedClient {
             address: self.connection.remote().ip(),
@@ -148,7 +152,7 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the number of file-transfer channels that hold a slot, including those that are ending.
+    /// Returns the number of open file-transfer channels, including those that are ending.
     pub fn open_channels(&self) -> usize {
         self.channels.counts.lock().open as usize
     }
@@ -159,7 +163,8 @@ impl Session {
         self.channels.counts.lock().ending += 1;
     }
 
-    /// Closes a file-transfer channel. The connection keeps the slot for its next channel.
+    /// Closes a file-transfer channel. The connection keeps the channel's share of the user's session limit for its
+    /// next channel.
     pub fn close_channel(&self) {
         let mut counts = self.channels.counts.lock();
         counts.open = counts.open.saturating_sub(1);

@@ -1,26 +1,28 @@
-//! Ends a session by abandoning its uploads and leaving its account. Its owner task then releases the slots (protocol
-//! rule 2.2).
+//! Cleans up the unfinished uploads and the quota of an ending session. The task in `login/owner.rs` then closes the
+//! session in the Raft log (protocol rule 2.2).
 
 use std::sync::atomic::Ordering;
 
 use super::Session;
 
 impl Session {
-    /// Ends the session in the background, once its stream is dead. Later calls do nothing.
+    /// Ends the session. Call it once the connection is gone. Later calls do nothing.
     ///
-    /// The owner task waits for jobs, abandons uploads, settles the ledger and then releases all slots together.
+    /// A background task waits for running operations, ends unfinished uploads, reports the quota usage, and then
+    /// closes the session in the Raft log.
     pub fn finish(&self, reason: &str) {
         self.lifecycle.end(reason);
     }
 
-    /// Waits until the slots are released or the epoch is over.
+    /// Waits until the session is closed in the Raft log, or the node's lease has ended.
     pub async fn closed(&self) {
         self.lifecycle.closed().await;
     }
 
-    /// Abandons open files and leaves the account. Call it after all jobs have returned and no new one can begin.
+    /// Ends the handles that the client left open, and releases the quota account. Call it after all operations have
+    /// returned and no new one can begin.
     ///
-    /// The end is logged before the account is left, because leaving may wait for a quorum.
+    /// The "session ended" log line is written before the release, which may wait for a quorum.
     pub(crate) async fn clean_up(&self, reason: &str) {
         let open: Vec<_> = {
             let mut files = self.open_files.lock();

@@ -11,7 +11,8 @@ use super::Session;
 #[derive(Default)]
 pub(crate) struct Lifecycle {
     ended: OnceLock<String>,
-    /// The owner task takes this at the end, which breaks the reference cycle.
+    /// The session, until the task that closes it takes it out. That breaks the reference cycle between the session and
+    /// this struct.
     session: Mutex<Option<Arc<Session>>>,
     closed: OnceLock<()>,
     changed: Notify,
@@ -43,7 +44,7 @@ impl Lifecycle {
         self.when(|| self.ended.get()).await
     }
 
-    /// Waits until the slots are released or the epoch is over.
+    /// Waits until the session is closed in the Raft log, or the node's lease has ended.
     pub async fn closed(&self) {
         self.when(|| self.closed.get()).await;
     }

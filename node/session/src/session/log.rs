@@ -32,7 +32,7 @@ impl Session {
         self.state().feature_level() >= REPLACEMENTS
     }
 
-    /// Returns a guard for cleanup work, which continues after a cut.
+    /// Returns a guard that checks only the node's lease, for cleanup that must continue after the session was ended.
     pub(crate) fn lease_guard(&self) -> GuardRef {
         Arc::new(LeaseGuard(Arc::clone(&self.lease)))
     }
@@ -57,13 +57,13 @@ impl Session {
         self.submit(counted(AccountCommand::Upload { session: self.id.number, command })).await
     }
 
-    /// Submits a change to an upload's note, and returns whether the log accepted it.
+    /// Submits a change to the Raft log's record of an unfinished upload, and returns whether it was accepted.
     pub(crate) async fn note(&self, file: &str, step: NoteStep) -> Result<bool, FileError> {
         Ok(self.submit_upload(UploadCommand::Note { file: file.to_owned(), step }).await?.reply.is_ok())
     }
 
-    /// Waits for the state to satisfy the predicate, and returns whether it does. Gives up at a cut, or after the time
-    /// that a dead node's lease can last.
+    /// Waits for the replicated state to satisfy the predicate, and returns whether it does. Gives up if the session is
+    /// ended, or after [`DEAD_SESSION_WAIT`], which outlasts a dead node's lease.
     pub(crate) async fn await_state(&self, holds: impl Fn(&State) -> bool) -> bool {
         let mut applied = self.services.cluster.applied();
         let wait = async { while !holds(&self.state()) && applied.changed().await.is_ok() {} };
@@ -73,8 +73,8 @@ impl Session {
         }
     }
 
-    /// Probes the other sessions that `hold` returns, and waits for the dead ones to end. A client that lost its
-    /// connection can be back before its old session is found dead.
+    /// Checks whether the sessions that `hold` lists are alive, and waits for the dead ones to end. This is needed
+    /// because a client can reconnect before its old session is known to be dead.
     pub(crate) async fn await_dead_sessions(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
         let mut others = hold(&self.state());
         others.retain(|other| *other != self.id);

@@ -40,8 +40,8 @@ impl Session {
         }
     }
 
-    /// Reports an event to the hook and the history. Call it before the reply, so that the action has by then run or is
-    /// pending in the log.
+    /// Reports a file event to the operator's hook and the event history. Call it before replying to the client, so
+    /// that by then the hook has run or its call is queued in the Raft log.
     pub(crate) async fn report(&self, mut event: FileEvent) -> Result<(), FileError> {
         let (config, action) = (&self.services.config, event.verb.name());
         let mut outcome = Ok(());

@@ -12,7 +12,7 @@ use super::Session;
 use crate::connection::Job;
 use crate::files::{FileError, OpenFile};
 
-/// A running operation. The session keeps its slots until this is dropped.
+/// A running file operation. The session is not closed in the cluster until this is dropped.
 pub(crate) struct Work {
     pub guard: GuardRef,
     /// Whether the operation creates a file in place, as an OPEN with EXCL does.
@@ -22,14 +22,14 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// Records that the operation charges this many files, which it is about to create.
+    /// Records that the operation is about to create a file, if `files` is not zero.
     pub fn note_made(&self, files: u64) {
         self.makes_a_file.fetch_or(files > 0, Ordering::Relaxed);
     }
 }
 
 impl Session {
-    /// Checks the gate and takes a job permit.
+    /// Begins a file operation. Waits while the session runs too many, and fails if the session has ended.
     pub(crate) async fn begin_job(&self) -> Result<Work, FileError> {
         self.check()?;
         let job = self.connection.job();
@@ -42,7 +42,8 @@ impl Session {
         Ok(Work { guard: Arc::clone(&self.guard), makes_a_file, _permit: permit, _job: job })
     }
 
-    /// Begins cleanup work that a cut does not stop. Call it from within a job of the session.
+    /// Begins cleanup work that continues even if the session is ended by force. Call it only while another operation
+    /// of the session is running.
     pub(crate) async fn begin_cleanup(&self) -> Result<Work, FileError> {
         let _permit = Arc::clone(&self.jobs).acquire_owned().await.map_err(|_| self.session_over_error())?;
         Ok(Work {
@@ -53,8 +54,8 @@ impl Session {
         })
     }
 
-    /// Records a request and checks the gate (protocol rule 2.3). Every request passes here, including those that are
-    /// answered without a job.
+    /// Resets the idle time, and fails if the session has ended or the node's lease is over (protocol rule 2.3). Every
+    /// request calls this, including reads that are answered from the cache.
     pub(crate) fn check(&self) -> Result<(), FileError> {
         self.connection.note_request();
         self.connection.gate().check().map_err(|reason| FileError::SessionOver(reason.to_string()))
@@ -82,7 +83,7 @@ impl Session {
         self.next_handle.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Registers an open file, so that the session's end can abandon it.
+    /// Registers an open file, so that it is cleaned up if the session ends before its CLOSE.
     pub(crate) fn note_open(&self, number: u64, file: Arc<dyn OpenFile>) {
         self.open_files.lock().insert(number, file);
     }

@@ -1,4 +1,5 @@
-//! Probes the sessions that hold a user's slots, so that dead ones cannot lock the user out (protocol rule 2.5).
+//! Checks whether the sessions that use up a user's session limit are alive, so that dead ones cannot lock the user out
+//! (protocol rule 2.5).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,22 +12,25 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::text::utc;
 
-/// The time in which a node must answer a probe. It covers the 2 s that a silent client has.
+/// The time in which a node must report whether its sessions are alive. It includes the 2 s for which that node waits
+/// for a silent client.
 const PROBE_DEADLINE: Duration = Duration::from_millis(2_500);
-/// The maximum number of sessions per probe. A node answers for no more.
+/// The maximum number of sessions in one liveness request to a node. The node would ignore any more.
 const MAX_SESSIONS_PER_PROBE: usize = 64;
 /// The maximum number of probes in flight to one node.
 const MAX_CONCURRENT_PROBES: usize = 8;
 /// The interval between probes of an unreachable node, which may come back.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// A node whose last renewal is this old may be dying, whatever it answers.
+/// The age of a node's last lease renewal beyond which its sessions count as possibly dead, even if it reports them
+/// alive.
 const MISSED_RENEWAL_MS: u64 = TTL_MS / 2;
 /// The maximum number of sessions that a refusal names.
 const MAX_DESCRIBED_HOLDERS: usize = 3;
 
-/// Probes the user's sessions except `own`, and returns whether a slot becomes free before `until`.
+/// Checks whether the user's sessions other than `own` are alive. Returns whether the user falls below the session
+/// limit before `until`.
 ///
-/// It waits for sessions that are ending or whose node may be dead, as long as their slots would be enough.
+/// It waits for sessions that are ending or whose node may be dead, but only if their end would be enough.
 pub(super) async fn probe_and_wait(
     cluster: &dyn Cluster,
     username: &Username,
@@ -57,7 +61,7 @@ fn other_sessions(state: &State, username: &Username, own: Option<SessionId>) ->
     state.user_sessions(username).map(|row| row.id).filter(|id| Some(*id) != own).collect()
 }
 
-/// Waits until the local state shows a free slot.
+/// Waits until the local state shows the user below the session limit.
 async fn wait_for_free_slot(cluster: &dyn Cluster, username: &Username) {
     let mut applied = cluster.applied();
     loop {
@@ -68,8 +72,8 @@ async fn wait_for_free_slot(cluster: &dyn Cluster, username: &Username) {
     }
 }
 
-/// Returns whether a slot is free once `more` are released. Returns `true` if the user is missing or unlimited, so the
-/// next attempt decides.
+/// Returns whether the user would be below the session limit if `more` units of it were released. Also returns `true`
+/// if the user is missing or unlimited, so that the caller retries.
 fn has_free_slot(state: &State, username: &Username, more: u32) -> bool {
     let limit = state.user(username).map_or(0, |user| user.max_sessions);
     limit == 0 || state.slots_in_use(username).saturating_sub(more) < limit
@@ -118,7 +122,8 @@ fn missed_renewal(state: &State, node: NodeId) -> bool {
     state.node(node).is_none_or(|row| state.time().0.saturating_sub(row.renewed_at.0) > MISSED_RENEWAL_MS)
 }
 
-/// Formats the node, address and start time of the first [`MAX_DESCRIBED_HOLDERS`] slot holders.
+/// Describes up to [`MAX_DESCRIBED_HOLDERS`] of the sessions that use up the user's limit, each by node, address and
+/// start time.
 pub(super) fn describe(cluster: &dyn Cluster, refusal: &Refusal) -> String {
     let Refusal::SessionLimitReached { username, holders, .. } = refusal else { return String::new() };
     let state = cluster.state();

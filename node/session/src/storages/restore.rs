@@ -1,18 +1,19 @@
-//! Restores a lost marker at an operator's command (protocol rule 8.1).
+//! Restores, at an operator's command, the lost marker file that identifies a storage as this cluster's (protocol rule
+//! 8.1).
 
 use flotilla_model::StorageName;
 use flotilla_vfs::{Marker, VfsError, sample};
 
 use super::Storages;
 
-/// The maximum number of homes to check.
+/// The maximum number of home folders to search for files, as evidence that the right storage is mounted.
 const MAX_HOMES: usize = 100;
 
 impl Storages {
-    /// Writes the storage's marker if it is missing.
+    /// Writes the marker file that identifies the storage, if it is missing.
     ///
-    /// Without `force`, it requires a non-empty home, which a bare mount point lacks. On an object store, the node must
-    /// also be able to read a file there.
+    /// Without `force`, some home folder in the storage must be non-empty, which rules out an unmounted share. On an
+    /// object store, the node must also be able to read a file in that home.
     pub(crate) async fn restore_marker(&self, name: &StorageName, force: bool) -> Result<(), String> {
         let (state, place) = (self.cluster.state(), self.by_name.get(name));
         let Some(((place, row), settings)) = place.zip(state.storage(name)).zip(state.settings()) else {

@@ -22,7 +22,8 @@ pub(crate) fn needed(wanted: &SetStat) -> Vec<Permission> {
 }
 
 impl Mount {
-    /// Authorizes an attribute change on an open file, in both the named and the resolved folder.
+    /// Authorizes an attribute change on an open file, both in the folder that the client named and in the one that
+    /// symlinks led to.
     pub(crate) fn authorize_attributes(&self, transfer: &Transfer, wanted: &SetStat) -> Result<(), FileError> {
         let (user, needed) = (self.user()?, needed(wanted));
         rights::require(&user, &transfer.path().parent(), &needed)?;

@@ -1,5 +1,7 @@
-//! Creates a hard link. It is charged like a copy until a scan, since the first name may be removed and credited
-//! concurrently.
+//! Creates a hard link.
+//!
+//! The link counts towards the quota like a full copy until the next scan, because a concurrent removal of the original
+//! name may free the file's quota.
 
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::FileKind;
@@ -39,8 +41,8 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     mount.report_command(FileVerb::Hardlink, &from, Some(&to)).await
 }
 
-/// Returns the permissions that both folders must grant. Both names lead to one file, so these include each file
-/// permission that the user has anywhere.
+/// Returns the permissions needed in the folders of both the original and the new link. They include every file
+/// permission that the user has in any folder, so that neither name gives more access to the file than the other.
 fn needed(mount: &Mount) -> Result<Vec<Permission>, FileError> {
     use Permission::*;
     let user = mount.user()?;

@@ -1,4 +1,5 @@
-//! Renames in an object store, as a charged copy and a credited removal (protocol rule 13.5).
+//! Renames in an object store by copying and then removing. The copy is charged to the quota, and the removal frees the
+//! original's quota (protocol rule 13.5).
 
 use std::sync::Arc;
 
@@ -71,8 +72,8 @@ impl ObjectRename<'_> {
 
     /// Moves a folder, and returns whether its contents moved with it.
     ///
-    /// Fails while the account has a live loan. An upload to a store is bound to its path, so the file that it borrows
-    /// from must stay there (protocol rule 10.2).
+    /// Fails while any upload in the account is borrowing the quota of a file that it will replace. That upload's path
+    /// is fixed, so the old file must not move away (protocol rule 10.2).
     async fn folder(&self, from: &VPath, to: &VPath) -> Result<bool, FileError> {
         let (_moving, state) = (self.change.account.begin_rename(), self.mount.session.state());
         let mut borrowers = state.loans(self.mount.account_id).iter().map(|loan| loan.borrower);

@@ -14,7 +14,7 @@ use crate::mount::{Change, Mount, Resume};
 use crate::path::VPath;
 use crate::rights::RightsGuard;
 
-/// The state of an upload's name at its OPEN.
+/// The stored file and the interrupted upload, if any, that an OPEN finds at its path.
 pub(super) struct TargetState {
     pub resume: Resume,
     /// Whether a stored file has the name.

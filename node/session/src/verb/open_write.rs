@@ -131,7 +131,8 @@ fn authorize_existing(
     if existing == ExistingKind::DanglingLink && !flags.create { Err(FileError::NotFound) } else { Ok(rights) }
 }
 
-/// Charges one file and then creates it in place, for an OPEN with EXCL (protocol rule 8.4).
+/// Handles an OPEN with EXCL. Charges one file to the quota, and then creates it directly under its final name
+/// (protocol rule 8.4).
 async fn exclusive(
     mount: &Mount,
     change: &Change<'_>,
@@ -181,8 +182,8 @@ async fn exclusive(
     Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
 }
 
-/// Ends the charge of a failed creation. If the name may exist despite the error, it stays counted and the account is
-/// marked.
+/// Releases the quota reserved for a file or link whose creation failed. If it may exist despite the error, the quota
+/// stays charged and the account is flagged for a scan.
 pub(super) fn end_uncertain(mount: &Mount, charge: Charge, error: &VfsError) -> Result<(), FileError> {
     if matches!(error, VfsError::Io(_) | VfsError::Made(_)) {
         mount.account()?.mark();

@@ -1,4 +1,4 @@
-//! Handles posix-rename, which replaces a file at the target. That file is captured and credited (protocol rule 8.3).
+//! Handles posix-rename, which replaces any file at the target and frees that file's quota (protocol rule 8.3).
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! Handles REMOVE. The file is captured before it is credited (protocol rule 6.1). The reply does not wait for the
-//! credit.
+//! Handles REMOVE. The file is first moved to a staging folder, where its size is measured to free its quota (protocol
+//! rule 6.1). The reply does not wait until the quota is freed.
 
 use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::VfsError;

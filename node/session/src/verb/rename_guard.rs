@@ -1,4 +1,5 @@
-//! The guard for renames and hard links. It refuses a file whose quota is lent to an upload (protocol rule 10.2).
+//! The guard for renames and hard links. It refuses a file if an upload that will replace it has borrowed its quota
+//! (protocol rule 10.2).
 
 use std::sync::Arc;
 
@@ -18,8 +19,10 @@ pub(super) struct RenameGuard {
 }
 
 impl RenameGuard {
-    /// Creates the guard. It notifies the quota engine before it reads the state. So either the guard sees a claim, or
-    /// the answer to that claim waits until the guard is dropped.
+    /// Creates the guard, which cannot miss an upload's concurrent request to borrow the file's quota.
+    ///
+    /// It registers the rename with the quota engine before it reads the replicated state. So either that state shows
+    /// the request, or this node delays its answer to the request until the guard is dropped.
     pub fn guard(mount: &Mount, change: &Change<'_>, rights: &Arc<RightsGuard>) -> GuardRef {
         let _moving = change.account.begin_rename();
         Arc::new(RenameGuard {

@@ -73,8 +73,8 @@ async fn take(
     upload.end_on_error(mount, cut.map_err(|error| mount.failure(error))).await.map(|()| upload)
 }
 
-/// Resumes from a copy of the part. The writer's node may only be frozen and write once more, so its file is never
-/// published.
+/// Resumes an interrupted upload from a copy of its partial file. The original is not reused, because the node that
+/// wrote it may only be frozen and write to it again.
 async fn copy(
     mount: &Mount,
     change: &Change<'_>,

@@ -13,7 +13,7 @@ use crate::rights::RightsGuard;
 /// The default mode of a new file. The backend's umask applies.
 pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
-/// Charges a new upload, and then creates its staged file.
+/// Reserves quota for a new upload, and then creates its staging file.
 pub(super) async fn stage(
     mount: &Mount,
     change: &Change<'_>,

@@ -1,4 +1,5 @@
-//! Handles STAT and LSTAT. Both also see the session's unpublished uploads and the user's kept ones.
+//! Handles STAT and LSTAT. Both also see the session's unfinished uploads, and the user's interrupted uploads that can
+//! be resumed.
 
 use flotilla_model::Permission;
 use flotilla_vfs::FileStat;

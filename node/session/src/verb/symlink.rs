@@ -1,5 +1,5 @@
-//! Handles SYMLINK. The permission is needed in the folders of both the link and its target. A symlink counts as one
-//! file.
+//! Handles SYMLINK. It needs `create_symlinks` in the folders of both the link and its target. A symlink counts as one
+//! file in the quota.
 
 use flotilla_model::{FileVerb, Permission};
 

@@ -24,8 +24,10 @@ struct Target<'a> {
     path: &'a VPath,
 }
 
-/// Handles an OPEN without TRUNC. EXCL first stores an empty file, which is visible at once (protocol rule 8.4). On a
-/// file system the caller creates that file and passes it as `made`.
+/// Handles an OPEN without TRUNC, by starting an upload that begins with the stored file's content.
+///
+/// With EXCL, an empty file is stored first and is visible at once (protocol rule 8.4). On a file system the caller
+/// creates that file and passes it as `made`.
 pub(super) async fn open(
     mount: &Mount,
     change: &Change<'_>,
@@ -76,8 +78,8 @@ pub(super) async fn set_stat(
 }
 
 impl Mount {
-    /// Stores attributes that arrived too late, as a new version. A store needs them before a file's first part, but
-    /// clients send them after its last.
+    /// Rewrites a finished upload to add the mode and times that arrived too late. An object store needs them at the
+    /// start of a multipart upload, but clients send them after the data.
     pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) {
         let Some(wanted) = upload.staged().unstored().await else { return };
         let stored = async {
@@ -108,7 +110,8 @@ impl Target<'_> {
         Ok(upload)
     }
 
-    /// Copies the base file into the upload, because a plain file system has no versions.
+    /// Copies the stored file's content into the upload. A plain file system cannot start an upload from an existing
+    /// file by itself.
     async fn copy_base(&self, upload: &Upload, base: &FileStat) -> Result<(), FileError> {
         let opened = self.mount.root.open(self.path.as_bytes(), &self.rights.guard()).await;
         let file = Some(opened.map_err(|error| self.mount.failure(error))?).filter(|file| file.inode() == base.inode);

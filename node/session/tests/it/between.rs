@@ -12,7 +12,7 @@ use flotilla_model::reply::AccountRefusal;
 use flotilla_model::{Command, CommandId, LogIndex, NodeId, Refusal, SessionId, State};
 use tokio::sync::{Semaphore, watch};
 
-/// A callback that runs before and after each `AddSlot`.
+/// A callback that runs before and after each `AddSlot` command, to compete for the user's session limit.
 pub type Rival = Box<dyn FnMut(Moment) + Send>;
 
 pub struct Between {
@@ -20,18 +20,19 @@ pub struct Between {
     /// The state that the node sees until it applies or reads a newer one.
     stale: Mutex<Option<Arc<State>>>,
     pub no_quorum: AtomicBool,
-    /// Whether settlements go unanswered. `turned_away` counts them.
+    /// Whether the node's quota usage reports get no answer. `turned_away` counts those reports.
     pub no_settling: AtomicBool,
     pub turned_away: AtomicU32,
-    /// Runs directly after the next read of the state, before the reader can use it.
+    /// A callback that runs directly after the next read of the replicated state, before the reader can use that state.
     pub ambush: Mutex<Option<Box<dyn FnOnce() + Send>>>,
     /// The number of commands to apply without delivering their reply.
     pub lose_answers: AtomicU32,
-    /// Holds back the reply to each open until a permit is available.
+    /// If set, the reply to each `OpenSession` waits for a permit of this semaphore.
     pub hold: Mutex<Option<Arc<Semaphore>>>,
-    /// The number of grant requests to reject as numbered too far ahead of the answered commands.
+    /// The number of upcoming quota requests to reject, as if their sequence number were too far ahead of the answered
+    /// commands.
     pub far_grants: AtomicU32,
-    /// The number of limit confirmations to refuse.
+    /// How many more times to refuse the command with which the node confirms a new quota limit.
     pub refused_confirmations: AtomicU32,
     /// A competitor that acts directly before and after each `AddSlot` is applied. It also delays that command.
     pub rival: Mutex<Option<Rival>>,
@@ -60,7 +61,7 @@ impl Between {
         })
     }
 
-    /// Freezes the node's view of the state until it must see a newer one.
+    /// Freezes the node's view of the replicated state, until its next command or read barrier.
     pub fn lag(&self) {
         *self.stale.lock().unwrap() = Some(self.inner.state());
     }

@@ -22,7 +22,7 @@ fn passes(session: &Session) -> bool {
     session.connection().gate().write(|| Ok(1)).is_ok()
 }
 
-/// Returns whether the gate refuses both socket writes and file operations.
+/// Returns whether the session refuses both socket writes and file operations.
 async fn is_over(session: &Session) -> bool {
     !passes(session) && matches!(session.stat(b"/").await, Err(FileError::SessionOver(_)))
 }
@@ -239,7 +239,7 @@ fn the_slot_is_not_back_before_the_staged_file_of_a_refused_close_is_unlinked() 
 
 type Taken = tokio::task::JoinHandle<Result<(), std::sync::mpsc::RecvError>>;
 
-/// Occupies the runtime's only blocking thread until it is freed. Returns once it has the thread.
+/// Occupies the runtime's only blocking thread until the returned sender is used. Returns once the thread is occupied.
 async fn take_the_thread() -> (std::sync::mpsc::Sender<()>, Taken) {
     let (free, wait) = std::sync::mpsc::channel();
     let (begun, has_begun) = tokio::sync::oneshot::channel();
@@ -285,7 +285,7 @@ fn slot_waits_for_unlink(end: impl FnOnce(Arc<dyn OpenFile>) -> tokio::task::Joi
     });
 }
 
-/// An operation on the session, or on a file that it has open in place.
+/// An operation that the test delays until the lease is over. It acts on the session or on its open file.
 type Late = fn(Arc<Session>, Arc<dyn OpenFile>) -> BoxFuture<'static, Result<(), FileError>>;
 
 const LATE: [(&str, Late); 12] = [
@@ -317,8 +317,8 @@ fn tree(folder: &std::path::Path) -> BTreeMap<String, (u32, Vec<u8>)> {
     all
 }
 
-/// The lease is checked before each system call, not only when a request begins. So a request that waits for a thread
-/// until the lease is over has no effect. A frozen node's requests behave like that.
+/// A request that waits for a thread until the node's lease is over, as on a frozen node, must have no effect. So the
+/// lease must be checked before each system call, not only when the request begins.
 #[test]
 fn what_waits_past_the_lease_does_nothing() {
     #[cfg(feature = "planted-bugs")]
@@ -358,7 +358,10 @@ fn what_waits_past_the_lease_does_nothing() {
     });
 }
 
-/// Runs in a child process, because a bug can be planted only once per process.
+/// With a deliberate bug that checks the lease only when a request begins, `what_waits_past_the_lease_does_nothing`
+/// must fail.
+///
+/// That test runs in a child process, because a process can enable such a bug only once.
 #[cfg(feature = "planted-bugs")]
 #[test]
 fn a_planted_check_at_dispatch_is_caught() {

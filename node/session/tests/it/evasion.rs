@@ -79,7 +79,8 @@ async fn a_user_made_anew_over_the_same_folder_begins_with_what_lies_there() {
     assert_eq!(house.used("demo"), Amount::new(QUOTA as i64, 2));
 }
 
-/// Simulates a process that may not change file owners.
+/// One request sets a file's size and owner, and the storage refuses only the owner. The new size must still count
+/// towards the quota.
 #[tokio::test]
 async fn a_size_that_was_set_is_charged_although_the_owner_beside_it_was_refused() {
     let (house, troubles) = House::troubled().await;
@@ -106,7 +107,8 @@ async fn a_size_that_was_set_is_charged_although_the_owner_beside_it_was_refused
     assert_eq!(house.used("demo"), Amount::new(QUOTA as i64, 2));
 }
 
-/// The other node's credit does not include the growth.
+/// Another node removes a file just before SETSTAT extends it, and so frees no quota for the growth. A scan must bring
+/// the usage back to zero.
 #[tokio::test]
 async fn a_size_set_by_path_on_a_file_that_another_node_removes_meanwhile_is_not_charged_for_good() {
     let (house, troubles) = House::troubled().await;

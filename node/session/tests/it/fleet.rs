@@ -1,5 +1,5 @@
-//! Simulates several nodes over one real state, in one process and in virtual time. Nodes lag behind the log, and
-//! replies get lost.
+//! Simulates several nodes that share one real state machine, in one process and in virtual time. Nodes lag behind the
+//! log, and replies get lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -15,7 +15,7 @@ use flotilla_vfs::{GuardRef, Marker, Storage, Usage, UsageInUse, VfsError, VfsRe
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-/// A seeded generator: xorshift.
+/// A seeded random number generator (xorshift).
 pub struct Dice(Mutex<u64>);
 
 impl Dice {
@@ -48,10 +48,10 @@ pub struct Disk {
     pub stored: Mutex<BTreeMap<u64, Usage>>,
     pub fenced: Mutex<BTreeSet<(u64, u64)>>,
     pub scans: Mutex<u32>,
-    /// How long a walk takes.
+    /// The time that a usage scan takes to count the files.
     pub walk: Mutex<Duration>,
     pub marker: Mutex<Option<Marker>>,
-    /// An ended epoch in whose staging folder a file has reappeared.
+    /// The id of an ended lease whose staging folder holds a leftover file, if any.
     pub left: Mutex<Option<u64>>,
 }
 
@@ -120,12 +120,12 @@ pub struct Fleet {
     log: Mutex<(Arc<State>, LogIndex)>,
     pub nodes: Vec<Arc<FleetNode>>,
     pub disk: Arc<Disk>,
-    /// The peak of the amount that counts against the limit.
+    /// The highest amount of quota that was ever used and reserved together.
     pub most_taken: Mutex<Amount>,
     pub commands: Mutex<BTreeMap<&'static str, u64>>,
 }
 
-/// One node: its view of the log and its ledger.
+/// A simulated node, with its own view of the replicated state and its own quota ledger.
 pub struct FleetNode {
     pub id: NodeId,
     fleet: OnceLock<std::sync::Weak<Fleet>>,
@@ -198,7 +198,7 @@ impl Fleet {
         *self.disk.marker.lock().unwrap() = Some(Marker { storage_id, cluster_id: "test".into() });
     }
 
-    /// Creates registered nodes without ledgers or callbacks.
+    /// Creates a cluster whose nodes have leases, but no quota ledgers or callbacks yet.
     pub fn bare(seed: u64, nodes: u64) -> Arc<Self> {
         let dice = Dice::new(seed);
         let nodes: Vec<Arc<FleetNode>> = (1..=nodes).map(|id| FleetNode::new(NodeId(id), Arc::clone(&dice))).collect();
@@ -242,7 +242,7 @@ impl Fleet {
         node.lease.send_replace(Some(Arc::new(lease)));
     }
 
-    /// Ends a node's epoch; its lease object dies with it.
+    /// Ends a node's lease, both on the node and in the replicated state.
     pub fn expire(&self, node: &FleetNode) {
         let lease = node.lease().unwrap();
         lease.kill();
@@ -289,7 +289,7 @@ impl Fleet {
         Arc::clone(state.account(user.account).unwrap())
     }
 
-    /// Asserts that the limit held at every log index.
+    /// Asserts that used and reserved quota together never exceeded `limit`.
     pub fn assert_taken_within(&self, limit: Amount) {
         let most = *self.most_taken.lock().unwrap();
         assert!(most.fits(limit), "{most:?} was taken of {limit:?}");
@@ -355,7 +355,7 @@ impl FleetNode {
         self.ledger.get().unwrap()
     }
 
-    /// Opens a session and enters its account.
+    /// Opens a session, and returns its id and a handle on its quota account.
     pub async fn open(self: &Arc<Self>, username: &str) -> (SessionId, AccountHandle) {
         self.open_with(username, Arc::default()).await
     }
@@ -368,7 +368,7 @@ impl FleetNode {
         (session, self.ledger().enter(who, self.lease().unwrap()).await.unwrap())
     }
 
-    /// Opens a session that does not enter its account.
+    /// Opens a session in the replicated state only, without taking a handle on its quota account.
     pub async fn open_only(self: &Arc<Self>, username: &str) -> SessionId {
         let submitted = self.until_known(self.lease().unwrap().number(), self.opening(username)).await;
         let Ok(CommandOutput::Opened { session }) = submitted.reply else { panic!("not opened: {submitted:?}") };

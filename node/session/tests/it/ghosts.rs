@@ -1,5 +1,5 @@
-//! Tests that dead sessions (ghosts) never lock a user out, and that live ones are never cut as dead (protocol rule
-//! 2.5).
+//! Tests that sessions with a dead client (ghosts) never lock a user out through the session limit, and that live
+//! sessions are never ended as dead (protocol rule 2.5).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -20,7 +20,7 @@ async fn house_of_one() -> House {
     house
 }
 
-/// Ends the session when its connection is cut, as a front end does.
+/// Spawns a task that drops the session once the server has ended its connection, as the SSH front end does.
 fn ends_when_cut(admitted: AdmittedSession) -> tokio::task::JoinHandle<()> {
     tokio::spawn(async move {
         admitted.session().connection().gate().closed().await;
@@ -62,7 +62,8 @@ async fn a_silent_client_that_answers_the_probe_stays() {
     assert!(connection.gate().is_open());
 }
 
-/// Simulates libssh2 and phpseclib, which read their socket only inside calls.
+/// A client program is silent for minutes, but its machine answers liveness probes. A competing login must not end its
+/// session. libssh2 and phpseclib behave so, because they read their socket only inside calls.
 #[tokio::test(start_paused = true)]
 async fn a_session_whose_clients_machine_answers_stays_however_long_its_program_says_nothing() {
     let house = house_of_one().await;
@@ -88,7 +89,8 @@ async fn a_client_that_sent_something_lately_is_not_asked() {
     assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::AcceptedButRefused(_)));
 }
 
-/// A connection's `last_activity` is computed from this idle time.
+/// A session's idle time, from which `last_activity` is computed, runs from its last request. Keepalives do not reset
+/// it, and it is zero while an operation runs.
 #[tokio::test(start_paused = true)]
 async fn a_session_rests_from_its_last_request_on_whatever_its_client_sends_to_stay() {
     let house = house_of_one().await;
@@ -141,7 +143,8 @@ async fn a_ghost_makes_way_for_a_second_channel_too() {
     ghost.await.unwrap();
 }
 
-/// The client closes a channel and opens the next one at once.
+/// At a session limit of one, a client closes a channel and opens the next at once. The new channel must wait for the
+/// old one's last requests, and then succeed.
 #[tokio::test(start_paused = true)]
 async fn the_next_channel_waits_for_the_slot_of_one_whose_last_requests_are_carried_out() {
     let house = house_of_one().await;
@@ -175,7 +178,8 @@ async fn a_second_channel_is_refused_while_the_sessions_in_the_way_live() {
     session.open_channel().await.expect("the first channel's slot is free again");
 }
 
-/// Simulates another node that opens a session of the user before each slot request, and closes it afterwards.
+/// Simulates another node that competes for the user's session limit. It opens a session before each request for an
+/// additional channel, and closes it afterwards.
 fn rival(cluster: Arc<LocalCluster>, asks: Arc<AtomicU32>) -> impl FnMut(Moment) {
     let put = PutNode {
         public_key: Vec::new(),
@@ -332,7 +336,7 @@ async fn a_refusal_names_who_took_the_slot_during_the_wait_and_not_who_had_it_be
     assert!(text.starts_with("demo has 1 of 1 sessions: on node2 from 192.0.2.1:8 "), "{text}");
 }
 
-/// The user's only slot is held on a node that does not answer.
+/// Builds a fixture whose user is limited to one session, and has that session on an unreachable node.
 async fn house_with_a_dead_node() -> House {
     let house = House::build_with(Between::new).await;
     house.create("demo", |user| user.max_sessions = 1);
@@ -348,7 +352,7 @@ async fn house_with_a_dead_node() -> House {
     house
 }
 
-/// Each start ends the sessions of the one before.
+/// Starts or restarts node 2, which ends its earlier sessions, and opens a session of the user `demo` there.
 fn start_node_2_with_a_session(house: &House, start: u64, remote: &str) {
     let node = NodeId(2);
     let replaces = house.cluster.state().node(node).unwrap().last_epoch;

@@ -1,4 +1,4 @@
-//! A one-node fixture with a real state, a local storage and no network.
+//! A one-node test fixture with the real state machine, a local storage and no network.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -31,12 +31,13 @@ impl HandClock {
         self.passed.fetch_add(time.as_nanos() as u64, Ordering::SeqCst);
     }
 
-    /// Runs `action` at the n-th lease check from now, counted from 0, before the operation that the check guards.
+    /// Runs `action` inside a future lease check, after skipping `checks` of them. So it runs just before the operation
+    /// that this check guards.
     pub fn at_check(&self, checks: u32, action: impl FnOnce() + Send + 'static) {
         *self.alarm.lock().unwrap() = Some((checks, Box::new(action)));
     }
 
-    /// Returns whether the action has run, and cancels it if not.
+    /// Returns whether the action given to [`Self::at_check`] has run, and cancels it if not.
     pub fn has_rung(&self) -> bool {
         self.alarm.lock().unwrap().take().is_none()
     }
@@ -137,14 +138,14 @@ impl House {
         }
     }
 
-    /// Ends a session and waits until its slots are back.
+    /// Ends a session, and waits until it no longer counts towards the user's session limit.
     pub async fn leave(&self, admitted: AdmittedSession) {
         let session = Arc::clone(admitted.session());
         drop(admitted);
         session.closed().await;
     }
 
-    /// Slots in use by the state.
+    /// Returns how much of the user's session limit is in use, according to the replicated state.
     pub fn slots(&self, user: &str) -> u32 {
         self.cluster.state().slots_in_use(&name(user))
     }
@@ -163,7 +164,7 @@ impl House {
         state.account(account).unwrap().used
     }
 
-    /// Files left in the account's staging folders.
+    /// Returns the number of files in the user's staging folders.
     pub fn staged(&self, user: &str) -> usize {
         let account = self.cluster.state().user(&name(user)).unwrap().account;
         let Ok(epochs) = std::fs::read_dir(self.path(&format!(".flotilla/{account}"))) else { return 0 };
@@ -186,7 +187,7 @@ pub const WRITE: OpenFlags =
 pub const READ: OpenFlags =
     OpenFlags { read: true, write: false, append: false, create: false, truncate: false, exclusive: false };
 
-/// Uploads a file as `put` does.
+/// Uploads a file with OPEN, WRITE and CLOSE.
 pub async fn put(session: &Session, path: &str, content: &[u8]) -> Result<(), FileError> {
     let file = session.open(path.as_bytes(), WRITE, SetStat::default()).await?;
     let written = file.write(0, content.to_vec().into()).await;
@@ -194,7 +195,7 @@ pub async fn put(session: &Session, path: &str, content: &[u8]) -> Result<(), Fi
     written.and(closed)
 }
 
-/// Downloads a file as `get` does.
+/// Downloads a whole file with OPEN, READs and CLOSE.
 pub async fn get(session: &Session, path: &str) -> Result<Vec<u8>, FileError> {
     let file = session.open(path.as_bytes(), READ, SetStat::default()).await?;
     let mut content = Vec::new();

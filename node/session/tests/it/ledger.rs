@@ -1,5 +1,5 @@
-//! Tests the ledger on one or a few nodes: commands per upload, crashes, late settlements, fences, scans and new
-//! limits.
+//! Tests quota accounting on one or a few nodes. It covers the number of Raft commands per upload, crashes, late usage
+//! reports, cleanup after lost leases, scans and new limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -184,8 +184,8 @@ async fn a_lease_that_ends_between_the_last_settlement_and_the_close_is_settled_
     assert_eq!(fleet.account("demo").used, Amount::new(3 * MIB as i64, 1));
 }
 
-/// A login's open has no known outcome during an election. It is then applied together with the entry that ends its
-/// epoch.
+/// A login's `OpenSession` is applied together with the end of its node's lease, as can happen in an election. The
+/// session never starts, but the quota granted with it must still be returned.
 #[tokio::test(start_paused = true)]
 async fn an_epoch_whose_only_session_never_entered_is_settled_too() {
     let fleet = Fleet::start(3, 1);
@@ -206,7 +206,8 @@ async fn an_epoch_whose_only_session_never_entered_is_settled_too() {
     assert!(fleet.account("demo").outstanding().is_zero());
 }
 
-/// The second session reuses the first one's holder row, whose total grew before it entered.
+/// Two sessions on one node store a file each, one after the other, and then the node's lease expires. The node's final
+/// usage report must cover both files.
 #[tokio::test(start_paused = true)]
 async fn what_the_row_had_settled_before_a_session_came_is_in_its_last_settlement() {
     let fleet = Fleet::start(4, 2);

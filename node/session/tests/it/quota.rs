@@ -304,7 +304,8 @@ async fn a_new_quota_is_not_forgotten_over_an_older_look_at_the_account() {
     house.leave(admitted).await;
 }
 
-/// The log must learn of quota that an upload held before the limit existed, before that quota is settled as granted.
+/// A quota is first set during an upload, and the node's confirmation of the new limit is refused once. The bytes
+/// already uploaded must still count towards the quota.
 #[tokio::test]
 async fn a_new_quota_counts_what_an_upload_holds_also_if_its_confirmation_was_refused_first() {
     for is_published_meanwhile in [false, true] {
@@ -334,7 +335,8 @@ async fn a_new_quota_counts_what_an_upload_holds_also_if_its_confirmation_was_re
     }
 }
 
-/// Cuts the session before each system call in turn.
+/// Ends the session before each system call, in turn, of a remove, a replacing rename and a replacing upload. Each
+/// time, the recorded usage must end up equal to the stored files.
 #[tokio::test]
 async fn what_a_cut_remove_rename_or_upload_has_taken_away_is_not_counted_for_ever() {
     let house = House::build().await;
@@ -355,7 +357,8 @@ enum Taker {
     Upload,
 }
 
-/// Cuts the operation at one system call, and checks the count. Returns `false` if the operation has fewer calls.
+/// Runs an operation, ends its session after `calls` system calls, and asserts that the recorded usage comes to match
+/// the disk. Returns `false` if the operation finished before that point.
 async fn is_counted_when_cut_at(house: &House, taken_by: Taker, calls: u32) -> bool {
     let admitted = house.session("demo").await;
     let session = admitted.session();

@@ -1,4 +1,4 @@
-//! Tests which permission each verb needs, and in which folder.
+//! Tests which permission each file operation needs, and in which folder.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -131,7 +131,8 @@ async fn a_symlink_does_not_carry_rights_from_one_folder_into_another() {
     assert_eq!(house.read("demo/shut/file"), "s");
 }
 
-/// An attacker keeps swapping an own folder with a symlink to a forbidden one, as fast as the kernel allows.
+/// A thread keeps swapping an allowed folder with a symlink to a forbidden one, as fast as it can. No operation through
+/// that path may read or change the forbidden folder.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_racing_symlink_steps_around_no_right() {
     let (house, admitted) = with_rights(&[("/", &[Any]), ("/shut", &[])]).await;
@@ -183,7 +184,8 @@ async fn a_racing_symlink_steps_around_no_right() {
     assert_eq!((after.permissions(), after.modified().unwrap()), (before.permissions(), before.modified().unwrap()));
 }
 
-/// Runs every verb once, with names that also exist in the forbidden folder. Panics if one reveals its contents.
+/// Runs every file operation once under `/d`, which may at any moment be a symlink to a forbidden folder. Panics if an
+/// operation reveals that folder's contents.
 async fn everything_through_d(session: &Session, round: u64) -> Vec<Result<(), FileError>> {
     let attributes = SetStat::default();
     let mut outcomes = Vec::new();
@@ -276,7 +278,8 @@ async fn a_folder_is_not_moved_away_from_the_rules_inside_it() {
     session.rename(b"/shut", b"/x").await.unwrap();
 }
 
-/// This holds for files too, because a folder can replace a file between the stat and the rename.
+/// A rename is refused if a path below its source or target has its own permissions. This applies even to a file,
+/// because a folder can replace it between the stat and the rename.
 #[tokio::test]
 async fn nothing_is_moved_from_or_to_a_name_with_rules_below() {
     let (house, admitted) = with_rights(&[("/", &[Any]), ("/open/file/deep", &[List]), ("/to/deep", &[List])]).await;
@@ -299,8 +302,8 @@ async fn a_rename_needs_the_right_for_its_kind_also_in_the_folder_that_was_named
     session.rename(b"/way/file", b"/x").await.unwrap();
 }
 
-/// A symlink keeps switching between two folders, as fast as the kernel allows. The same name is a file in one and a
-/// folder in the other.
+/// A symlink keeps switching between two folders, so that one path is sometimes a file and sometimes a folder. A user
+/// who may rename only the file must never succeed in renaming the folder.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_racing_symlink_does_not_let_a_folder_be_renamed_as_a_file() {
     for entries in [

@@ -45,7 +45,8 @@ async fn nothing_is_renamed_to_a_name_whose_entry_allows_more() {
     assert!(denied(get(session, "/x/file").await, "download"));
 }
 
-/// A removed folder may be created again under the same entry, but not as a symlink to another folder.
+/// A folder with its own permissions is removed. A symlink must not take its name, and a new folder of that name gets
+/// the same permissions.
 #[tokio::test]
 async fn no_symlink_stands_in_for_a_folder_with_an_entry() {
     let (house, admitted) = with_rights(&[("/", &[Any]), ("/reports", READ_ONLY), ("/a/b", READ_ONLY)]).await;
@@ -105,7 +106,8 @@ async fn names_that_look_like_patterns_are_names_first() {
     }
 }
 
-/// On a case-insensitive storage both names lead to one folder. Here they are two folders, and both are protected.
+/// On a storage that reports itself as case-insensitive, the permissions for `/Reports` must also apply to `/REPORTS`.
+/// The test's file system has them as two folders.
 #[tokio::test]
 async fn where_case_does_not_tell_names_apart_it_does_not_tell_entries_apart() {
     let (house, troubles) = House::troubled().await;

@@ -1,5 +1,5 @@
-//! Tests that a user without permissions in a folder learns nothing about its contents. The reply is the same for every
-//! name, route and request.
+//! Tests that a user without permissions in a folder learns nothing about its contents. Each request gets the same
+//! reply for a file, a folder and a missing name, also through symlinks.
 
 use std::os::unix::fs::symlink;
 
@@ -11,14 +11,14 @@ use crate::rights::with_rights;
 
 use Permission::*;
 
-/// The possible states of a name.
+/// The names that the test requests in the hidden folder: a file, a folder and a name that does not exist.
 const KINDS: [&str; 3] = ["file", "folder", "missing"];
 
 fn told<T>(result: Result<T, FileError>) -> String {
     result.map_or_else(|failure| failure.to_string(), |_| "done".into())
 }
 
-/// Requests that follow a link at the name.
+/// Sends each kind of request that follows a symlink at `path`, and returns the replies.
 async fn followed(session: &Session, path: &str) -> Vec<String> {
     let (name, attributes) = (path.as_bytes(), SetStat::default());
     let write = OpenFlags { create: false, truncate: false, ..WRITE };
@@ -49,7 +49,7 @@ async fn followed(session: &Session, path: &str) -> Vec<String> {
     answers
 }
 
-/// Requests that are about the name itself.
+/// Sends each kind of request that does not follow a symlink at `path`, and returns the replies.
 async fn of_the_name(session: &Session, path: &str) -> Vec<String> {
     let (name, attributes) = (path.as_bytes(), SetStat::default());
     let exclusive = OpenFlags { exclusive: true, truncate: false, ..WRITE };
@@ -69,7 +69,7 @@ async fn of_the_name(session: &Session, path: &str) -> Vec<String> {
     ]
 }
 
-/// Renames the session's own unpublished upload to `path`.
+/// Tries both kinds of rename to move an open upload to `path`, and returns the replies.
 async fn of_an_upload(session: &Session, path: &str) -> Vec<String> {
     let upload = session.open(b"/open/new", WRITE, SetStat::default()).await.unwrap();
     let answers = vec![

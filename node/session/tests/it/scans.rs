@@ -167,14 +167,14 @@ async fn a_scan_is_given_up_with_the_node_that_does_not_answer() {
 }
 
 impl House {
-    /// The account's staging folder in the epoch that is alive.
+    /// Returns the account's staging folder for the node's current lease.
     fn staging(&self) -> std::path::PathBuf {
         let epoch = self.cluster.lease().unwrap().epoch();
         self.path(&format!(".flotilla/{}/{}", self.account().id.0, epoch.0))
     }
 
-    /// Simulates a power cut that brings back an unlinked file in an epoch that ended cleanly. Returns its staging
-    /// folder.
+    /// Puts a file into the staging folder of a lease that ended cleanly, as if a power cut had undone its removal.
+    /// Returns that folder.
     async fn left_in_an_ended_epoch(&self) -> std::path::PathBuf {
         let admitted = self.session("demo").await;
         put(admitted.session(), "/a", &[b'a'; 300]).await.unwrap();

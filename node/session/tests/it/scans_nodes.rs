@@ -1,5 +1,5 @@
-//! Tests scans of a folder that several nodes use, with real files. Stored usage never exceeds the count, and equals it
-//! when idle.
+//! Tests usage scans of a folder that several nodes use, with real files. The usage on disk never exceeds the recorded
+//! usage, and equals it when the folder is idle.
 
 mod growth;
 mod late;
@@ -51,7 +51,7 @@ impl Town {
         Town::with(seed, nodes, CoreConfig::default(), |storage| Troubled::<dyn Storage>::new(storage, troubles)).await
     }
 
-    /// Builds two nodes that support loans and note an upload at once.
+    /// Builds two nodes with all features enabled, on which an upload becomes resumable without delay.
     async fn of_today() -> Town {
         let town =
             Town::with(1, 2, CoreConfig { keep_after: Duration::ZERO, ..CoreConfig::default() }, |plain| plain).await;
@@ -110,7 +110,7 @@ impl Town {
         std::fs::read(self.folder.path().join("demo").join(name)).ok()
     }
 
-    /// Asserts that the counted and the stored usage both reach this amount without a scan.
+    /// Asserts that the recorded usage and the usage on disk both reach this amount without a scan.
     async fn assert_counts(&self, bytes: usize, files: i64) {
         let wanted = Amount::new(bytes as i64, files);
         eventually("it is counted", || (self.account().used, self.stored()) == (wanted, wanted)).await;
@@ -131,7 +131,7 @@ impl Town {
         found
     }
 
-    /// Asserts that the count covers the stored usage. All operations must have returned.
+    /// Asserts that used and reserved quota together are at least the usage on disk. All operations must have returned.
     fn assert_nothing_is_uncounted(&self, round: u64) {
         let row = self.account();
         let stored = self.stored();
@@ -168,7 +168,8 @@ fn add_files(folder: &Path, found: &mut Amount) {
     }
 }
 
-/// Runs random operations, which must keep the count correct. Clients share names, so most operations conflict.
+/// Runs `steps` random file operations, and returns how many succeeded. All clients use the same few names, so most
+/// operations conflict.
 async fn work(session: Arc<Session>, dice: Arc<Dice>, steps: u64) -> u64 {
     let mut done = 0;
     for _ in 0..steps {
@@ -233,7 +234,8 @@ async fn make_folders(session: &Session) {
 const IN_PLACE: OpenFlags =
     OpenFlags { read: false, write: true, append: false, create: false, truncate: false, exclusive: false };
 
-/// Ends all sessions, and waits for an exact count. Any over-count must have marked the account, which triggers a scan.
+/// Ends the sessions, and waits until the recorded usage equals the usage on disk. It requests no scan, so the nodes
+/// must correct any excess by themselves.
 async fn assert_counted_right_at_rest(town: &Town, sessions: [AdmittedSession; 2]) {
     for session in sessions {
         let over = Arc::clone(session.session());

@@ -1,5 +1,5 @@
-//! Tests uploads that do not fit together, on one to three nodes. Exactly as many succeed as promised (protocol section
-//! 5).
+//! Tests concurrent uploads that together exceed the quota, on one to three nodes. The number that succeed must be the
+//! one that protocol section 5 promises.
 
 use std::sync::Arc;
 
@@ -13,12 +13,14 @@ const MIB: u64 = 1 << 20;
 const CHUNK: u64 = 256 << 10;
 const SEEDS: u64 = 200;
 
-/// Returns the number of schedules. To run more, use `FLOTILLA_SEEDS=5000 cargo test -p flotilla-session shortage`.
+/// Returns the number of random seeds with which each case runs. To run more, use
+/// `FLOTILLA_SEEDS=5000 cargo test -p flotilla-session shortage`.
 fn seeds() -> u64 {
     std::env::var("FLOTILLA_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(SEEDS)
 }
 
-/// Uploads as a session does: charge, write, publish; or discard and give back.
+/// Simulates an upload's use of quota. It reserves `size` bytes chunk by chunk and counts them as stored, or releases
+/// them all after a refusal.
 async fn upload(fleet: &Fleet, account: &AccountHandle, size: u64) -> Result<(), QuotaError> {
     let guard = NoGuard::shared();
     let charge = account.charge();
@@ -82,7 +84,7 @@ async fn one_session(fleet: &Fleet, node: &Arc<FleetNode>, size: u64) -> Result<
     result
 }
 
-/// Runs one case under many schedules, each in virtual time.
+/// Asserts that exactly `expected` of the uploads succeed, under many random timings in virtual time.
 fn always(expected: usize, nodes: u64, quota: (u64, u64), uploads: &[(usize, u64)]) {
     at_least_and_most(expected, expected, nodes, quota, uploads);
 }
@@ -147,7 +149,8 @@ fn what_fits_to_the_last_byte_is_never_refused() {
     always(3, 3, (10 * MIB, 3), &[(0, 4 * MIB), (1, 3 * MIB), (2, 3 * MIB)]);
 }
 
-/// The sizes are in MiB.
+/// Replays cases from the protocol's model search. As many uploads must succeed here as did there. Each upload is given
+/// as a node and a size in MiB.
 #[test]
 fn the_cases_of_the_protocols_own_search_have_the_numbers_it_found() {
     let mib = |uploads: &[(usize, u64)]| -> Vec<(usize, u64)> {

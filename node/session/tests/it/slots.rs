@@ -1,4 +1,5 @@
-//! Tests that a login at the limit probes all of the user's sessions, however many there are (protocol rule 2.5).
+//! Tests that a login at the session limit checks the liveness of all the user's sessions, however many there are
+//! (protocol rule 2.5).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,7 +102,8 @@ async fn a_further_channel_waits_for_them_as_a_login_does() {
     assert_eq!(house.slots("demo"), 17);
 }
 
-/// This many sessions need more than one probe.
+/// A user has 70 sessions, more than one liveness request covers, and the newest has a dead client. A login at the
+/// limit must end that session and succeed.
 #[tokio::test(start_paused = true)]
 async fn the_newest_of_very_many_sessions_makes_way_if_it_is_a_ghost() {
     let house = house_with_limit(70).await;
@@ -125,7 +127,8 @@ async fn a_login_does_not_wait_for_what_would_not_make_room() {
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
 }
 
-/// The client is silent while it waits for the reply.
+/// A client is silent while it waits for the reply to a slow login. A liveness check must still report its session as
+/// alive.
 #[tokio::test(start_paused = true)]
 async fn a_login_that_takes_long_is_no_ghost_to_a_rival() {
     let mut between = None;

@@ -1,4 +1,4 @@
-//! Tests the adoption of a storage.
+//! Tests how a cluster claims a new storage by writing a marker file into it.
 
 use std::sync::Arc;
 

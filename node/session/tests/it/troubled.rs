@@ -12,7 +12,8 @@ use tokio::sync::{Notify, Semaphore};
 pub struct Troubles {
     /// Makes only the next sync fail, as the kernel does when it reports lost pages.
     pub lose_pages: AtomicBool,
-    /// Makes changes of owner fail, after the preceding attributes are set.
+    /// Makes a request fail when it changes a file's owner. Attributes that are applied before the owner, such as the
+    /// size, still change.
     pub keep_owners: AtomicBool,
     /// Overrides the capabilities that the storage reports.
     pub capability: OnceLock<Capability>,
@@ -20,14 +21,14 @@ pub struct Troubles {
     publishing: Notify,
     /// Another node's action, run directly before the next change of a file's size.
     rival: Mutex<Option<Act>>,
-    /// Another node's action, run directly after the next read of the marker.
+    /// A callback that simulates another node. It runs directly after the next read of the storage's marker file.
     pub behind_marker: Mutex<Option<Act>>,
 }
 
 type Act = Box<dyn FnOnce() + Send>;
 
 impl Troubles {
-    /// Publications wait for a permit from now on.
+    /// Makes each upload wait for a permit of the returned semaphore before it gets its final name.
     pub fn hold_publications(&self) -> Arc<Semaphore> {
         let hold = Arc::new(Semaphore::new(0));
         *self.hold.lock().unwrap() = Some(Arc::clone(&hold));
@@ -38,7 +39,7 @@ impl Troubles {
         *self.rival.lock().unwrap() = Some(Box::new(act));
     }
 
-    /// Returns once a publication waits.
+    /// Waits until an upload is blocked by [`Self::hold_publications`].
     pub async fn publishing(&self) {
         self.publishing.notified().await;
     }

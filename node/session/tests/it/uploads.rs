@@ -248,7 +248,8 @@ fn in_steps(test: impl Future<Output = ()>) {
     builder.enable_all().max_blocking_threads(1).build().unwrap().block_on(test);
 }
 
-/// Runs `other` during a CLOSE, as from another channel. It must wait, and then find the published file.
+/// Uploads `/f`, and runs `other` while the upload's CLOSE is in progress. Asserts that `other` waits for the CLOSE,
+/// and returns its result.
 async fn meanwhile<T>(
     session: &Session,
     troubles: &Troubles,
@@ -405,7 +406,8 @@ async fn rename_does_not_replace_and_posix_rename_does() {
     assert_eq!(house.used("demo"), flotilla_model::Amount::new(3, 1), "what was replaced is credited");
 }
 
-/// Owners change only under root. Any other process may not change them, but still stores the files.
+/// New files and folders get the user's uid and gid if the process runs as root. Otherwise they are still stored, and
+/// belong to the process's own user.
 #[tokio::test]
 async fn what_a_session_makes_belongs_to_its_users_uid_and_gid() {
     use std::os::unix::fs::MetadataExt;

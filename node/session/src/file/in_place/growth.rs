@@ -1,10 +1,11 @@
-//! Charges the growth of a file that is written in place.
+//! Charges the quota for the growth of a file that is written in place.
 //!
-//! The charge starts from the file's current size, because another node may have extended the file and paid for that. A
-//! writer stats the file, charges the excess, stats again if it had to wait for quota, and writes. Other growth of the
-//! file on this node waits until then, so stored bytes are always counted.
+//! Only bytes beyond the file's current size are charged, because another node may have extended the file and charged
+//! for that. A writer stats the file, charges the excess, stats again if it had to wait for quota, and writes. Other
+//! writers on this node cannot extend the file meanwhile, so stored bytes are always counted.
 //!
-//! Two nodes that stat at the same moment both pay. That marks the account, and a scan corrects the count.
+//! Two nodes that stat at the same moment both charge for the same bytes. The account is then flagged for a scan, which
+//! corrects its usage.
 
 use flotilla_vfs::File;
 
@@ -14,11 +15,12 @@ use crate::mount::{Mount, settle};
 use crate::open_inodes::{GrowthLock, OpenInode};
 use crate::session::Work;
 
-/// The lock and the charge for one extension of a file in place.
+/// The quota reserved for extending a file in place, with the lock that makes this node's other extensions of the file
+/// wait.
 pub(in crate::file) struct Growth<'a> {
     growing: GrowthLock<'a>,
     charge: Option<Charge>,
-    /// The file's charged size once this growth is stored.
+    /// The size at which the file counts towards the quota once this growth is written.
     size: u64,
     is_shared: bool,
 }
@@ -65,7 +67,8 @@ impl<'a> Growth<'a> {
         Ok(growth)
     }
 
-    /// Charges the full length of an append. It extends the file wherever its end is, so no other writer pays for it.
+    /// Charges the quota for the full length of an append. Appended bytes always extend the file, so no other writer
+    /// can have been charged for them.
     pub async fn of_append(
         mount: &Mount,
         work: &Work,
@@ -85,7 +88,8 @@ impl<'a> Growth<'a> {
         self.size.saturating_sub(self.growing.charged())
     }
 
-    /// Waits for quota, and then releases the part that another node has written and paid for meanwhile.
+    /// Waits for the quota to extend the file. Then releases the quota for any bytes by which another node has extended
+    /// it meanwhile.
     async fn wait_for_room(
         &mut self,
         mount: &Mount,
@@ -105,7 +109,8 @@ impl<'a> Growth<'a> {
         looked
     }
 
-    /// Updates the charged size from a stat. Skips the stat if no other node and no scan can have outdated that size.
+    /// Stats the file to update the size for which quota is already charged. Skips the stat if neither another node nor
+    /// a usage scan can have changed that size.
     async fn refresh_size(&mut self, mount: &Mount, work: &Work, file: &dyn File) -> Result<(), FileError> {
         let account = mount.account()?;
         let (scan, alone_since) = (account.last_scan(), account.alone_since());
@@ -124,7 +129,8 @@ impl<'a> Growth<'a> {
         Ok(())
     }
 
-    /// Returns whether setting this size may shrink the file. Another node may just have extended it.
+    /// Returns whether resizing the file to `self.size` may shrink it. This includes the case that another node may
+    /// just have extended the file.
     pub fn may_shrink(&self) -> bool {
         self.size < self.growing.charged() || (self.is_shared && !self.growing.is_own())
     }

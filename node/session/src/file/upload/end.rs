@@ -1,4 +1,5 @@
-//! Publishes, discards or keeps a staged upload (protocol rule 8.3 and section 11).
+//! Ends a staged upload by giving it its final name, discarding it, or keeping it for resuming (protocol rule 8.3 and
+//! section 11).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,12 +23,12 @@ enum UnstageReason {
     /// The client gets an error.
     Failed,
     Interrupted,
-    /// The upload was interrupted, and becomes a part that can be resumed.
+    /// The upload was interrupted, and its data is kept so that the client can resume it.
     Kept,
 }
 
 impl Upload {
-    /// Returns `step`, and ends the upload first if `step` is an error.
+    /// Ends the upload if the result `step` is an error. Returns `step` unchanged.
     pub async fn end_on_error(&self, mount: &Mount, step: Result<(), FileError>) -> Result<(), FileError> {
         match &step {
             Ok(()) => {}
@@ -49,7 +50,7 @@ impl Upload {
         is_staged
     }
 
-    /// Ends an upload whose session ended before CLOSE. Keeps it as a part if possible.
+    /// Ends an upload whose session ended before CLOSE. Keeps its data for resuming if possible.
     pub async fn abandon(&self, mount: &Mount) {
         self.room.charge.fail();
         let mut phase = self.phase.write().await;

@@ -1,5 +1,5 @@
-//! Maintains an upload's note in the log, so that the upload can be resumed after an interruption (protocol section
-//! 11).
+//! Maintains an upload's note, the record in the Raft log that lets a client resume the upload after an interruption
+//! (protocol section 11).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,26 +14,29 @@ use crate::files::FileError;
 use crate::mount::Mount;
 use crate::session::Session;
 
-/// The upper bound of the interval between checkpoints, which doubles each time.
+/// The longest interval between two records of an upload's length in the Raft log. The interval doubles until it
+/// reaches this value.
 const MAX_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(16);
-/// The lifetime of a replacement's note if keeping uploads is disabled.
+/// How long the cluster remembers an unfinished upload over a stored file, if resuming is disabled.
 const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
-/// A running replacement without a part renews its note this often.
+/// The interval at which a non-resumable upload over a stored file renews its record in the Raft log, so that the
+/// record does not expire.
 const RENEW_EVERY: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NoteState {
     NotYet,
-    /// The log may have the note. But the client may have left before it was logged, and restarted the file elsewhere.
+    /// The Raft log may record the upload, but the client has not shown since that it is alive. It may have left
+    /// earlier, and restarted the file elsewhere.
     Unconfirmed,
     Confirmed,
-    /// No part will be kept. Only a replacement still has a note.
+    /// The upload will not be resumable. It has a record in the Raft log only if it replaces a stored file.
     Never,
 }
 
 impl Upload {
-    /// Spawns a task that notes the upload once it has lasted for `after`, and then logs its length periodically.
-    /// Shorter uploads cost no log entry.
+    /// Spawns a task that records the upload in the Raft log as resumable once it has run for `after`, and then updates
+    /// its length periodically. Shorter uploads cost no log entry.
     pub fn spawn_checkpoints(self: &Arc<Self>, mount: &Mount, after: Duration) {
         if !mount.session.log_supports_uploads() {
             return;
@@ -60,7 +63,8 @@ impl Upload {
         }
     }
 
-    /// Syncs the file and logs its length. Returns the length now in the log, or `None` if the upload will not be kept.
+    /// Syncs the file and records its length in the Raft log. Returns the recorded length, or `None` if the upload will
+    /// not be resumable.
     async fn checkpoint(&self, mount: &Mount, noted: u64) -> Result<Option<u64>, FileError> {
         match self.begin_note(mount).await? {
             NoteState::Never => return Ok(None),
@@ -81,7 +85,8 @@ impl Upload {
         Ok((stands && mount.session.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
-    /// Creates the note on the first call, if the upload can be kept. A replacement already has a note from its OPEN.
+    /// On the first call, records the upload in the Raft log if it can be made resumable. An upload that replaces a
+    /// stored file was already recorded at its OPEN.
     async fn begin_note(&self, mount: &Mount) -> Result<NoteState, FileError> {
         let mut note = self.note.lock().await;
         if *note == NoteState::NotYet {
@@ -97,8 +102,10 @@ impl Upload {
         Ok(*note)
     }
 
-    /// Returns the gapless length without the last byte written. A client that saw the full size would consider the
-    /// upload complete, and it would never be published.
+    /// Returns the number of bytes to keep for resuming: those before the first gap, except the last byte written.
+    ///
+    /// That byte is left out because a client that saw the full size would not resume, and the upload would never be
+    /// published.
     fn length_to_keep(&self) -> u64 {
         let whole = self.written().prefix_len;
         if self.room.resumed() == Some(whole) { whole } else { whole.saturating_sub(1) }
@@ -108,8 +115,10 @@ impl Upload {
         matches!(self.staged.in_the_way(&mount.session.lease_guard()).await, Ok(None))
     }
 
-    /// Withdraws the length from the log before the file is published, renamed, shortened or unlinked. If this fails, a
-    /// fence may still keep the file.
+    /// Records in the Raft log that the upload can no longer be resumed. Call it before the file is published, renamed,
+    /// shortened or unlinked.
+    ///
+    /// If this fails, the node that cleans up after this node's lease may still keep the file for resuming.
     pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), FileError> {
         let mut note = self.note.lock().await;
         if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {
@@ -143,7 +152,8 @@ impl Upload {
         mount.evict(Amount::ZERO).await
     }
 
-    /// Turns the first `length` bytes into a part, which counts as stored but has no name in the home.
+    /// Sets the first `length` bytes aside as a partial file. That file counts towards the quota, but has no name in
+    /// the home folder.
     pub(super) async fn make_part(&self, mount: &Mount, length: u64) -> Result<(), FileError> {
         let guard = mount.session.lease_guard();
         // Never truncate a reviewed file, because the hook may have moved another link of it away.

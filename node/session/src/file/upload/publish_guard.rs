@@ -1,4 +1,4 @@
-//! The guard under which an upload is published.
+//! The permission, lease and quota checks that the storage calls while it gives an upload its final name.
 
 use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsResult};
 
@@ -7,7 +7,8 @@ use crate::mount::settle;
 
 pub(super) struct PublishGuard {
     pub rights: GuardRef,
-    /// A weak reference, because a storage that retains the guard must not keep the session from leaving its account.
+    /// The upload's quota account. The reference is weak, so that the session can release the account even if a storage
+    /// retains this guard.
     pub account: std::sync::Weak<AccountHandle>,
     pub size: u64,
 }
@@ -25,7 +26,8 @@ impl Guard for PublishGuard {
         self.rights.may_use(name, how, real)
     }
 
-    /// Charges the file a second time, for a repeated request. That charge stays until a scan.
+    /// Charges the file to the quota a second time, because the storage repeats a request. Returns whether the quota
+    /// allows it. The extra usage stays counted until a scan.
     fn charge_again(&self) -> bool {
         let Some(account) = self.account.upgrade() else { return false };
         let charge = account.charge();

@@ -1,5 +1,5 @@
-//! Notes uploads that replace a stored file, so that a resuming client does not append to the old file (protocol rule
-//! 11.7).
+//! Records in the Raft log which uploads replace a stored file, so that a resuming client does not append to the old
+//! file (protocol rule 11.7).
 
 use std::sync::atomic::Ordering;
 
@@ -10,7 +10,8 @@ use crate::FileError;
 use crate::mount::Mount;
 
 impl Upload {
-    /// Logs the replacement before its client is answered, and then ends the user's earlier notes of the name.
+    /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
+    /// earlier uploads to that name. Call it before replying to the client.
     pub async fn note_replacement(&self, mount: &Mount, min_size: u64) -> Result<(), FileError> {
         self.min_size.store(min_size, Ordering::Release);
         let (file, target) = (self.staged.name(), self.noted_target());
@@ -21,7 +22,8 @@ impl Upload {
         mount.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
     }
 
-    /// Refuses an upload whose client skipped a prefix that was not kept (protocol rule 11.9).
+    /// Fails if the client left out the start of the file to resume an earlier upload whose data is gone (protocol rule
+    /// 11.9).
     pub(super) fn check_whole(&self) -> Result<(), FileError> {
         let (min, size) = (self.min_size.load(Ordering::Acquire), self.size.load(Ordering::Acquire));
         let whole = self.written().prefix_len;
@@ -29,7 +31,8 @@ impl Upload {
         if lacks_start || (min > 0 && whole < min.max(size)) { Err(FileError::CannotResume) } else { Ok(()) }
     }
 
-    /// Logs the end of a replacement. Other uploads have no note by now.
+    /// If the upload replaces a stored file, records its end in the Raft log. Other uploads have no record left at this
+    /// point.
     pub(super) async fn end_replacement(&self, mount: &Mount, step: NoteStep) -> Result<(), FileError> {
         if self.replaces.swap(false, Ordering::AcqRel) {
             mount.session.note(self.staged.name(), step).await?;

@@ -1,4 +1,4 @@
-//! Lets a synchronous `upload` hook review the staged file before it is published (protocol rule 12.4).
+//! Lets a synchronous `upload` hook accept or refuse a staged file before it gets its final name (protocol rule 12.4).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -18,13 +18,14 @@ pub(super) struct Review {
     started: Instant,
     /// The stored file that the upload changes.
     pub base: Option<FileStat>,
-    /// Whether `base` is the empty file that an OPEN with EXCL created.
+    /// Whether the stored file is only the empty placeholder that this upload's OPEN with EXCL created.
     has_made_base: bool,
     is_called: AtomicBool,
 }
 
 impl Upload {
-    /// Schedules a review at CLOSE, if the hook reviews uploads. Call it before the first write.
+    /// Arranges for the `upload` hook to check the staged file at CLOSE, if the hook is configured that way. Call it
+    /// before the first write.
     pub async fn plan_review(&self, mount: &Mount, change: &Change<'_>, base: Option<FileStat>, has_made_base: bool) {
         if mount.reviews_uploads() {
             self.staged.writable(change).plan_review().await;
@@ -42,7 +43,8 @@ impl Upload {
         self.review.get().is_some_and(|review| review.is_called.load(Ordering::Acquire))
     }
 
-    /// Returns whether the upload may replace only the file for which its OPEN was authorized.
+    /// Returns whether the upload changes a particular stored file, for which its OPEN was authorized. It may then
+    /// replace no other file.
     pub(super) fn has_base(&self) -> bool {
         self.review.get().is_some_and(|review| review.base.is_some())
     }

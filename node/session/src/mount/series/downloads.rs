@@ -10,13 +10,13 @@ use tokio::time::Instant;
 use crate::mount::Mount;
 use crate::path::VPath;
 
-/// The size limit of the names that a session retains. Later files of a longer listing are not opened ahead.
+/// The maximum bytes of file names that a session retains from a listing. Files beyond that are not opened in advance.
 const MAX_LISTED_BYTES: usize = 256 << 10;
 
-/// At most one task that opens a file ahead. Dropping it aborts the task.
+/// The task, if any, that opens the next file before the client requests it. Dropping the set aborts the task.
 type OpenAheadTask = JoinSet<VfsResult<Arc<dyn File>>>;
 
-/// The folder that was listed last.
+/// The session's latest folder listing and the client's position in it, used to predict the next download.
 #[derive(Default)]
 pub(super) struct DownloadSeries {
     folder: Option<VPath>,
@@ -28,7 +28,7 @@ pub(super) struct DownloadSeries {
 /// The last OPEN for reading, if it named a listed file.
 struct Download {
     at: Instant,
-    /// The account's activity at that time.
+    /// The log index of the account's latest activity at this OPEN. Another login changes that index.
     activity: LogIndex,
     /// The offset of the next name in `DownloadSeries::names`.
     next: usize,
@@ -70,7 +70,8 @@ impl Mount {
         }
     }
 
-    /// Drops the file that was opened ahead. Call it before and after each change, which may make that file stale.
+    /// Drops the file that was opened in advance for the next download. Call it before and after each change to the
+    /// storage, which may make that file stale.
     pub(crate) fn end_download_series(&self) {
         self.series().downloads.last = None;
     }
@@ -86,8 +87,8 @@ impl Mount {
         self.root.open(path.as_bytes(), guard).await
     }
 
-    /// Records a download, and returns the task that opened it ahead, if any. After two consecutive files of the
-    /// listing, it starts opening the next.
+    /// Records a download, and returns the task that opened its file in advance, if any. Once the client has opened two
+    /// consecutive files of the listing, also starts opening the next file.
     fn note_download(&self, path: &VPath, guard: &GuardRef) -> Option<OpenAheadTask> {
         let listed = &mut self.series().downloads;
         let last = listed.last.take();

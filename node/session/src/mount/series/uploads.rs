@@ -1,4 +1,5 @@
-//! Uses one listing to find the free names while a client uploads many files to a folder (protocol rule 13.10).
+//! Replaces one stat per upload with a single listing, while a client uploads many files to one folder (protocol rule
+//! 13.10).
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -9,10 +10,10 @@ use tokio::time::Instant;
 use crate::mount::Mount;
 use crate::path::VPath;
 
-/// The number of uploads at which a series lists the folder. For a shorter series the listing would cost more than it
-/// saves.
+/// The number of consecutive uploads to a folder at which it is listed, to save a stat for each later upload. For fewer
+/// uploads the listing would cost more than it saves.
 const LISTING_UPLOAD: u64 = 4;
-/// The number of known names at which a series ends.
+/// The number of cached file names at which the session drops its cached listing of the upload folder.
 const MAX_NAMES: usize = 25_000;
 
 pub(super) struct UploadSeries {
@@ -38,8 +39,8 @@ fn hash(name: &[u8]) -> u64 {
 }
 
 impl Mount {
-    /// Records the OPEN of a whole upload, and returns whether its name is known to be free. If not, the caller must
-    /// stat it.
+    /// Records an OPEN that uploads a whole file, and returns whether the cached listing shows that `path` does not
+    /// exist. After `false`, the caller must stat the path.
     pub(crate) async fn is_known_free(&self, path: &VPath, guard: &GuardRef) -> bool {
         if !self.has_series() {
             return false;
@@ -54,7 +55,8 @@ impl Mount {
         self.series().uploads.as_ref().is_some_and(|all| all.folder == path.parent() && all.is_free(path.name()))
     }
 
-    /// Counts an upload in the series. Returns the series' number if its folder must be listed now.
+    /// Counts one more in a series of consecutive uploads to `folder`. Returns the id of the series if the folder must
+    /// be listed now.
     fn note_upload(&self, folder: VPath) -> Option<u64> {
         let series = &mut self.series().uploads;
         let before = series.take().filter(|before| before.folder == folder && self.follows(before.at));
@@ -72,8 +74,8 @@ impl Mount {
         (filling.uploads == LISTING_UPLOAD).then_some(filling.number)
     }
 
-    /// Records a name as taken after each attempt to publish. A path in another folder ends the series, because it may
-    /// have created a subfolder.
+    /// Adds a name to the cached listing, after each attempt to publish an upload. An upload to another folder drops
+    /// the cache instead, because it may have created a subfolder.
     pub(crate) fn note_taken(&self, path: &VPath) {
         let series = &mut self.series().uploads;
         match series {
@@ -84,7 +86,8 @@ impl Mount {
         }
     }
 
-    /// Ends the series. Call it after each attempt to create a name other than by publishing.
+    /// Drops the cached listing of the upload folder. Call it after each attempt to create a name other than by an
+    /// upload.
     pub(crate) fn end_upload_series(&self) {
         self.series().uploads = None;
     }

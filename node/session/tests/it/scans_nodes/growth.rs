@@ -1,5 +1,5 @@
-//! Tests a file that grows in place through two nodes. It is never under-counted, and any double count marks the
-//! account for a scan.
+//! Tests the quota usage of a file that two nodes extend in place. The usage is never too low, and a scan corrects any
+//! bytes that were counted twice.
 
 use super::*;
 
@@ -60,7 +60,8 @@ async fn what_two_nodes_add_to_one_file_is_counted_once() {
     }
 }
 
-/// Any size that a stat finds is already paid for, even if both nodes stat concurrently.
+/// Two nodes concurrently extend a file by writing the same range. The recorded usage must never be too low, and must
+/// be exact once the sessions have ended.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_nodes_that_write_one_range_at_once_are_never_counted_short_and_right_in_the_end() {
     let town = Town::build(67, 2).await;
@@ -82,7 +83,8 @@ async fn two_nodes_that_write_one_range_at_once_are_never_counted_short_and_righ
     assert_counted_right_at_rest(&town, sessions).await;
 }
 
-/// An append lands after concurrent writes, so they must not use the quota charged for it.
+/// An append and a write at the file's old end run concurrently on one node. The append may land after the written
+/// bytes, so the two cannot share one charge. The usage must be exact without a scan.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_append_beside_a_write_of_the_same_node_is_counted_beside_it() {
     let town = Town::build(71, 1).await;

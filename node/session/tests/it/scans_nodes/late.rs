@@ -1,4 +1,4 @@
-//! Tests that a frozen thread of an ended epoch cannot undo an acknowledged change.
+//! Tests that a thread which was frozen until after its node lost the lease cannot undo an acknowledged change.
 
 use flotilla_vfs::{Durability, NoGuard, StagedUpload};
 

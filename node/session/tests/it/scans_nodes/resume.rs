@@ -7,7 +7,8 @@ use super::*;
 use crate::house::{get, list, put};
 
 impl Town {
-    /// Begins an upload, and waits until the log has its length. One more byte is written, which is never kept.
+    /// Begins an upload of `content`, and waits until the Raft log records it as resumable. It writes one extra byte,
+    /// because an interrupted upload loses its last byte.
     async fn noted(&self, node: usize, path: &str, content: &[u8]) -> (AdmittedSession, Arc<dyn OpenFile>) {
         let admitted = self.session(node).await;
         let file = begin(admitted.session(), path, &[content, b"?"].concat()).await;
@@ -207,7 +208,7 @@ async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
     assert_eq!(town.on_disk("f").unwrap(), b"one two");
 }
 
-/// Stores a file at `/f`.
+/// Builds a two-node fixture in which `/f` has the content `old`.
 async fn town_with(old: &[u8]) -> Town {
     let town = Town::of_today().await;
     put(town.session(0).await.session(), "/f", old).await.unwrap();
