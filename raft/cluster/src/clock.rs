@@ -27,7 +27,8 @@ impl Clocks {
 pub trait Clock: Send + Sync + 'static {
     fn now(&self) -> Clocks;
 
-    /// Returns the wall-clock time that a leader writes into its entries. It serves policy only, and no lease reads it.
+    /// Returns the wall-clock time that a leader writes into its log entries. It is used for dates such as a user's
+    /// expiry, but never to time a lease.
     fn wall(&self) -> WallTime {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         WallTime(since.map_or(0, |since| since.as_millis() as u64))

@@ -1,4 +1,4 @@
-//! A node's lease on one epoch.
+//! A node's lease: its time-limited right to serve sessions. The lifetime of one lease is called an epoch.
 //!
 //! A session holds the same [`Lease`] for its whole life. A dead lease never revives (protocol rule 1.5).
 
@@ -12,9 +12,11 @@ use crate::clock::{Clock, Clocks};
 pub const TTL_MS: u64 = 6_000;
 pub const RHO_PERCENT: u64 = 1;
 pub const MARGIN_MS: u64 = 500;
-/// The duration of a lease on the holder's clocks: TTL(1 - rho), from the first send of the renewal.
+/// How long a node may use its lease after it first sent a renewal, by its own clocks. This is the TTL, shortened by
+/// the tolerated clock drift ([`RHO_PERCENT`]).
 pub const HOLDER_NS: u64 = TTL_MS * (100 - RHO_PERCENT) / 100 * 1_000_000;
-/// The leader's wait before it expires a lease: TTL(1 + 2 rho) + margin, from its own apply of the renewal.
+/// How long the leader waits after applying a renewal before it expires the lease. This is the TTL, plus twice the
+/// tolerated clock drift ([`RHO_PERCENT`]), plus a margin.
 pub const EXPIRY_NS: u64 = (TTL_MS * (100 + 2 * RHO_PERCENT) / 100 + MARGIN_MS) * 1_000_000;
 
 /// Returns whether either clock has reached `deadline` (protocol rule 1.4).
@@ -124,16 +126,16 @@ impl Lease {
         self.clock.now().larger_since(self.deadline().0)
     }
 
-    /// Allocates the id of this node's next command in this epoch.
+    /// Allocates the id of the next command that this node proposes under this lease.
     ///
-    /// The caller must retry the command until its outcome is known. If either outcome is acceptable and the id will
-    /// not be sent again, it may call [`Lease::answered`] instead.
+    /// The caller must retry the command until its outcome is known. A caller that does not care whether it was
+    /// applied, and will not send the id again, may call [`Lease::answered`] instead.
     pub fn number(&self) -> CommandId {
         let number = self.next_number.fetch_add(1, Ordering::AcqRel);
         CommandId::Node { node: self.node, epoch: self.epoch, number, answered_below: self.answered_below() }
     }
 
-    /// Returns the lowest number that has not been answered.
+    /// Returns the lowest command number whose outcome is not known yet.
     pub fn answered_below(&self) -> u64 {
         self.answered.lock().map_or(1, |answered| answered.below)
     }

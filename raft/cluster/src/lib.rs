@@ -88,17 +88,19 @@ pub struct Status {
     pub away: Vec<NodeId>,
 }
 
-/// The rows that changed since the last reconciliation. After a snapshot or a restart, everything counts as changed.
+/// The part of the replicated state that changed since the last call of [`NodeCallbacks::reconcile`]. After a snapshot
+/// or a restart, everything counts as changed.
 #[derive(Clone, Debug)]
 pub enum StateChange {
     Rows(Vec<Effect>),
     Everything,
 }
 
-/// The result of probing a session for a login on another node (protocol rule 2.5).
+/// The result of checking whether a session is still alive. Another node requests the check when a login reaches the
+/// user's session limit (protocol rule 2.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ProbeAnswer {
-    /// The client responded, or one of the session's jobs is running.
+    /// The client responded, or a file operation of the session is running.
     Alive,
     /// The session is closing or was found dead. Its close is in the log or in flight.
     Closing,
@@ -128,10 +130,11 @@ pub struct LastRequest {
     pub at: u64,
 }
 
-/// The callbacks through which the cluster delivers effects and peers' queries to the node. Effects arrive in order.
+/// The callbacks through which the cluster notifies the node of state changes, in log order, and passes on queries from
+/// its peers.
 #[async_trait]
 pub trait NodeCallbacks: Send + Sync + 'static {
-    /// Reconciles the node with the state.
+    /// Brings the node, such as its running sessions, in line with the replicated state.
     ///
     /// The cluster calls this after every applied batch, snapshot install and restart, **before** a renewal in that
     /// batch extends the lease. It must not await, and may block only on short locks.
@@ -172,8 +175,8 @@ pub const MAX_LAST_REQUESTS: usize = 100_000;
 pub trait Cluster: Send + Sync + 'static {
     fn node(&self) -> NodeId;
 
-    /// Returns the local state after the last applied batch. It may lag, so authorization must use [`Cluster::barrier`]
-    /// or be decided in apply.
+    /// Returns this node's copy of the replicated state. The copy may lag, so an authorization check must call
+    /// [`Cluster::barrier`] first, or be made by the state machine itself.
     fn state(&self) -> Arc<State>;
 
     /// Watches the applied index. It changes with every batch, after [`NodeCallbacks::reconcile`].
@@ -199,8 +202,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// This takes one round trip on an idle node. Callers that arrive during a round share the next one.
     async fn barrier(&self, deadline: std::time::Duration) -> Result<LogIndex, Unavailable>;
 
-    /// Like [`Cluster::barrier`], for use before a refusal. Rounds that serve only refusals are at least 20 ms apart
-    /// (protocol rule 3.4).
+    /// Like [`Cluster::barrier`], for making sure that the state is current before a login or token is refused. Quorum
+    /// rounds that only such callers need are at least 20 ms apart (protocol rule 3.4).
     async fn refusal_barrier(&self, deadline: std::time::Duration) -> Result<LogIndex, Unavailable> {
         self.barrier(deadline).await
     }
@@ -210,8 +213,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// Installs the node's callbacks, and immediately reconciles with [`StateChange::Everything`]. Call this only once.
     fn set_callbacks(&self, agent: Arc<dyn NodeCallbacks>);
 
-    /// Waits until the cuts up to `index` are effective on `nodes`. Returns the nodes that did not confirm in time
-    /// (protocol rule 3.3).
+    /// Waits until `nodes` have terminated the sessions that log entries up to `index` revoked. Returns the nodes that
+    /// did not confirm this in time (protocol rule 3.3).
     async fn cuts_effective(&self, nodes: &[NodeId], index: LogIndex, deadline: std::time::Duration) -> Vec<NodeId>;
 
     /// Transfers leadership to the voter `to`, or by default to the voter with the longest log. Returns the new leader.
@@ -259,7 +262,8 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Probes a node's sessions (protocol rule 2.5). Returns `None` if the node times out or is unreachable.
+    /// Asks `node` whether these sessions are still alive (protocol rule 2.5). Returns `None` if the node times out or
+    /// is unreachable.
     async fn probe(&self, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<ProbeAnswer>>;
 }
 

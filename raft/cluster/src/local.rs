@@ -21,8 +21,8 @@ use crate::{
 pub struct LocalCluster {
     node: NodeId,
     clock: Arc<dyn Clock>,
-    /// The state, read without a lock as on a real node. The callbacks may take locks under which other threads read
-    /// it.
+    /// The replicated state. As on a real node, reading it takes no lock, because a reader may hold a lock that the
+    /// node's callbacks need.
     state: ArcSwap<State>,
     /// The last applied index. The lock is held while a command is applied.
     last: Mutex<LogIndex>,
@@ -88,8 +88,8 @@ impl LocalCluster {
         }
     }
 
-    /// Renews the lease for as long as the cluster exists. Like a real node it uses a thread, because a slow key
-    /// exchange delays a runtime's timers.
+    /// Spawns a thread that renews the lease for as long as the cluster exists. As on a real node this is not an async
+    /// task, because a slow SSH key exchange delays the runtime's timers.
     pub fn keep_renewed(self: &Arc<Self>) {
         let cluster = Arc::downgrade(self);
         std::thread::spawn(move || {

@@ -61,12 +61,13 @@ pub struct BannedAddress {
     pub reason: String,
 }
 
-/// The bans of one of a node's services.
+/// The list of client addresses that one service of a node (SFTP or the admin API) has banned.
 pub trait BanList: Send + Sync + 'static {
     /// Returns the longest-lasting bans, at most [`MAX_ROWS`].
     fn bans(&self) -> Vec<BannedAddress>;
 
-    /// Clears the penalties of the sources that match the predicate. An IPv6 network is tested by its first address.
+    /// Lifts the bans and penalties of the addresses for which `is_meant` returns `true`. For an IPv6 network,
+    /// `is_meant` is called with the network's first address.
     fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool);
 }
 

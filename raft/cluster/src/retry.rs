@@ -11,7 +11,7 @@ use crate::{Cluster, Lease, SubmitError, SubmitOutcome};
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// A node's command, with the lease that numbers it and its retry policy.
+/// A command that a node submits with retries, with its retry policy and the lease that assigns its sequence number.
 pub struct RetriedCommand<'a> {
     pub lease: &'a Lease,
     pub actor: String,
@@ -31,9 +31,9 @@ impl<'a> RetriedCommand<'a> {
 pub enum RetryPolicy {
     /// Retries for as long as the epoch lasts.
     Endless,
-    /// Gives up after this time, unless an attempt may still be applied.
+    /// Gives up after this time if no attempt can have reached the log. Otherwise retries until the outcome is known.
     UnlessSent(Duration),
-    /// Gives up after this time. The caller must accept either outcome.
+    /// Gives up after this time, even if it is unknown whether the command was applied.
     AtMost(Duration),
 }
 
@@ -48,11 +48,10 @@ pub enum RetryError {
 }
 
 impl dyn Cluster {
-    /// Submits a command with retries, so that it is applied at most once. Calls `numbered` with each number before it
-    /// is proposed.
+    /// Submits a command, and retries it under the same sequence number so that it is applied at most once.
     ///
-    /// Apply refuses a number that is far ahead of the answered ones. The command is then resubmitted under a new
-    /// number.
+    /// If the state machine refuses the number as too far ahead of the node's completed commands, the command gets a
+    /// new number. `numbered` is called with each number before it is proposed.
     ///
     /// Dropping the future abandons the outcome, so a caller that needs it must run this in a task.
     pub async fn submit_with_retry(
@@ -105,7 +104,8 @@ impl dyn Cluster {
     }
 }
 
-/// Marks a command number as answered on drop. The number is never sent again, so later ones must not wait for it.
+/// A guard that records a command's sequence number as answered when dropped. An abandoned number would otherwise stay
+/// pending and eventually block the node's later commands.
 struct NumberGuard<'a> {
     lease: &'a Lease,
     number: u64,

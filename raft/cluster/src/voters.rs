@@ -7,7 +7,8 @@ pub const MAX_VOTERS: usize = 7;
 
 /// Returns the learners to promote in one membership change: one if the number of voters is even, two if it is odd.
 ///
-/// If the two were promoted one at a time, a single voter would lose its quorum when the first of them died in between.
+/// Two are promoted together because a cluster that grows from one voter would otherwise briefly have two, and would
+/// lose its quorum if the new voter died then.
 pub fn promotion<N: Ord + Copy>(voters: usize, ready: &BTreeSet<N>) -> BTreeSet<N> {
     let needed = if voters.is_multiple_of(2) { 1 } else { 2 };
     let possible = voters + needed <= MAX_VOTERS && ready.len() >= needed;
