@@ -1,4 +1,5 @@
-//! [`State::apply`] runs the commands of one log entry in order, and then sweeps a batch of dead epochs' rows.
+//! [`State::apply`] runs the commands of one log entry in order. It then deletes a batch of the rows that nodes left
+//! behind when their leases ended.
 
 mod account;
 mod add_slot;
@@ -75,8 +76,8 @@ impl State {
         scope.finish(replies, most_rows)
     }
 
-    /// Applies an entry without commands, such as a Raft blank or a membership change. It has no timestamp, so its
-    /// sweep uses the time of the last event.
+    /// Applies an entry without commands, such as a Raft blank or a membership change. Such an entry has no timestamp,
+    /// so the cleanup that follows every entry uses the time of the last event.
     pub fn skip(&mut self, index: LogIndex) {
         let (time, wall) = (self.meta.time, self.history.last_wall());
         self.apply(index, &Entry { time, wall, commands: Vec::new() });

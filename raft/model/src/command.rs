@@ -56,7 +56,8 @@ pub struct Envelope {
 pub enum CommandId {
     /// An external caller's request. Its reply is retained in the bounded request table.
     Request(RequestId),
-    /// A node's own command, numbered within its epoch. The node has the replies to all numbers below `answered_below`.
+    /// A node's own command, with a sequence number that is unique under its current lease. The node has received the
+    /// replies to all numbers below `answered_below`.
     Node { node: NodeId, epoch: Epoch, number: u64, answered_below: u64 },
     /// A command that is conditional or idempotent by itself (registration, renewals, expiry, storage adoption).
     Unnumbered,

@@ -13,7 +13,8 @@ pub enum Effect {
     Session(SessionId),
     /// A node's epoch began or ended.
     Node(NodeId),
-    /// The account changed. It may have a recall or a decided waiter, or need a fence or a scan.
+    /// A quota account changed. The node may have to return unused quota, wake a waiting upload, clean up after a dead
+    /// node or start a scan.
     Account(AccountId),
     Storage(StorageName),
     /// Secrets, tokens, settings or administrative records changed.

@@ -111,7 +111,7 @@ pub enum EventKind {
         bytes: u64,
         files: u64,
     },
-    /// A live scan ended without a result. The account stays marked.
+    /// The scan of an account in use ended without a result. The account still needs a scan.
     ScanGivenUp {
         account: AccountId,
         reason: String,
@@ -124,7 +124,7 @@ pub enum EventKind {
         account: AccountId,
         epoch: Epoch,
     },
-    /// An account without users or holders was removed. The files in its folder remain.
+    /// A quota account was removed, because no user or node uses it any more. The files in its folder remain.
     AccountRemoved {
         account: AccountId,
         root: String,

@@ -17,8 +17,8 @@ pub(crate) use self::homes::{FormerHome, FormerHomes};
 use crate::event::EventKind;
 use crate::{Event, LogIndex, State, WallTime};
 
-/// The maximum number of events that one append evicts, from the window and the older changes together. It is more than
-/// one, so that the window can shrink.
+/// The maximum number of old events that appending one event evicts, counting recent events and long-retained
+/// administrative ones together. It is more than one, so that the history can shrink.
 const MAX_EVICTED: usize = 4;
 
 /// The reason why events cannot be read from the requested position.
@@ -43,13 +43,14 @@ pub(crate) struct EventsBefore {
 pub(crate) struct History {
     pub before: EventsBefore,
     pub window: OrdMap<u64, Arc<Event>>,
-    /// The change events that have left the window. `None` below the feature level that retains them.
+    /// The administrative events that are too old for `window` but still retained. `None` until the cluster's feature
+    /// level enables this.
     pub changes: Option<Changes>,
     pub homes: FormerHomes,
 }
 
 impl History {
-    /// Starts retaining change events beyond the window.
+    /// Starts retaining administrative events after they leave the window of recent events.
     pub fn keep_changes(&mut self) {
         let before = self.before;
         self.changes.get_or_insert_with(|| Changes { before, ..Changes::default() });
@@ -131,8 +132,8 @@ impl State {
         self.history.window.get(&number).map(|event| event.hash)
     }
 
-    /// Returns the number of the last evicted change event. Below the feature level that retains changes, returns that
-    /// of the last evicted event.
+    /// Returns the number of the newest administrative event that is no longer retained. If the feature level does not
+    /// retain these separately yet, returns the number of the last evicted event of any kind.
     pub fn changes_compacted_through(&self) -> u64 {
         self.history.changes.as_ref().map_or(self.history.before.number, |changes| changes.before.number)
     }
@@ -152,8 +153,8 @@ impl State {
         Ok(older.chain(window).map(|(_, event)| event))
     }
 
-    /// Returns the number and hash of the last change event up to `number`. A reader that has seen all changes up to
-    /// there resumes from it.
+    /// Returns the number and hash of the last administrative event at or before `number`. This is the resume position
+    /// for a reader that follows only administrative events.
     pub fn last_change_through(&self, number: u64) -> (u64, [u8; 32]) {
         let history = &self.history;
         let mut window = history.window.range(..=number).rev().map(|(_, event)| event);

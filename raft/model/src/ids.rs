@@ -27,7 +27,8 @@ number!(
     NodeId
 );
 number!(
-    /// The log index of a node's registration. It is the fencing token for all of the node's work under one lease.
+    /// The id of one lease of a node, which is the log index of the node's registration. It is the fencing token for
+    /// all work under that lease.
     Epoch
 );
 number!(
@@ -40,7 +41,8 @@ number!(
     WallTime
 );
 number!(
-    /// The id of a quota account. It is the log index of the root's first use, or the next free number.
+    /// The id of a quota account. It is the log index at which the account was created, or the next free number if that
+    /// is taken.
     AccountId
 );
 

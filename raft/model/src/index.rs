@@ -7,12 +7,13 @@ use crate::{
     Account, AccountId, Epoch, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
 };
 
-/// One user's session and slot counts in one epoch. A dead epoch's counts remain until it is swept.
+/// The number of sessions that one user has under one node lease, and the slots (units of `max_sessions`) that they
+/// hold. After the lease ends, the counts remain until its sessions are deleted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SlotCount {
     pub sessions: u32,
     pub slots: u32,
-    /// The slots of sessions that are individually marked as cut.
+    /// The part of `slots` held by sessions that are individually flagged for termination.
     pub marked_slots: u32,
 }
 
@@ -58,7 +59,8 @@ pub struct Indices {
     pub account_users: OrdMap<AccountId, AccountUsers>,
     /// The number of an account's users with each role.
     pub role_users: OrdMap<(AccountId, Name), u32>,
-    /// The roots that are a user's home. `limited_roots` has those with a limited user.
+    /// The quota account of each folder that is a user's home. `limited_roots` is the subset in which a user has a
+    /// quota.
     pub used_roots: OrdMap<Root, AccountId>,
     pub limited_roots: OrdMap<Root, AccountId>,
     /// The records that reference each group, folder and role.

@@ -9,13 +9,14 @@ pub const FEATURE_LEVEL: u32 = 8;
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
 
-/// Removing a credential cuts only the sessions that it opened. All sessions of a user are cut when the owner of its
-/// files changes, or when a new permission path takes precedence over a pattern.
+/// From this level on, removing a credential ends only the sessions that logged in with it. Two more changes end all of
+/// a user's sessions: a new uid or gid, and a new permission path that overrides a wildcard pattern.
 pub const PRECISE_CUTS: u32 = 2;
 /// Administrative changes are retained beyond the event window, and the former homes of users are recorded.
 pub const REMEMBERS: u32 = 2;
 
-/// Requests carry a digest, and their replies are retained by age as well as by count.
+/// From this level on, admin requests carry a digest that detects a reused id, and their replies are retained by age as
+/// well as by count.
 pub const MARKS_REQUESTS: u32 = 3;
 /// The history records lifted bans (`Note::AddressReleased`).
 pub const NOTES_RELEASES: u32 = 3;
@@ -35,12 +36,13 @@ pub const FILESYSTEMS: u32 = 6;
 
 /// A user's files can be moved to another home.
 pub const MOVES: u32 = 7;
-/// A user that an import took over can be restored after any number of later runs.
+/// From this level on, a manually created user that an import overwrote can be restored after any number of later
+/// imports.
 pub const KEEPS_TAKEN_OVER: u32 = 7;
 
-/// The log has a note of each upload that replaces a file.
+/// From this level on, every upload that overwrites a file is recorded in the log.
 pub const REPLACEMENTS: u32 = 8;
-/// Nodes request scans that find the changes of other programs.
+/// From this level on, nodes request quota scans to find files that other programs have changed.
 pub const RECOUNTS: u32 = 8;
 /// An import that disables a user preserves its manual edits.
 pub const KEEPS_EDITS: u32 = 8;

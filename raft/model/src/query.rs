@@ -11,7 +11,7 @@ use crate::index::{Referrer, SessionByAge};
 use crate::level::MARKS_REQUESTS;
 use crate::*;
 
-/// The maximum number of sessions that a refusal lists.
+/// The maximum number of existing sessions that are listed when a login is refused at the session limit.
 const MAX_HOLDERS: usize = 16;
 
 impl State {
@@ -46,7 +46,8 @@ impl State {
     pub fn was_removed(&self, node: NodeId) -> bool {
         node.0 > 0 && node <= self.last_node() && self.node(node).is_none()
     }
-    /// Returns a user. Users that an import has only staged are hidden here, and in the count and the list.
+    /// Returns a user. Users that a running import has not revealed yet are omitted, as in [`State::user_count`] and
+    /// [`State::users_after`].
     pub fn user(&self, username: &Username) -> Option<&Arc<User>> {
         self.users.get(username).filter(|_| self.hidden_by(username).is_none())
     }
@@ -72,7 +73,7 @@ impl State {
     pub fn hashes_of_admins(&self) -> impl ExactSizeIterator<Item = &Option<String>> {
         self.admins.rows().map(|row| &row.spec.password_hash)
     }
-    /// Returns a session, even one whose epoch has ended and that awaits its sweep.
+    /// Returns a session, even if its node's lease has ended and the row only awaits deletion.
     pub fn session(&self, session: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&session)
     }
@@ -162,7 +163,7 @@ impl State {
     pub fn has_forgotten(&self, request: RequestId) -> bool {
         request <= self.meta.request_floor && self.answer_of(request).is_none()
     }
-    /// Returns the ended epochs that still have rows to sweep.
+    /// Returns the ended node leases whose sessions and stored replies are not all deleted yet.
     pub fn dead_epochs(&self) -> impl Iterator<Item = &Arc<DeadEpoch>> {
         self.dead_epochs.rows()
     }
@@ -174,7 +175,8 @@ impl State {
 
     /// Returns the reason why a session must end, or `None` if it may continue.
     ///
-    /// It must end if it is marked, its user's sessions were cut, its user was deleted, or its epoch has ended.
+    /// It must end if it was terminated, alone or with all sessions of its user, if its user was deleted, or if its
+    /// node's lease has ended.
     pub fn session_cut(&self, session: &Session) -> Option<CutReason> {
         if !self.epoch_alive(session.id.node, session.id.epoch) {
             return Some(CutReason::EpochEnded);
@@ -266,10 +268,11 @@ impl State {
         self.user_slots(username).map(|(_, _, count)| count.slots).sum()
     }
 
-    /// Returns the nodes with unclosed sessions that `User::sessions_cut_through` has cut.
+    /// Returns the nodes that have yet to close sessions of the user that were terminated through
+    /// `User::sessions_cut_through`.
     ///
-    /// Checking each node's oldest session is enough. The result goes into replicated replies, so this function's
-    /// behaviour must never change.
+    /// That field ends all sessions up to a log index, so checking each node's oldest session is enough. The result
+    /// goes into replicated replies, so this function's behaviour must never change.
     pub(crate) fn nodes_with_cuts(&self, username: &Username) -> Vec<NodeId> {
         let with_cuts =
             self.user_slots(username).filter(|(node, epoch, _)| self.oldest_is_cut(username, *node, *epoch));
@@ -280,9 +283,9 @@ impl State {
         self.by_age(username, node, epoch).next().is_some_and(|oldest| self.session_mark(oldest).is_some())
     }
 
-    /// Returns the nodes that may not yet enforce a revocation for this user, by any command.
+    /// Returns the nodes that may not yet enforce an earlier reduction of this user's access or quota.
     ///
-    /// These nodes have cut sessions that are not closed, or have not answered the recall of a lowered limit.
+    /// These nodes have yet to close terminated sessions, or to return their unused quota after a limit was lowered.
     pub fn nodes_to_confirm(&self, username: &Username) -> BTreeSet<NodeId> {
         let is_cut = |(node, epoch, count): &(_, _, SlotCount)| {
             count.marked_slots > 0 || self.oldest_is_cut(username, *node, *epoch)
@@ -306,7 +309,8 @@ impl State {
 }
 
 impl User {
-    /// Returns the cut reason if `sessions_cut_through` covers a session opened at `opened_index`.
+    /// Returns the reason why a session opened at `opened_index` must end, if all of the user's sessions were
+    /// terminated at or after that index.
     pub fn cuts(&self, opened_index: LogIndex) -> Option<CutReason> {
         let cut = opened_index <= self.sessions_cut_through;
         cut.then(|| self.cut_reason.unwrap_or(CutReason::UserChanged))

@@ -29,7 +29,7 @@ pub enum CommandOutput {
     /// There was nothing to do. The state was already as requested, or a later entry superseded the leader's command.
     Nothing,
     Account(AccountOutput),
-    /// An import refused this user, after staging those before it.
+    /// An import could not create this user. The users before it in the batch were created, in hidden form.
     StagedUpTo {
         username: Username,
         why: String,
@@ -46,7 +46,8 @@ pub enum AccountOutput {
         limits: Limits,
         amount: Amount,
     },
-    /// The need does not fit yet. The outcome will appear in the account's waiter with this command's number.
+    /// The requested quota is not available yet. The outcome will appear in `Account::waiters`, under this command's
+    /// number.
     Waiting,
     Settled,
     ScanBegun {
@@ -57,7 +58,7 @@ pub enum AccountOutput {
     },
 }
 
-/// A session whose slots block another login.
+/// An existing session that is listed when a login is refused at the user's session limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotHolder {
     pub session: SessionId,
@@ -176,7 +177,8 @@ pub enum ImportRefusal {
 }
 
 impl Refusal {
-    /// Returns whether the command certainly had no effect. That is unknown only if its reply may have been evicted.
+    /// Returns whether the command certainly had no effect. Returns `false` if an earlier attempt may have been applied
+    /// and its reply is no longer stored.
     pub fn is_definite(&self) -> bool {
         !matches!(self, Refusal::RequestExpired | Refusal::NumberForgotten { .. })
     }

@@ -11,14 +11,14 @@ use crate::*;
 impl State {
     /// Returns the initial state of a new cluster that is restored from this one.
     ///
-    /// Nodes, sessions, dead epochs, node commands, moves and storage claims are dropped. Outstanding grants count as
-    /// used. Every account becomes marked and uncertain, because files may have changed since the save. So a limited
-    /// account accepts no upload before its scan.
+    /// Nodes with their leases and stored replies, sessions, moves and storage registrations are dropped. Reserved
+    /// quota counts as used. Every account needs a scan, because files may have changed since the save. An account with
+    /// a limit accepts no upload until then.
     ///
-    /// `secrets` holds the resealed secrets by name. All others are dropped.
+    /// `secrets` holds the re-encrypted secrets by name. All others are dropped.
     ///
-    /// `first` is the new cluster's first node, and is added in an entry of its own. Indices continue from the saved
-    /// one, so no epoch, incarnation or account id is reused. Fails if `first` is invalid.
+    /// `first` is the new cluster's first node, and is added in an entry of its own. Log indices continue from the
+    /// saved one, so no id derived from an index is reused. Fails if `first` is invalid.
     pub fn restored(
         &self,
         cluster_id: &str,
@@ -59,7 +59,8 @@ impl State {
     }
 }
 
-/// Returns the account without holders or waiters, and in need of a scan.
+/// Returns a copy of the account for a restored cluster. Reserved quota counts as used, waiting requests are dropped,
+/// and a scan is required.
 fn closed(row: &Account, index: LogIndex, wall: WallTime) -> Account {
     Account {
         used: row.taken(),

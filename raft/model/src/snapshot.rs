@@ -24,7 +24,7 @@ const HEADER: u8 = 0;
 const EVENTS: u8 = 12;
 /// The section with the last evicted change event. It exists from the feature level that retains changes.
 const CHANGES_BEFORE: u8 = 17;
-/// The section with the change events that have left the window.
+/// The number of the section with the administrative events that are retained beyond the window of recent events.
 const CHANGES: u8 = 18;
 /// The section with users' former homes.
 pub(crate) const HOMES: u8 = 19;
@@ -48,8 +48,8 @@ struct Header {
     meta: Meta,
     settings: Option<Settings>,
     events_before: EventsBefore,
-    /// The row count of each section. The first version left no slot for moves, so a non-zero count of them follows the
-    /// header.
+    /// The row count of each section. The array has no room for the table of moves, which was added later, so that
+    /// count is appended after the header unless it is zero.
     rows: [u64; SECTIONS],
 }
 

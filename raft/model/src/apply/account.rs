@@ -2,8 +2,8 @@
 //!
 //! Each command has a module, and `decide` handles the uploads that wait for quota.
 //!
-//! At each grant, usage + outstanding grants + the possible spending of dead epochs stays within the user's limit. The
-//! end of an epoch changes nothing here. Its grants remain in its holder row, so they stay charged.
+//! A node reserves quota (a grant) before it writes. A grant is issued only if the usage plus all reservations stays
+//! within the user's limit. The reservations of a node that lost its lease still count, because it may have used them.
 
 mod answer;
 mod confirm;

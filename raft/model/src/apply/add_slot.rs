@@ -1,10 +1,10 @@
-//! Takes a slot for an additional file-transfer channel of a session (protocol rule 2.2).
+//! Counts a connection's additional file-transfer channel against the user's `max_sessions` (protocol rule 2.2).
 
 use super::{Scope, open_session};
 use crate::command::AddSlot;
 use crate::{CommandId, CommandOutput, Effect, Refusal, Reply, Session, User};
 
-/// The maximum number of slots of one connection.
+/// The maximum number of slots (units of a user's `max_sessions`) that one connection may hold.
 const MAX_SLOTS: u32 = 1_024;
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AddSlot) -> Reply {

@@ -1,4 +1,5 @@
-//! Registers a storage, and chooses the one node that writes its marker (protocol rule 8.1).
+//! Registers a storage, and chooses the one node that writes the marker file which ties the storage to this cluster
+//! (protocol rule 8.1).
 
 use super::{Scope, validate};
 use crate::command::AdoptStorage;

@@ -1,4 +1,5 @@
-//! The shared part of updating and replacing a user. It decides which sessions the change cuts (protocol rule 3.1).
+//! The code shared by updating and replacing a user. It decides which sessions the change terminates (protocol rule
+//! 3.1).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,8 +60,10 @@ fn changed(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> User {
     after
 }
 
-/// Cuts the sessions that lose access through the change. Returns the nodes of the sessions that were marked
-/// individually. [`answer`] finds those cut by `User::sessions_cut_through`.
+/// Terminates the sessions that lose access through a change of their user, and returns their nodes.
+///
+/// Returns an empty set if all sessions are terminated at once through `User::sessions_cut_through`. [`answer`] finds
+/// the nodes in that case.
 fn cut(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
     let level = scope.state.feature_level();
     if let Some(reason) = narrowing::reason(before, after, scope.wall, level) {
@@ -90,8 +93,11 @@ pub(super) fn cut_all(scope: &mut Scope<'_>, after: &mut User, reason: CutReason
     after.cut_reason = Some(reason);
 }
 
-/// Builds the reply, adding every node with sessions cut by `User::sessions_cut_through`. Cuts by earlier commands
-/// count too, because a caller that repeats a change wants to know that those sessions are gone.
+/// Builds the reply to a user change, with the nodes that must confirm it: `nodes`, plus those that still have sessions
+/// terminated through `User::sessions_cut_through`.
+///
+/// Sessions that earlier commands terminated count too, because a caller that repeats a change wants to know that they
+/// are gone.
 fn answer(scope: &Scope<'_>, user: &User, mut nodes: BTreeSet<NodeId>) -> CommandOutput {
     nodes.extend(scope.state.nodes_with_cuts(&user.username));
     if nodes.is_empty() {

@@ -1,4 +1,5 @@
-//! Releases all slots of a connection. A close that arrives before its open is remembered (protocol rule 2.4).
+//! Closes a session, so that it no longer counts against the user's limit. If the close reaches the log before the
+//! session's `OpenSession`, that command is refused later (protocol rule 2.4).
 
 use super::{Scope, account, validate};
 use crate::command::CloseSession;
@@ -40,7 +41,8 @@ fn closed(scope: &mut Scope<'_>, row: &Session, command: &CloseSession) {
     scope.effect(Effect::Session(row.id));
 }
 
-/// Stores a refusal under the open's number, unless that number is already answered.
+/// Handles a close that overtook its `OpenSession` command, by storing a refusal as that command's reply. Does nothing
+/// if the command was already answered.
 fn remember(scope: &mut Scope<'_>, command: &CloseSession) {
     let session = command.session;
     #[cfg(feature = "planted-bugs")]

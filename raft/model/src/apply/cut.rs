@@ -1,4 +1,5 @@
-//! Cuts sessions, by marking each one or by raising `User::sessions_cut_through` for all of a user's.
+//! Forcibly ends (cuts) sessions. It either flags each session, or raises `User::sessions_cut_through` to end all
+//! sessions of a user at once.
 //!
 //! A cut is never undone (protocol rule 3.1).
 
@@ -10,11 +11,11 @@ use super::narrowing::RevokedCredentials;
 use crate::event::EventKind;
 use crate::{CutReason, Effect, NodeId, Session, User, Username};
 
-/// The maximum number of sessions that one command marks or reports individually. Beyond it, all of the user's sessions
-/// are cut together. Each mark costs up to five rows, and a command may touch 2,000.
+/// The maximum number of sessions that one command terminates or reports one by one. Beyond it, all of the user's
+/// sessions are terminated at once. Each session costs up to five rows, and a command may touch 2,000.
 const MAX_MARKS: usize = 360;
 
-/// Marks one session as cut.
+/// Flags one session for termination, and emits its event.
 pub(super) fn mark(scope: &mut Scope<'_>, row: &Session, reason: CutReason) {
     scope.put(Session { cut: Some(reason), ..row.clone() });
     report(scope, row, reason);
@@ -25,8 +26,8 @@ fn report(scope: &mut Scope<'_>, row: &Session, reason: CutReason) {
     scope.effect(Effect::Session(row.id));
 }
 
-/// Emits a cut event for each of a user's uncut sessions, unless there are too many. Call this **before** the user's
-/// row is changed or removed.
+/// Emits a `SessionCut` event for each session of the user that is not terminated yet, unless there are too many. Call
+/// this **before** the user's row is changed or removed.
 pub(super) fn report_all(scope: &mut Scope<'_>, username: &Username, reason: CutReason) {
     let Some(sessions) = few_uncut(scope, username) else { return };
     for row in sessions {
@@ -34,7 +35,7 @@ pub(super) fn report_all(scope: &mut Scope<'_>, username: &Username, reason: Cut
     }
 }
 
-/// Returns the user's uncut sessions, newest first, or `None` if there are too many to examine.
+/// Returns the user's sessions that are not terminated yet, newest first, or `None` if there are too many to examine.
 fn few_uncut(scope: &mut Scope<'_>, username: &Username) -> Option<Vec<Arc<Session>>> {
     let count: u32 = scope.state.user_slots(username).map(|(_, _, count)| count.sessions).sum();
     if count as usize > MAX_MARKS || !scope.heavy_allowed() {
@@ -51,7 +52,7 @@ pub(super) enum Surplus {
     None,
     /// These sessions, newest first.
     Sessions(Vec<Arc<Session>>),
-    /// All of the user's sessions, because there are too many to mark.
+    /// All of the user's sessions, because there are too many to terminate one by one.
     All,
 }
 
@@ -90,7 +91,7 @@ fn of_newest(uncut: impl Iterator<Item = Arc<Session>>, over: u32) -> Surplus {
     if rows.is_empty() { Surplus::None } else { Surplus::Sessions(rows) }
 }
 
-/// Marks these sessions as cut, and returns their nodes.
+/// Flags these sessions for termination, and returns their nodes.
 pub(super) fn mark_all(scope: &mut Scope<'_>, rows: &[Arc<Session>], reason: CutReason) -> BTreeSet<NodeId> {
     for row in rows {
         mark(scope, row, reason);

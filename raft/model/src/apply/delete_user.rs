@@ -1,4 +1,4 @@
-//! Deletes a user. The absence of the row cuts the user's sessions. Stored files remain.
+//! Deletes a user, but not the user's files. Sessions whose user no longer exists count as terminated.
 
 use super::{Scope, account, change_user, cut, moves, root};
 use crate::command::DeleteUser;

@@ -20,7 +20,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Expire) -> Reply {
     Ok(CommandOutput::Revision(scope.index))
 }
 
-/// Records the end of an epoch. The caller's update of the node's row frees the slots. Session rows are swept later.
+/// Records that a node's lease has ended. Its sessions stop counting against users' limits once the caller updates the
+/// node's row. Their own rows are deleted later.
 pub(super) fn end_epoch(scope: &mut Scope<'_>, row: &Node, end: EpochEnd) {
     scope.put(DeadEpoch { epoch: row.last_epoch, node: row.id, end });
     scope.event(EventKind::NodeDown { node: row.id, epoch: row.last_epoch });

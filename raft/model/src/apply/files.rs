@@ -1,4 +1,4 @@
-//! Appends file events to the history, and assigns each pending action one live runner (protocol section 12).
+//! Appends file events to the history, and assigns each pending hook call to one live node (protocol section 12).
 
 use super::Scope;
 use crate::command::{FilesCommand, MAX_FILE_EVENTS, MAX_PENDING_ACTIONS};

@@ -1,8 +1,11 @@
-//! Applies the steps of an import run: begin, stage new users, show them, change existing users, and finish or undo.
+//! Applies the steps of a user import: begin, create hidden users, reveal them, change existing users, and finish or
+//! undo.
 //!
-//! New users are staged in the real table, and `State::user` hides them until one entry shows them all. Each step is
-//! conditional, so a restarted import sends all steps again. A user's `Origin` retains the former record, so an undo
-//! needs no file. It also has a keyed digest of the source's password, so an upgraded hash does not count as a change.
+//! New users are written to the real table, but `State::user` hides them until one log entry reveals them all. Steps
+//! are safe to repeat, so a restarted import sends all of them again.
+//!
+//! Each user's `Origin` retains the previous record, so an undo needs no file. It also holds a keyed digest of the
+//! imported password, so that a later import does not mistake an upgraded hash for a password change.
 
 mod change;
 mod preview;
@@ -15,7 +18,8 @@ use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep};
 use crate::event::{EventKind, RunTransition};
 use crate::{CommandOutput, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
 
-/// The maximum number of sources. Each has a secret, and one command must reseal all of the cluster's secrets.
+/// The maximum number of import sources. Each adds a secret, and all of the cluster's secrets must fit into the one
+/// command that re-encrypts them.
 const MAX_SOURCES: usize = super::MAX_SECRETS / 2;
 
 pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {

@@ -1,4 +1,4 @@
-//! Cuts a session at an administrator's request. Its slots are released only when it closes.
+//! Terminates a session at an administrator's request. It counts against the user's limit until its node closes it.
 
 use super::{Scope, cut};
 use crate::command::KillSession;

@@ -1,4 +1,5 @@
-//! Applies administrators' commands for moves, and keeps other users out of a move's homes (protocol section 15).
+//! Applies administrators' commands to move a user's files to another home, and keeps other users out of both homes
+//! (protocol section 15).
 
 mod begin;
 mod run;
@@ -46,8 +47,8 @@ fn unlocked(row: Move) -> Move {
     Move { stage: if row.is_before_switch() { MoveStage::Copying } else { row.stage }, ..row }
 }
 
-/// Recalls the runner, which stays assigned until it releases the move. Otherwise it could write concurrently with its
-/// successor, because no fence stops a live lease.
+/// Asks the node that works on the move to stop. The node stays assigned until it releases the move, because nothing
+/// else would keep it from writing concurrently with its successor while its lease lasts.
 fn recalled(row: Move) -> Move {
     Move { runner: row.runner.map(|runner| Runner { is_recalled: true, ..runner }), ..unlocked(row) }
 }
@@ -66,7 +67,8 @@ fn cancelled(mut row: Move, keeps_files: bool) -> Result<Move, Refusal> {
     Ok(resumed(row, None))
 }
 
-/// Cancels a deleted user's move if it has not switched yet. The old files remain, like those of any deleted user.
+/// Cancels the move of a deleted user's files, unless the user already had the new home. The old files remain, like
+/// those of any deleted user.
 pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
     if open(scope, username).is_ok_and(|row| row.is_before_switch()) {
         let cancel = MoveCommand { username: username.clone(), step: MoveStep::Cancel { keeps_files: false } };
@@ -74,8 +76,8 @@ pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
     }
 }
 
-/// Checks that a moving user stays in its home, and that other users stay out of the move's homes. `before` is the
-/// user's current row.
+/// Refuses a home that conflicts with a running move of files. The moved user's home may not be changed, and other
+/// users must stay out of the source and target folders. `before` is the user's current row.
 pub(super) fn check_home(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
     let is_near = |root: &Root| {
         spec.home == *root

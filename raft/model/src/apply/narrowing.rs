@@ -5,7 +5,8 @@ use crate::record::session::key_text;
 use crate::rights::{Permissions, has_patterns};
 use crate::{CutReason, Permission, Status, User, WallTime};
 
-/// Returns whether the change affects logins. If so, an open that was verified against the old row is refused.
+/// Returns whether the change touches a field that logins depend on. If so, a login in progress that was verified
+/// against the old record is refused.
 pub(super) fn concerns_logins(before: &User, after: &User) -> bool {
     before.status != after.status
         || before.expiration_date != after.expiration_date
@@ -102,10 +103,10 @@ fn narrows_permissions(before: &Permissions, after: &Permissions, feature_level:
     before.keys().chain(after.keys()).any(|path| bits(effective(before, path)) & !bits(effective(after, path)) != 0)
 }
 
-/// A conservative form of [`narrows_permissions`] for entries with patterns.
+/// Returns whether any path may lose a permission, for permission maps that contain wildcard patterns.
 ///
-/// It does not work out which entries overlap. A new entry must allow everything that any old entry did, and every
-/// remaining entry must allow everything that a removed one did.
+/// The check is conservative, and does not work out which patterns overlap. It returns `false` only if each new entry
+/// allows everything that any old entry did, and each remaining entry everything that a removed entry did.
 fn may_narrow(before: &Permissions, after: &Permissions) -> bool {
     let any = before.values().fold(0, |any, list| any | bits(list));
     let all = after.values().fold(u32::MAX, |all, list| all & bits(list));

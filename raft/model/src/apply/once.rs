@@ -8,13 +8,13 @@ use crate::{
 
 /// How far a request id's timestamp may be ahead of the entry's wall clock.
 const MAX_AHEAD_MS: u64 = 5 * 60 * 1_000;
-/// How many command numbers above its floor a node may have in use.
+/// How far a node's command number may be ahead of `Node::floor`, the number up to which the node has all replies.
 pub(crate) const NUMBER_WINDOW: u64 = 4_096;
-/// The maximum number of replies at or below the floor that one command removes. It is more than one, so that a backlog
-/// shrinks.
+/// The maximum number of stored replies that one command deletes after their node has received them. It is more than
+/// one, so that a backlog shrinks.
 const MAX_CLEARED: usize = 64;
-/// How long request replies are retained even beyond the window, by the time in their ids. [`MAX_ANSWERED`] still
-/// applies.
+/// How long the reply to a request is retained even if there are more than `Settings::request_window` replies. The age
+/// is taken from the request id's timestamp. [`MAX_ANSWERED`] still applies.
 const ANSWERED_MS: u64 = 10 * 60 * 1_000;
 /// The maximum number of retained request replies. At 250 bytes each, they take 64 MB.
 pub(crate) const MAX_ANSWERED: u64 = 250_000;

@@ -48,10 +48,10 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     Ok(user)
 }
 
-/// Returns whether the credential was verified against another version of the user.
+/// Returns whether the user has changed since the login's credential was verified.
 ///
-/// A user changed in the current entry counts as another version. No node has seen it, and `User::sessions_cut_through`
-/// could not distinguish opens before the change from opens after it.
+/// A change in the current log entry always counts. No node can have seen it, and `User::sessions_cut_through`, a log
+/// index, could not tell sessions opened before it from those opened after it.
 fn is_stale(user: &User, command: &OpenSession, index: u64) -> bool {
     user.incarnation != command.incarnation
         || user.credential_revision != command.credential_revision
@@ -60,7 +60,7 @@ fn is_stale(user: &User, command: &OpenSession, index: u64) -> bool {
         || user.sessions_cut_through == index
 }
 
-/// Checks that one more slot fits the user's limit.
+/// Checks that the user's `max_sessions` allows one more session or channel.
 pub(super) fn check_session_limit(state: &State, user: &User) -> Result<(), Refusal> {
     if user.max_sessions == 0 {
         return Ok(());
@@ -102,7 +102,8 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
     scope.effect(Effect::Session(id));
 }
 
-/// Emits an event for a refusal that matters to administrators. A refusal that makes the node verify again gets none.
+/// Returns `refusal`, after emitting an event if the user is disabled, expired or at the session limit. Other refusals,
+/// such as those that only make the node verify the login again, emit none.
 fn refused(scope: &mut Scope<'_>, command: &OpenSession, refusal: Refusal) -> Refusal {
     let reason = match &refusal {
         Refusal::SessionLimitReached { .. } | Refusal::UserDisabled { .. } | Refusal::UserExpired { .. } => {

@@ -1,4 +1,4 @@
-//! Gives a node's process a new epoch, and ends the previous one (protocol rule 1.5).
+//! Gives a node's process a new lease (a new epoch), and ends the node's previous lease (protocol rule 1.5).
 
 use super::{Scope, expire, validate};
 use crate::command::RegisterNode;

@@ -1,4 +1,5 @@
-//! Stores secrets resealed under a new cluster key: either all of the cluster's own, or a batch of users' secrets.
+//! Stores secrets that were re-encrypted with a new cluster key. One command holds either all cluster-wide secrets, or
+//! a batch of users' storage secrets.
 
 use super::{Scope, validate};
 use crate::command::ResealSecrets;

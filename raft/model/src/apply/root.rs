@@ -1,7 +1,7 @@
-//! The rules for nested homes, and the mapping from roots to accounts (protocol rule 4.1).
+//! The rules for nested home folders (roots), and the mapping from homes to quota accounts (protocol rule 4.1).
 //!
-//! No root lies inside the root of a limited account. A root may contain one only if its users are read-only. So a
-//! limited account is charged for everything that users store in it.
+//! No home may lie inside a home that has a quota. A home may contain one that has a quota only if the outer home's
+//! users are read-only. So no user can write into a folder without being charged to its quota.
 
 use imbl::OrdMap;
 
@@ -53,10 +53,11 @@ fn others(state: &State, before: Option<&User>, account: AccountId) -> AccountUs
     count
 }
 
-/// Returns the roots above `root`, and the first few used and limited roots below it.
+/// Returns the homes that contain `root`, and a sample of the homes inside it: up to two of any kind and up to two with
+/// a quota.
 ///
-/// A few are enough. Any used root conflicts with a limited account above it, and one limited root decides the reverse
-/// case.
+/// The sample is enough to find a conflict. If `root` has a quota, any home inside it conflicts. Otherwise only a home
+/// with a quota can.
 fn overlapping<'a>(state: &'a State, root: &'a Root) -> impl Iterator<Item = (Root, AccountId)> + 'a {
     let above = root.ancestors().filter_map(|above| {
         let account = *state.indices.accounts_by_root.get(&above)?;
@@ -155,7 +156,7 @@ fn check_leftover_files(
     }
 }
 
-/// Returns whether a node may still store data in `home` or below it.
+/// Returns whether a node may still be writing to `home` or a folder inside it.
 fn is_written(state: &State, home: &Root) -> bool {
     let inside = inside(&state.indices.accounts_by_root, home).map(|(_, account)| account);
     let accounts = state.indices.accounts_by_root.get(home).into_iter().chain(inside);
@@ -171,7 +172,7 @@ pub(super) fn record_former_home(scope: &mut Scope<'_>, user: &User) {
     }
 }
 
-/// Removes the keys of a user's own storage, when the user leaves that home.
+/// Deletes the credentials of a user's own storage, when the user's home is no longer there.
 pub(super) fn forget_filesystem(scope: &mut Scope<'_>, user: &User) {
     if let Some(secret) = scope.state.filesystem(&user.username).cloned() {
         scope.remove::<crate::SealedSecret>(&secret.name);

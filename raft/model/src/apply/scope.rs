@@ -6,8 +6,8 @@ use crate::event::EventKind;
 use crate::table::{self, Meter, Row};
 use crate::{ApplyOutput, Effect, Entry, Event, LogIndex, LogTime, Reply, Settings, State, WallTime};
 
-/// The number of touched rows from which an entry's commands take the cheap path. They cut all of a user's sessions
-/// together instead of marking each.
+/// Once a log entry has touched this many rows, its remaining commands save work by terminating all of a user's
+/// sessions at once instead of one by one.
 const HEAVY_ROWS: u64 = 12_000;
 
 pub(super) struct Scope<'a> {

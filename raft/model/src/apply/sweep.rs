@@ -1,6 +1,6 @@
-//! Removes the rows of dead epochs, in one bounded batch after each entry.
+//! Deletes the sessions and stored replies of node leases that have ended, in one bounded batch after each log entry.
 //!
-//! This is only cleanup. The rows lost their meaning when the epoch ended.
+//! This is only cleanup. The rows have had no effect since the lease ended.
 
 use super::{Scope, account, once};
 use crate::event::EventKind;

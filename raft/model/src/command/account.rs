@@ -1,4 +1,4 @@
-//! Account commands: grants, settlements, recalls, credits, fences and scans (protocol sections 4 to 7).
+//! Commands that reserve and return quota, report usage, and recount an account's files (protocol sections 4 to 7).
 
 use serde::{Deserialize, Serialize};
 
@@ -29,8 +29,8 @@ pub enum AccountCommand {
     /// An administrator's request for a scan.
     WantScan {
         account: AccountId,
-        /// Skips the wait for dead epochs' processes that may still write. Their in-place writes during the scan are
-        /// not counted.
+        /// Starts the scan even if a node that lost its lease may still be writing. Such writes to existing files
+        /// during the scan are not counted.
         force: bool,
     },
     /// A command about an upload. `session` is the session's number in the sender's epoch.
@@ -38,7 +38,8 @@ pub enum AccountCommand {
         session: u64,
         command: super::UploadCommand,
     },
-    /// Removes the account's expired upload notes. The scan that follows removes their files.
+    /// Forgets the account's interrupted uploads that were not resumed in time. The scan that follows deletes their
+    /// partial files.
     ExpireUploads(AccountId),
     /// A node's request for a scan that does not wait until the account is idle (protocol rule 7.4).
     Recount {
@@ -56,52 +57,55 @@ pub enum RecountCause {
     Schedule,
 }
 
-/// Requests quota (protocol rule 4.2).
+/// A node's request to reserve quota (protocol rule 4.2).
 ///
-/// If `need` does not fit, the request becomes a waiter. With a zero `need` it never waits, and gets the available part
-/// of `ahead`.
+/// If `need` does not fit, the request waits in the account's queue. If `need` is zero, it never waits, and gets as
+/// much of `ahead` as is available.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Grant {
     pub account: AccountId,
     pub username: Username,
-    /// The user's creation index. That user's current limits apply.
+    /// The log index at which the user was created. It identifies the user whose current limits apply.
     pub incarnation: LogIndex,
     pub need: Amount,
     /// The quota wanted beyond `need`. Apply grants less when quota is short, and none while an upload waits.
     pub ahead: Amount,
     /// The quota that the upload already holds.
     pub holds: Amount,
-    /// `None` while the upload holds no quota or its session's buffer is full.
+    /// The upload's age, which sets its priority when quota is short. `None`, the lowest priority, while the upload
+    /// holds no quota or its session's buffer is full.
     pub order: Option<UploadOrder>,
 }
 
-/// One account's part of a settlement. All amounts are deltas since the previous settlement.
+/// A node's usage report (settlement) for one account. All amounts are changes since its previous report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AccountSettlement {
     pub account: AccountId,
-    /// The holder's `since`. A settlement for an earlier holder changes no count and marks the account.
+    /// The `Holder::since` of the node's record in the account. If it no longer matches, the report is stale and only
+    /// flags the account for a scan.
     pub since: LogIndex,
-    /// Grants spent on published files, by the grant's limits. They turn from outstanding into used.
+    /// Reserved quota that stored files now use, grouped by the limits under which it was reserved.
     pub spent: Vec<(Limits, Amount)>,
     /// Unspent grants that return to the account.
     pub returned: Vec<(Limits, Amount)>,
     /// Usage stored without a grant, in an account without a limit.
     pub reported: Amount,
     pub credits: Vec<CreditItem>,
-    /// The node has now settled every credit that it measured before it applied this index.
+    /// With this report, the node has reported every removed file whose size it read before it applied this log index.
     pub settled_through: LogIndex,
-    /// Marks the account for an over-count that cannot be credited, such as an in-place shrink or an unmeasured
-    /// capture.
+    /// Flags the account for a scan, because space was freed that the node cannot refund. For example, a file was
+    /// truncated, or removed without its size being read.
     pub mark: bool,
-    /// Whether a file or folder was renamed, shrunk in place, or removed while open on this node since the previous
-    /// settlement. A concurrent walk may have missed stored data.
+    /// Whether this node renamed a file or folder, truncated a file or removed an open file since its previous report.
+    /// A concurrent scan may then have missed stored data.
     pub disturbed: bool,
-    /// The numbers of the `Grant` commands whose outcome the node has handled. A refused one is listed only after its
-    /// quota was returned.
+    /// The numbers of the `Grant` commands whose outcome the node has handled, so that the account can forget them. A
+    /// refused request is listed only after its upload has returned its quota.
     pub seen: Vec<u64>,
 }
 
-/// A removed or replaced file that was captured, synced and measured (protocol rule 6.1).
+/// The quota refund for one removed or replaced file. The node has moved the file to its staging folder, synced that
+/// change and read the file's size (protocol rule 6.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct CreditItem {
     pub amount: Amount,
@@ -117,13 +121,13 @@ pub struct Settle {
 }
 
 pub const MAX_SETTLED_ACCOUNTS: usize = 128;
-/// The maximum number of credits per account in one command.
+/// The maximum number of removed files that one command may report for an account.
 pub const MAX_CREDITS: usize = 512;
-/// The maximum number of uploads in one recall answer. A node with more sums up the youngest.
+/// The maximum number of uploads listed in one [`RecallAnswer`]. A node with more merges the youngest into one item.
 pub const MAX_LISTED_UPLOADS: usize = 512;
 
-/// A node's answer to a recall. It settles, returns all unspent grants and lists the unpublished uploads (protocol rule
-/// 5.1).
+/// A node's answer to the request to return unused quota (a recall). It reports the node's usage, returns all unused
+/// reservations and lists the unfinished uploads (protocol rule 5.1).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RecallAnswer {
     pub settlement: AccountSettlement,
@@ -132,8 +136,8 @@ pub struct RecallAnswer {
     pub uploads: Vec<OpenUpload>,
 }
 
-/// A node's update about one of its waiters. It also makes apply re-evaluate all waiters, as is needed after an epoch
-/// ends.
+/// A node's update to one of its waiting quota requests. It also causes all waiting requests of the account to be
+/// re-evaluated, which is needed after a node loses its lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WaiterUpdate {
     pub account: AccountId,
@@ -141,37 +145,40 @@ pub struct WaiterUpdate {
     pub number: u64,
     /// The 10 s wait has expired.
     pub time_over: bool,
-    /// The session's buffer is full, so the upload counts as the youngest from now on.
+    /// The session's buffer is full, so from now on the upload has the lowest priority for quota.
     pub buffer_full: bool,
     /// The request is abandoned, so the waiter is removed.
     pub gone: bool,
 }
 
-/// A node's confirmation that it now spends only grants, and has reported all other usage (protocol rule 4.4).
+/// A node's confirmation that it enforces a newly set quota limit. It has reported its earlier writes, and now reserves
+/// quota before it writes (protocol rule 4.4).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ConfirmLimited {
     pub settlement: AccountSettlement,
     /// The account's `limited_since` that this confirms.
     pub limited_since: LogIndex,
-    /// The amount that unpublished uploads wrote without a grant. It becomes an outstanding grant.
+    /// The amount that unfinished uploads wrote before the limit was set. It becomes quota reserved by the node.
     pub held: Amount,
 }
 
-/// The final settlement of a process that outlived its lease. All its jobs have returned, and its staged files are
-/// removed (protocol rule 7.1).
+/// The final usage report of a process that lost its lease but is still running. All its file operations have ended,
+/// and its unfinished uploads are deleted (protocol rule 7.1).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SettleDead {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
     pub since: LogIndex,
-    /// All usage that the holder ever published or reported. Apply subtracts the earlier settlements.
+    /// The total usage that the node added to the account, including the part that it has already reported. That part
+    /// is not counted again.
     pub total: Amount,
     pub credits: Vec<CreditItem>,
     pub mark: bool,
 }
 
-/// Reports that a dead epoch's staging folder is permanently removed (protocol rule 8.5).
+/// Reports that the staging folder of an ended lease is permanently removed, so that its node cannot complete an upload
+/// (protocol rule 8.5).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FenceReport {
     pub account: AccountId,
@@ -179,12 +186,12 @@ pub struct FenceReport {
     pub epoch: Epoch,
 }
 
-/// Reports the usage that a root had before its first use. Only the first report counts.
+/// Reports the size of the files that were in a home folder before its first use. Only the first report counts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RootInspection {
     pub account: AccountId,
     pub found: Amount,
-    /// The files were not counted, because the account has no limit. It needs a scan.
+    /// The folder has files, but they were not counted because the account has no limit. A later scan must count them.
     pub uncounted: bool,
 }
 
@@ -194,14 +201,15 @@ pub struct ScanBegin {
     pub account: AccountId,
     pub node: NodeId,
     pub epoch: Epoch,
-    /// Skips the wait until each dead epoch's process has settled or is known to be gone.
+    /// Starts the scan even if a node that lost its lease may still be writing.
     pub force: bool,
-    /// Allows the account to be in use. Its nodes confirm before the walk and report after it (protocol rule 7.3).
+    /// Lets sessions use the account during the scan. Their nodes then report their usage before and after the
+    /// directory walk (protocol rule 7.3).
     pub live: bool,
 }
 
-/// A node's settlement for a live scan. It either confirms the scan, or reports all usage stored since the
-/// confirmation.
+/// A node's usage report during the scan of an account that is in use. The node sends one to confirm the scan's start,
+/// and another after the directory walk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanSettlement {
     /// Index of the `ScanBegin`.
@@ -209,8 +217,8 @@ pub struct ScanSettlement {
     pub settlement: AccountSettlement,
 }
 
-/// Reports a live scan's walk. It began after the barrier, and covered staging, the tree and staging again, in that
-/// order.
+/// Reports the totals of the directory walk in an account that is in use. The walk began after all nodes confirmed the
+/// scan. It covered the staging folders, the home folder and the staging folders again, in that order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanWalked {
     pub account: AccountId,

@@ -1,4 +1,5 @@
-//! Upper bounds on the rows that a command touches, computed from the command alone. Proposers split entries by them.
+//! Upper bounds on the number of state rows that a command touches, computed from the command alone. Proposers use them
+//! to decide how many commands fit into one log entry.
 
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MAX_NODES, MAX_SECRETS};
@@ -7,21 +8,22 @@ use crate::apply::{MAX_NODES, MAX_SECRETS};
 pub const COMMAND_ROWS: u64 = 2_000;
 /// The maximum number of rows that one entry may touch. This keeps apply within 20 ms at a million users.
 pub const ENTRY_ROWS: u64 = 20_000;
-/// Rows for an event and those that it evicts from the window.
+/// The number of rows touched by appending an event, including the old events that it evicts.
 const EVENT: u64 = 5;
-/// Rows for an account, its index, its uploads, and the events of its marking and removal.
+/// The number of rows touched by updating a quota account: the account, its index, its uploads, and the `AccountMarked`
+/// and `AccountRemoved` events.
 const ACCOUNT: u64 = 3 + 2 * EVENT;
-/// Rows for a secret and its event.
+/// The number of rows touched by writing a secret and its event.
 const SECRET: u64 = 1 + EVENT;
-/// Rows for deduplicating a node's command: the cleared replies, the new reply and the node.
+/// The number of rows touched by deduplicating a node's command: the deleted old replies, the new reply and the node.
 const ONCE: u64 = 66;
-/// Rows for a request's reply and digest, and those that they evict.
+/// The number of rows touched by storing a request's reply and digest, including the old ones that are evicted.
 const REQUEST: u64 = 10;
-/// Rows for an admin, group, folder or role, and its references.
+/// The number of rows touched by writing an admin, group, folder or role, including the index of its references.
 const RECORD: u64 = 66;
-/// Rows for an admin's tokens and API keys, with their indices.
+/// The number of rows touched by deleting all tokens and API keys of an admin, including their indices.
 const TOKENS: u64 = 3 * 128;
-/// An allowance for a few rows of any kind, each with indices and an event.
+/// The default bound on the rows that a small command touches, including indices and events.
 const FEW: u64 = 40;
 
 // The most expensive commands whose cost grows with their item count.

@@ -18,7 +18,7 @@ pub enum FilesCommand {
     },
     /// Appends an event to the history, and creates a pending action that the session's node must run.
     Owe(Box<FileEvent>),
-    /// Takes over an action whose runner's epoch has ended.
+    /// Reassigns a pending hook call to another node, after the node responsible for it has lost its lease.
     Adopt {
         action: u64,
         runner: (NodeId, Epoch),

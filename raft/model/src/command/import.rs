@@ -12,10 +12,11 @@ pub const MAX_STAGED_USERS: usize = 100;
 pub struct BeginRun {
     pub source: Name,
     pub plan: [u8; 32],
-    /// The run that was in effect for the source when the plan was made.
+    /// The source's latest import that was in effect when the plan was made. The command is refused if that has
+    /// changed.
     pub follows: LogIndex,
     pub to_create: u64,
-    /// The sealed key of the plan's password digests.
+    /// The key with which the plan's password digests were computed, in encrypted form.
     pub sealed_key: Vec<u8>,
 }
 
@@ -38,7 +39,7 @@ pub enum RunStep {
         user: Box<ImportedUser>,
         revision: LogIndex,
     },
-    /// Disables a user that the source no longer has, on the same condition.
+    /// Disables a user that the import source no longer has, if the user is still at `revision`.
     Disable {
         username: Username,
         revision: LogIndex,

@@ -12,7 +12,8 @@ pub struct MoveCommand {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveStep {
-    /// Begins a move. `sealed` is set if the new home is the user's own storage.
+    /// Begins moving the user's files to `to`. If that is on a storage of the user's own, `sealed` holds its encrypted
+    /// settings.
     Begin {
         to: Root,
         sealed: Option<Vec<u8>>,
@@ -22,17 +23,17 @@ pub enum MoveStep {
     Resume {
         bandwidth: Option<u64>,
     },
-    /// Cancels the move. `keeps_files` also stops a removal that has begun.
+    /// Cancels the move. With `keeps_files`, no more files are deleted, even if the cleanup has already begun.
     Cancel {
         keeps_files: bool,
     },
-    /// A step of the runner. It must be sent as a node's numbered command.
+    /// A step by the node that carries out the move. It must be sent with a `CommandId::Node`.
     Run(RunnerStep),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunnerStep {
-    /// The node becomes the runner.
+    /// Assigns the move to the sending node.
     Adopt,
     Report(MoveProgress),
     /// Records that the new home was empty and is not part of the old one.
@@ -43,7 +44,7 @@ pub enum RunnerStep {
     Switch(Amount),
     /// Ends the move, after the abandoned home was cleaned up.
     Finish,
-    /// The node stops being the runner.
+    /// The sending node stops working on the move, and reports its failure if there was one.
     Release(Option<MoveFailure>),
 }
 

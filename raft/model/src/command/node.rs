@@ -16,10 +16,10 @@ pub struct PutNode {
     pub sftp_address: String,
 }
 
-/// Requests a new epoch for a process, and counts as renewal 0.
+/// Requests a new lease for a node's process. It counts as that lease's renewal 0.
 ///
-/// Apply accepts it only if `replaces` is still the node's last epoch. It accepts at most one registration per entry,
-/// because the epoch is the entry's index.
+/// It is accepted only if `replaces` still identifies the node's last lease. A log entry can hold only one accepted
+/// registration, because the entry's index becomes the lease's id (its epoch).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterNode {
     pub node: NodeId,

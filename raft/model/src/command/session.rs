@@ -4,30 +4,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Amount, LogIndex, SessionId, Username};
 
-/// Opens a session and takes its slot. This is a login's only commit.
+/// Opens a session and counts it against the user's `max_sessions`. A login needs no other log entry.
 ///
 /// A node proposes it after verifying the credential. The number in its `CommandId::Node` becomes the session's number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenSession {
     pub username: Username,
-    /// The user's incarnation when the credential was verified. Apply refuses if it or `credential_revision` has
-    /// changed.
+    /// The creation index of the user whose credential was verified. The command is refused if this or
+    /// `credential_revision` no longer matches the user.
     pub incarnation: LogIndex,
     pub credential_revision: LogIndex,
     pub remote: String,
     pub protocol: String,
     pub method: String,
-    /// The quota to grant with the open, or zero. In a limited account it saves the first upload a round trip.
+    /// The quota to reserve for the new session, or zero. If the user has a quota, this saves the first upload a round
+    /// trip.
     pub ahead: Amount,
 }
 
-/// Takes a slot for an additional file-transfer channel of the connection.
+/// Counts a connection's additional file-transfer channel against the user's `max_sessions`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddSlot {
     pub session: SessionId,
 }
 
-/// Releases all slots of a connection. It is remembered if it arrives before its open.
+/// Closes a session, so that it no longer counts against the user's limit. If this overtakes the session's
+/// [`OpenSession`], that command is refused later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CloseSession {
     pub session: SessionId,

@@ -4,12 +4,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Amount, CreditedInode, UploadTarget};
 
-/// A session's change to the note of an upload.
+/// A session's change to the replicated record (the note) of a resumable upload.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum NoteStep {
-    /// Creates the note of an upload that the session is writing. No data can be resumed yet.
+    /// Starts tracking an upload that the session is writing. It has no data to resume from yet.
     Begin(UploadTarget),
-    /// The first `length` bytes are complete and synced. With `is_over`, the file has become a part.
+    /// The first `length` bytes are complete and synced. `is_over` means that the upload was interrupted, and its
+    /// partial file is retained for a resume.
     Synced {
         length: u64,
         keep_ms: u64,
@@ -20,12 +21,14 @@ pub enum NoteStep {
         length: u64,
     },
     Forget,
-    /// Like `Begin`, for an upload that replaces a stored file. This note lasts for `keep_ms` even without a part.
+    /// Starts tracking an upload that overwrites a stored file. The record lasts for `keep_ms`, even if there is no
+    /// partial file to resume from.
     Replace {
         target: UploadTarget,
         keep_ms: u64,
     },
-    /// Retains the note without a writer or a part. `has_failed` means that the client received an error.
+    /// Records that the upload has stopped and has no partial file, but retains its record. `has_failed` means that the
+    /// client received an error.
     DropPart {
         has_failed: bool,
     },
@@ -34,10 +37,11 @@ pub enum NoteStep {
 /// A step in borrowing the quota of the file that an upload replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LoanStep {
-    /// Claims the file. Nodes stop renaming it, and answer a recall.
+    /// Announces that the upload wants the file's quota. All nodes stop renaming the file, and confirm with a
+    /// `RecallAnswer`.
     Claim,
-    /// Borrows the quota of a file that was still at its name after those answers. The upload is granted the part of
-    /// `size` that it does not hold yet.
+    /// Borrows the file's quota, after all nodes have confirmed the claim and the file was found still at its path. The
+    /// upload gets the file's `size`, minus the quota that it already `holds`.
     Borrow {
         size: Amount,
         holds: Amount,

@@ -11,13 +11,14 @@ use crate::{CutReason, Event, RecordKind, Token, WallTime};
 /// The maximum number of changes retained beyond the window. It is large, so that loading many users does not evict all
 /// other changes.
 const MAX_CHANGES: usize = 50_000;
-/// How long a change is retained, by the leaders' wall clocks: a year, plus time to notice.
+/// How long an administrative event is retained, by the leaders' wall clocks: a year, plus a margin.
 const RETENTION_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
 
 /// The change events that have left the window, by number.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Changes {
-    /// The last evicted change. Initially, the last event evicted before retention began.
+    /// The newest administrative event that is no longer retained. Initially, it is the last event of any kind that was
+    /// evicted before this list was created.
     pub before: EventsBefore,
     pub rows: OrdMap<u64, Arc<Event>>,
 }

@@ -1,4 +1,4 @@
-//! Every account has a user or a holder.
+//! Checks that every quota account belongs to a user or is still held by a node.
 
 use super::{Violation, holds};
 use crate::State;

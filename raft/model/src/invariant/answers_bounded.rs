@@ -1,4 +1,5 @@
-//! Retained replies stay within their windows, and no request's reply is at or below the floor.
+//! Checks that the replies stored for deduplication stay within their limits, and that none belongs to a request id
+//! that counts as expired.
 
 use super::{Violation, holds};
 use crate::State;

@@ -1,10 +1,11 @@
-//! An account has a bounded number of holders from ended epochs.
+//! Checks that a quota account tracks only a bounded number of ended node leases.
 
 use super::{Violation, holds};
 use crate::State;
 use crate::apply::MAX_ENDED;
 
-/// Checks the bound. It allows one more per node, because epochs that are alive at the limit may end too.
+/// Checks that no account tracks more than `MAX_ENDED` ended leases plus one per node. The extra ones are leases that
+/// were still alive when the limit was reached.
 pub fn ended_epochs_bounded(state: &State) -> Result<(), Violation> {
     let max = MAX_ENDED + state.nodes().count();
     state.accounts().try_for_each(|row| {

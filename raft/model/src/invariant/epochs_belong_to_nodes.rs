@@ -1,4 +1,5 @@
-//! Every session and numbered reply belongs to a live epoch, or to a dead one that awaits its sweep.
+//! Checks that every session and every stored reply to a node belongs to a live lease, or to an ended lease that is
+//! queued for cleanup.
 
 use super::{Violation, holds};
 use crate::{Epoch, State};

@@ -1,10 +1,13 @@
-//! Usage + outstanding grants + the possible spending of dead epochs stays within the limit (protocol rule 4.1).
+//! Checks that usage plus reserved quota, including that of nodes that lost their lease, stays within the limit
+//! (protocol rule 4.1).
 
 use super::{Violation, holds};
 use crate::{Account, Amount, State};
 
-/// Checks every account. A dimension is checked only if its last grant came after `Account::excused`, the last time
-/// that usage may have risen without a grant or a limit was lowered.
+/// Checks that no account's usage plus reserved quota exceeds its limit.
+///
+/// An account may legitimately exceed it, as after a lowered limit. So bytes and files are each checked only if some
+/// were reserved after the last such event (`Account::excused`).
 pub fn grants_within_limit(state: &State) -> Result<(), Violation> {
     state.accounts().try_for_each(|row| within(state, row))
 }

@@ -1,4 +1,4 @@
-//! Each live holder counts exactly its open sessions, and every open session has a holder.
+//! Checks that each quota account's session count for a live node equals the sessions that the node has open in it.
 
 use std::collections::BTreeMap;
 

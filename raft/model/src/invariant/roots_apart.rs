@@ -1,10 +1,11 @@
-//! No root lies inside the root of a limited account. A root contains one only if its users are read-only (protocol
-//! rule 4.1).
+//! Checks that no home lies inside a home that has a quota, and that only read-only users have a home above one
+//! (protocol rule 4.1).
 
 use super::{Violation, holds};
 use crate::{AccountId, State, rights};
 
-/// Checks the roots that are a user's home. It relies on a root's descendants being contiguous in sort order.
+/// Checks that no home with a quota contains another home or lies inside a writable one. The lookup relies on a
+/// folder's descendants being contiguous in sort order.
 pub fn roots_apart(state: &State) -> Result<(), Violation> {
     let used = &state.indices.used_roots;
     let is_written =

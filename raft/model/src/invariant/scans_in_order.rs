@@ -1,4 +1,5 @@
-//! A live scan awaits only existing holders, walks only after its barrier, and advances once no holder is awaited.
+//! Checks the phases of scans of accounts that are in use. A scan waits only for nodes that use the account, walks the
+//! files only after all have confirmed, and advances as soon as all have responded.
 
 use super::{Violation, holds};
 use crate::State;

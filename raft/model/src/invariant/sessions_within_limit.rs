@@ -1,11 +1,12 @@
-//! A user's uncut sessions never hold more slots than the user's limit (protocol promise P1).
+//! Checks that a user's working sessions never exceed `max_sessions` (protocol promise P1).
 
 use std::collections::BTreeMap;
 
 use super::{Violation, holds};
 use crate::{State, Username};
 
-/// Checks the slots of uncut sessions. Cut sessions retain their slots until they close, but acknowledge nothing.
+/// Checks that no user exceeds `max_sessions`. Sessions that are terminated but not yet closed are left out, because
+/// they can no longer complete an operation.
 pub fn sessions_within_limit(state: &State) -> Result<(), Violation> {
     let mut slots: BTreeMap<&Username, u64> = BTreeMap::new();
     for session in state.live_sessions().filter(|session| state.session_cut(session).is_none()) {

@@ -29,7 +29,7 @@ impl State {
         self.origin(username).is_some_and(|origin| origin.run == source.run && origin.source == source.name)
     }
 
-    /// Returns the source that has staged this user but not yet shown it.
+    /// Returns the source whose import has created this user but still hides it, if there is one.
     pub(crate) fn hidden_by(&self, username: &Username) -> Option<&Arc<Source>> {
         let origin = self.origin(username)?;
         self.source(&origin.source).filter(|source| source.counts.hidden > 0 && source.run == origin.run)

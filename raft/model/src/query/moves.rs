@@ -1,4 +1,4 @@
-//! Queries on moves.
+//! Queries on moves of users' files to another home.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ impl State {
         self.moves.get(username)
     }
 
-    /// Returns the sealed settings of the move's other home, if that is the user's own storage. This is the new home
-    /// before the switch, and the old home after it.
+    /// During a move, returns the encrypted storage settings of the home that the user is not using: first the new
+    /// home, and after the switch the old one. Returns `None` unless that home is on a storage of the user's own.
     pub fn other_filesystem(&self, username: &Username) -> Option<&Arc<SealedSecret>> {
         self.secrets.get(&SealedSecret::name_for_move(username))
     }
@@ -24,13 +24,13 @@ impl State {
         row.runner.filter(|runner| self.epoch_alive(runner.node, runner.epoch))
     }
 
-    /// Returns whether a node may become the move's runner now.
+    /// Returns whether a node may start working on the move now.
     pub fn move_is_due(&self, row: &Move) -> bool {
         row.is_open() && !row.is_paused && self.living_runner(row).is_none() && row.retry_at <= self.time()
     }
 
-    /// Returns whether the move locks its user out. The lock ends with the runner's epoch, so a dead node blocks no
-    /// login.
+    /// Returns whether the move currently blocks its user's logins. The block ends with the lease of the node that runs
+    /// the move, so a dead node cannot lock the user out.
     pub fn move_locks(&self, row: &Move) -> bool {
         row.stage == MoveStage::Switching && self.living_runner(row).is_some()
     }

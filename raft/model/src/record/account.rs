@@ -109,7 +109,8 @@ impl Limits {
     pub fn is_none(self) -> bool {
         self == Limits::NONE
     }
-    /// Returns whether a user with these limits may spend a grant issued under `tag` (protocol rule 4.2).
+    /// Returns whether a user with these limits may use quota that was reserved under the limits `tag`. That requires
+    /// `tag` to be no higher (protocol rule 4.2).
     pub fn may_spend(self, tag: Limits) -> bool {
         tag.bytes <= self.bytes && tag.files <= self.files
     }
@@ -127,9 +128,11 @@ impl crate::User {
     }
 }
 
-/// The age of an upload, where smaller is older (protocol rule 5.1).
+/// A key that sorts uploads from oldest to youngest. Older uploads have priority when quota is short (protocol rule
+/// 5.1).
 ///
-/// Uploads sort by the index of the first grant that they spent from, then by node and local number.
+/// It compares the log index of the first quota reservation that the upload used, then the node and a node-local
+/// number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct UploadOrder {
     pub grant: LogIndex,
@@ -137,7 +140,7 @@ pub struct UploadOrder {
     pub number: u64,
 }
 
-/// A node's unpublished upload in its answer to a recall.
+/// An unfinished upload, as its node reports it when asked to return unused quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct OpenUpload {
     pub order: UploadOrder,
@@ -147,7 +150,7 @@ pub struct OpenUpload {
     pub failed: bool,
 }
 
-/// A node's latest answer to a recall, which lists its unpublished uploads.
+/// A node's latest answer to a request to return unused quota. It lists the node's unfinished uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
     /// The node's applied index when it began the answer.
@@ -155,34 +158,38 @@ pub struct Answer {
     pub uploads: Vec<OpenUpload>,
 }
 
-/// One epoch's share of an account: its sessions, its grants and its latest recall answer.
+/// An account's record of one node under one lease, with the node's session count and reserved quota (grants).
 ///
-/// After the epoch ends, the holder remains until it is settled and fenced, or until a scan. Its outstanding grants
-/// then bound the dead epoch's possible spending.
+/// After the lease ends, the reservations are an upper bound on the node's unreported writes. The record then remains
+/// until a scan, or until the final usage is reported and the staging folder removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Holder {
-    /// The index of the open that created this holder. It distinguishes holders of the same epoch.
+    /// The log index of the `OpenSession` that created this record. It distinguishes successive records under the same
+    /// lease.
     pub since: LogIndex,
-    /// The process's start number. Once the node registers a later one, no thread of this holder is running.
+    /// The start counter of the node's process. Once the node registers with a higher one, this process has exited.
     pub start: u64,
     pub sessions: u32,
-    /// The grants that are neither settled nor returned, by the limits that they were issued under.
+    /// The reserved quota that the node has neither reported as used nor returned, grouped by the limits under which it
+    /// was reserved.
     pub outstanding: BTreeMap<Limits, Amount>,
-    /// All usage that this holder has settled or reported. It is subtracted from the total in a dead epoch's final
-    /// settlement, so that nothing counts twice.
+    /// The total usage that the node has reported so far. It is subtracted from the total in the node's final report
+    /// after a lost lease, so that nothing counts twice.
     pub settled_total: Amount,
-    /// The index of the last grant. A recall answer counts only if it began after that grant (protocol rule 5.3).
+    /// The log index at which the node last reserved quota. Its `answer` is outdated if it began before then (protocol
+    /// rule 5.3).
     pub last_grant: LogIndex,
-    /// The latest `limited_since` that the node has confirmed. It spends only grants, and has reported all other usage
-    /// (protocol rule 4.4).
+    /// The latest `Account::limited_since` that the node has confirmed. By confirming, the node states that it has
+    /// reported its earlier writes and now reserves quota before it writes (protocol rule 4.4).
     pub confirmed: LogIndex,
-    /// The holder may have written without grants, so the end of its epoch makes the account uncertain.
+    /// Whether the node may have written without reserving quota. If it then loses its lease, the account's usage may
+    /// be under-counted.
     pub unlimited: bool,
     pub answer: Option<Answer>,
-    /// Credits measured before this index have been settled.
+    /// The node has reported every removed file whose size it read before this log index.
     pub settled_through: LogIndex,
     pub fenced: bool,
-    /// The epoch has ended, and its own process has sent the final settlement.
+    /// Whether the node has sent its final usage report after losing its lease.
     pub settled: bool,
 }
 
@@ -209,7 +216,7 @@ pub enum WaiterState {
         index: LogIndex,
         limits: Limits,
     },
-    /// The request was refused. While the waiter `holds` quota, it counts as a failed upload that is not yet credited.
+    /// The request was refused. Any quota that the upload still holds is expected to be released soon.
     Refused(Shortage),
 }
 
@@ -221,7 +228,8 @@ pub struct Waiter {
     pub need: Amount,
     /// The quota that the upload held when it made the request.
     pub holds: Amount,
-    /// `None` if the upload holds no quota or its session's buffer is full. It then counts as the youngest.
+    /// The upload's age, which sets its priority. `None`, the lowest priority, if the upload holds no quota or its
+    /// session's buffer is full.
     pub order: Option<UploadOrder>,
     /// The 10 s wait has expired.
     pub time_over: bool,
@@ -237,9 +245,9 @@ pub struct Shortage {
     pub used: Amount,
     /// The quota granted to live nodes for running uploads.
     pub in_use: Amount,
-    /// The possible spending of dead epochs, which stays charged until they are settled or scanned.
+    /// The quota reserved by nodes that lost their lease. It stays charged until their final report or a scan.
     pub dead: Amount,
-    /// The live nodes that hold quota and have not answered the recall.
+    /// The live nodes that hold reserved quota and have not answered the request to return it.
     pub out_of_reach: Vec<NodeId>,
     /// The account's usage is unknown until a scan.
     pub uncertain: bool,
@@ -286,64 +294,75 @@ pub struct Scan {
     pub epoch: Epoch,
     /// The wall-clock time of the begin, for display.
     pub begun_wall: WallTime,
-    /// The progress of a live scan. `None` for an idle scan, whose commit is refused after any activity in the account.
+    /// The progress of a scan that runs while the account is in use. `None` for the scan of an idle account, whose
+    /// result is refused if any activity occurs.
     pub live: Option<LiveScan>,
 }
 
 /// The progress of a scan of an account in use (protocol rule 7.3).
 ///
-/// The holders confirm, which sets the barrier. The walk follows, and then the holders report.
+/// First all nodes that use the account confirm the scan. Then one node walks the files. Finally all report the usage
+/// that they added meanwhile.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveScan {
-    /// The epochs that had ended when the scan began. All are fenced.
+    /// The node leases that had ended when the scan began. Their staging folders are already removed.
     pub ended: BTreeSet<(NodeId, Epoch)>,
-    /// The holders that have yet to confirm or, after the walk, to report. A removed holder has settled everything.
+    /// The nodes that have yet to confirm the scan or, after the directory walk, to report their usage. A node that
+    /// stops using the account is dropped, because it has reported everything.
     pub awaited: BTreeSet<(NodeId, Epoch)>,
-    /// The index of the last confirmation. The walk begins after it, and later settlements are added to the result.
+    /// The log index at which the last node confirmed the scan. The directory walk begins after it, and usage reported
+    /// later is added to the result.
     pub barrier: Option<LogIndex>,
-    /// The usage settled after the barrier. The walk may or may not have counted it.
+    /// The new usage that nodes reported after all had confirmed the scan. The directory walk may or may not have
+    /// counted it.
     pub added: Amount,
-    /// The usage credited after the barrier. The walk may have counted it.
+    /// The size of the files reported as removed after all nodes had confirmed the scan. The directory walk may have
+    /// counted them.
     pub credited: Amount,
     /// A file was renamed or shrunk in place, so the walk may have missed stored data.
     pub disturbed: bool,
     pub walked: Option<WalkTotals>,
 }
 
-/// The totals of a walk of staging, the tree and staging again. Each inode counts once, with its largest size.
+/// The totals of a scan's directory walk, which visits the staging folders, the home folder and the staging folders
+/// again. Each inode counts once, with its largest size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct WalkTotals {
     pub found: Amount,
-    /// The part of `found` in staging: uploads that still hold their quota, and files whose credit is in flight.
+    /// The part of `found` that is in staging folders: unfinished uploads, and removed files whose quota is not
+    /// refunded yet.
     pub staged: Amount,
 }
 
-/// The index of the last grant in each dimension.
+/// The log indices at which an account last reserved bytes and last reserved files for a node.
 ///
-/// Directly after a grant, that dimension was within the user's limit. The grant implies nothing about the other one.
+/// They are separate because reserving bytes only proves that the bytes were within the limit, and likewise for files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastGrants {
     pub bytes: LogIndex,
     pub files: LogIndex,
 }
 
-/// The usage and grants of one root. All users with this home share the account, and each is held to its own limit.
+/// The usage and reserved quota of one home folder. All users with this home share the account, and each is held to
+/// their own limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Account {
     pub id: AccountId,
     pub root: Root,
     pub used: Amount,
-    /// Whether a node has inspected the root's initial content. No grants are issued before that.
+    /// Whether a node has checked the home folder for existing files. No quota can be reserved before that.
     pub inspected: bool,
-    /// The account may store less than `used`, and needs a scan.
+    /// Whether the account needs a scan, because its real usage may be lower than `used`.
     pub marked: bool,
     /// The wall-clock time when the account was marked, for display.
     pub marked_wall: WallTime,
-    /// An administrator has forced the next scan, so it does not wait for dead epochs' processes that may still write.
+    /// Whether an administrator has forced the next scan. The scan then starts even if a node that lost its lease may
+    /// still be writing.
     pub forced: bool,
-    /// A scan was requested, so it does not wait until the account is idle.
+    /// Whether a scan was explicitly requested. Such a scan starts even while the account is in use.
     pub asked: bool,
-    /// The account may store more than `used`. If it is limited, it issues no grants before a scan.
+    /// Whether the real usage may exceed `used`. If so, and the account has a limit, no quota can be reserved until a
+    /// scan.
     pub uncertain: bool,
     /// The number of users with a limit. The account is limited if there is one.
     pub limited_users: u32,
@@ -351,22 +370,23 @@ pub struct Account {
     pub limited_since: LogIndex,
     pub holders: BTreeMap<(NodeId, Epoch), Holder>,
     pub waiters: BTreeMap<WaiterId, Waiter>,
-    /// The index of the latest recall. Every holder must send an answer that began at or after it.
+    /// The log index at which nodes were last asked to return unused quota. Every node that uses the account must send
+    /// an answer that began at or after it.
     pub recall: LogIndex,
-    /// The credited inodes, each with the index of its credit. They are retained until every holder has settled past
-    /// it.
+    /// The removed files whose quota was refunded, each with the log index of the refund. This prevents a second
+    /// refund. An entry is retained until every node has reported its removals up to that index.
     pub credited: Arc<BTreeMap<CreditedInode, LogIndex>>,
-    /// The index of the last open, close, grant or settlement.
+    /// The log index at which a session last opened or closed, or a node last reserved quota or reported usage.
     pub activity: LogIndex,
     pub scan: Option<Scan>,
     pub scan_committed: LogIndex,
-    /// The number of consecutive disturbed scans.
+    /// The number of consecutive scans whose result was discarded because files were renamed or truncated meanwhile.
     pub scan_tries: u8,
     /// The reason why the last scan was abandoned. The next commit clears it.
     pub scan_given_up: Option<String>,
     pub granted: LastGrants,
-    /// The last index at which usage may have legitimately come to exceed every limit. That happens when a limit is
-    /// lowered, its user leaves, a scan finds more, or usage is reported without a grant.
+    /// The log index of the last event that may legitimately have put the usage above all users' limits. Such events
+    /// are a lowered limit, a user leaving the account, a scan, and writes without reserved quota.
     pub excused: LogIndex,
     pub revision: LogIndex,
 }
@@ -404,11 +424,13 @@ impl Account {
     pub fn is_limited(&self) -> bool {
         self.limited_users > 0
     }
-    /// Returns the sum of all grants that are neither settled nor returned, including those of dead epochs.
+    /// Returns the quota that nodes have reserved and neither reported as used nor returned. Nodes that lost their
+    /// lease are included.
     pub fn outstanding(&self) -> Amount {
         self.holders.values().map(Holder::outstanding).sum()
     }
-    /// Returns the amount that counts against a limit, before loans: the usage plus all outstanding grants.
+    /// Returns the usage plus all reserved quota. Quota that uploads borrow from the files they replace is not
+    /// subtracted.
     pub fn taken(&self) -> Amount {
         self.used + self.outstanding()
     }

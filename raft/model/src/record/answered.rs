@@ -1,4 +1,4 @@
-//! Stored replies, which make repeated commands idempotent, and ended epochs whose rows await their sweep.
+//! Stored replies, which make repeated commands idempotent, and ended node leases that await cleanup.
 
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,8 @@ impl EpochEnd {
     }
 }
 
-/// An ended epoch that still has rows. They no longer have any effect, and the sweep removes them in batches.
+/// An ended node lease whose sessions or stored replies are still in the state. These rows have no effect, and are
+/// deleted in batches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadEpoch {
     pub epoch: Epoch,

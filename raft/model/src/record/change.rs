@@ -52,7 +52,7 @@ fn shortened(text: String) -> String {
     format!("{}…", &text[..text.floor_char_boundary(MAX_VALUE_BYTES)])
 }
 
-/// Encodes a secret so that [`changes`] can compare it, and then redacts it.
+/// Tags a secret field value, so that [`changes`] can compare it but redacts it in the output.
 pub(crate) fn secret(hash: &Option<String>) -> String {
     hash.as_ref().map_or_else(|| "null".to_owned(), |hash| format!("{REDACTED} {hash}"))
 }

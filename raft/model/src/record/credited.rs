@@ -1,4 +1,4 @@
-//! Identifies removed files, so that each is credited once (protocol rule 6.2).
+//! Identifies removed files, so that the quota of each is refunded (credited) only once (protocol rule 6.2).
 
 use serde::{Deserialize, Serialize};
 
@@ -17,25 +17,27 @@ impl CreditedInode {
         CreditedInode { inode, birth_ns: handle.cast_signed() | i64::MIN }
     }
 
-    /// Returns whether both may identify the same file. Equal inode numbers are distinguished only by two known birth
-    /// times.
+    /// Returns whether `self` and `other` may be the same file. With equal inode numbers they may, unless both birth
+    /// times are known and differ.
     pub fn may_be(self, other: CreditedInode) -> bool {
         self.inode == other.inode && (self.birth_ns == other.birth_ns || self.birth_ns.min(other.birth_ns) <= 0)
     }
 }
 
-/// Whether a file has been credited.
+/// Whether the quota of a removed file has already been refunded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CreditStatus {
     No,
     Yes,
-    /// Either this file or an earlier one with the same inode number was credited.
+    /// Quota was refunded for this inode number, but possibly for an earlier file that had the same number.
     Perhaps,
 }
 
 impl Account {
-    /// Returns whether `file` has been credited. One node may identify a file by its handle, and another, which may not
-    /// request handles, by its birth time.
+    /// Returns whether the quota of the removed `file` has already been refunded.
+    ///
+    /// The result can be `Perhaps`, because one node may identify a file by its file handle, and a node without access
+    /// to handles by its birth time.
     pub fn was_credited(&self, file: CreditedInode) -> CreditStatus {
         if self.credited.contains_key(&file) {
             return if file.birth_ns == 0 { CreditStatus::Perhaps } else { CreditStatus::Yes };

@@ -55,7 +55,8 @@ pub struct FileEvent {
     pub address: String,
     pub protocol: String,
     pub home: Root,
-    /// The absolute path as the client sees it, like `target`. Each is empty if the verb has none.
+    /// The file's absolute path as the client sees it. `target` has the same form. Each is empty if the operation has
+    /// no such path.
     pub path: Vec<u8>,
     pub target: Vec<u8>,
     pub command: String,

@@ -8,7 +8,8 @@ use crate::{AccountId, Amount, Epoch, LogIndex, LogTime, NodeId, Root, Username,
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Move {
     pub username: Username,
-    /// The id under which the move stages its drafts. No account has it.
+    /// The id under which the move's unfinished uploads are staged. It is allocated like an account id, but belongs to
+    /// no account.
     pub number: AccountId,
     pub from: Root,
     pub to: Root,
@@ -32,7 +33,7 @@ pub struct Move {
 pub struct MoveOptions {
     /// KiB/s; 0 = unlimited.
     pub bandwidth: u64,
-    /// How long the switch waits for a moment without sessions, before it cuts them.
+    /// How long the move waits for the user to have no sessions, before it terminates them to switch homes.
     pub grace_seconds: u32,
     /// Whether the files in the abandoned home are left in place.
     pub keeps_files: bool,
@@ -40,7 +41,7 @@ pub struct MoveOptions {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveStage {
-    /// The user works in the old home.
+    /// The files are being copied, while the user still works in the old home.
     Copying,
     /// The user is locked out, and the last changes are copied.
     Switching,
@@ -52,12 +53,12 @@ pub enum MoveStage {
     Cancelled,
 }
 
-/// The epoch that runs a move. No other can take over until this one releases the move or ends.
+/// The node that carries out a move. No other node can take over until this one releases the move or loses its lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Runner {
     pub node: NodeId,
     pub epoch: Epoch,
-    /// An administrator has changed the move, so the runner may only release it.
+    /// Whether the node must stop and release the move, because an administrator has paused, resumed or cancelled it.
     pub is_recalled: bool,
 }
 

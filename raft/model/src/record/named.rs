@@ -83,7 +83,7 @@ pub struct Record<S> {
 impl<S: Spec> Row for Record<S> {
     type Key = Name;
     const TABLE: u8 = S::TABLE;
-    /// The largest number of references, which is that of a group's folders.
+    /// The most index rows that one record needs. The worst case is a group, with one for each of its virtual folders.
     const INDEX_ROWS: u64 = 64;
 
     fn key(&self) -> Name {

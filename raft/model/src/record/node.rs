@@ -17,7 +17,7 @@ pub struct Node {
     pub peer_address: String,
     pub admin_address: String,
     pub sftp_address: String,
-    /// The last registration's index, whether it is alive or not; `Epoch(0)` before the first.
+    /// The id of the node's latest lease, which may have ended. It is `Epoch(0)` before the first registration.
     pub last_epoch: Epoch,
     /// Whether `last_epoch` is alive: neither expired nor replaced.
     pub alive: bool,
@@ -32,7 +32,7 @@ pub struct Node {
     pub renewal: u64,
     pub renewed_index: LogIndex,
     pub renewed_at: LogTime,
-    /// The node's command numbers up to and including this one have been answered.
+    /// The node has received the replies to all of its commands up to and including this sequence number.
     pub floor: u64,
     /// The version that the node registered with. See [`registered_as`].
     pub version: String,

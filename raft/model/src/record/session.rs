@@ -19,7 +19,7 @@ pub enum CutReason {
     FilesMoving,
 }
 
-/// A session's replicated record. The session is live while its epoch is.
+/// A session's replicated record. It is valid only while its node's lease lasts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     pub id: SessionId,
@@ -35,15 +35,16 @@ pub struct Session {
     pub remote: String,
     /// `SFTP`, `SCP` …
     pub protocol: String,
-    /// `password` or `publickey`. From feature level [`PRECISE_CUTS`] on, the latter is `publickey:` and the key's
-    /// suffix. See [`Session::login_method`].
+    /// The login method: `password` or `publickey`. From feature level [`PRECISE_CUTS`] on, a key login is
+    /// `publickey:SUFFIX`, where the end of the key's base64 text identifies the key. See [`Session::login_method`].
     pub method: String,
-    /// The slots held: 1, plus one for each additional file-transfer channel that was open concurrently.
+    /// How much the session counts against `max_sessions`: 1, plus one for each additional file-transfer channel that
+    /// was open concurrently.
     pub slots: u32,
-    /// Set if this session was cut individually, as by a kill or a lowered limit. `User::sessions_cut_through` cuts
-    /// sessions without setting it.
+    /// The reason why this session alone was terminated, such as a kill or a lowered limit. It stays `None` when
+    /// `User::sessions_cut_through` terminates all of the user's sessions.
     pub cut: Option<CutReason>,
-    /// The grant issued at `opened_index`. The node starts using it when it sees this row.
+    /// The quota that was reserved when the session opened. The node starts using it when it sees this row.
     pub first_grant: Option<FirstGrant>,
 }
 
@@ -63,8 +64,8 @@ impl Session {
         self.method.split_once(':').map_or(&self.method, |(method, _)| method)
     }
 
-    /// Returns whether one of these credentials may have opened the session. If the session does not record its
-    /// credential, any may have.
+    /// Returns whether the session may have logged in with one of `keys` or, if `password` is set, with the password. A
+    /// session that did not record its credential is assumed to match.
     pub(crate) fn is_opened_by(&self, password: bool, keys: &[&str]) -> bool {
         match self.method.split_once(':') {
             Some(("publickey", mark)) => keys.iter().any(|line| key_suffix(line).is_none_or(|taken| taken == mark)),

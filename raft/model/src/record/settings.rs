@@ -10,7 +10,7 @@ use crate::{LogIndex, LogTime, Name, NodeId, StorageName};
 pub struct Settings {
     /// A random UUID as text. It distinguishes this cluster from old peers and foreign storages.
     pub cluster_id: String,
-    /// The level that determines apply's behaviour. The program's version never does.
+    /// The feature level, which selects the state machine's behaviour regardless of the program's version.
     pub feature_level: u32,
     /// The number of events retained for watchers.
     pub event_window: u64,
@@ -18,7 +18,8 @@ pub struct Settings {
     pub request_window: u64,
     /// The largest node id ever assigned. Ids are not reused, so an id up to this one without a row was removed.
     pub last_node: NodeId,
-    /// A bounded list. Expired tokens are removed when a new one is created.
+    /// The tokens with which new nodes can join. Their number is bounded, and expired ones are removed when a token is
+    /// created.
     pub join_tokens: Vec<JoinToken>,
     pub revision: LogIndex,
 }
@@ -61,13 +62,16 @@ impl SealedSecret {
         format!("{}{username}", SealedSecret::OF_USERS)
     }
 
-    /// Returns the secret's name for a move's other home. It cannot collide, because no user name contains a slash.
+    /// Returns the name of the secret for the second storage in a move of the user's files. It cannot collide with
+    /// another user's secret, because no user name contains a slash.
     pub(crate) fn name_for_move(username: &crate::Username) -> String {
         format!("{}/move", SealedSecret::name_for(username))
     }
 
-    /// Returns the name that the seal is bound to. A user's two secrets share it, because apply swaps them and cannot
-    /// reseal.
+    /// Returns the name that the secret's encryption is bound to.
+    ///
+    /// During a move, the secrets of a user's old and new storage are bound to the same name, because the state machine
+    /// swaps them and cannot re-encrypt.
     pub fn sealed_as(&self) -> &str {
         let of_move = self.name.strip_suffix("/move").filter(|_| self.name.starts_with(SealedSecret::OF_USERS));
         of_move.unwrap_or(&self.name)

@@ -55,7 +55,8 @@ impl Source {
         !matches!(self.phase, Phase::Done | Phase::Undone)
     }
 
-    /// Returns the run whose result is in effect. A plan is valid for only one such run.
+    /// Returns the import run whose result is in effect: the last run, or its predecessor if the last was undone. An
+    /// import plan becomes invalid when this value changes.
     pub fn effective_run(&self) -> LogIndex {
         if self.phase == Phase::Undone { self.follows } else { self.run }
     }
@@ -79,7 +80,7 @@ pub struct Origin {
     pub source: Name,
     /// The run that wrote this row, or 0 after an undo.
     pub run: LogIndex,
-    /// The incarnation that the source created, or 0 if it took over a manually created user.
+    /// The log index at which the import created the user, or 0 if it overwrote a manually created user.
     pub created: LogIndex,
     /// The user's revision after the import. Any other revision means a manual edit.
     pub revision: LogIndex,
@@ -99,7 +100,7 @@ pub struct UndoRecord {
 }
 
 impl UndoRecord {
-    /// Returns the manually created record that the source took over, if there was one.
+    /// Returns the user as created manually, before any import overwrote it. Returns `None` if there is no such record.
     pub(crate) fn made_by_hand(&self) -> Option<&UndoRecord> {
         match &self.standing {
             ImportState::MadeByHand => Some(self),
@@ -119,8 +120,8 @@ pub enum ImportState {
     DeletedByHand,
     MadeByHand,
     OfSource(Name),
-    /// Like `InStep`, with the manually created record that an earlier run took over. It occurs only in a
-    /// [`UndoRecord`].
+    /// The user is unchanged since the last import, but was originally created manually. The value is that original
+    /// record. This variant occurs only in an [`UndoRecord`].
     TakenOver(Box<UndoRecord>),
 }
 

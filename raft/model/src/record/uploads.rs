@@ -5,11 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::level::REPLACEMENTS;
 use crate::{Account, AccountId, Amount, CreditedInode, LogIndex, LogTime, SessionId, State, Username, WallTime};
 
-/// An account's upload notes and loans. The row exists only while there are any.
+/// An account's uploads that can be resumed, or that borrow the quota of the file they replace. The row exists only
+/// while there are any.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uploads {
     pub account: AccountId,
-    /// The notes, oldest first.
+    /// The uploads that can be resumed or that overwrite a file, oldest first.
     pub noted: Vec<NotedUpload>,
     pub loans: Vec<Loan>,
 }
@@ -21,10 +22,11 @@ pub struct UploadTarget {
     pub name: Vec<u8>,
 }
 
-/// The note of an upload that can be resumed or that replaces a file.
+/// The replicated record (the note) of an upload that can be resumed or that overwrites a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NotedUpload {
-    /// The file's name in its writer's staging folder, or among the account's parts.
+    /// The name of the upload's temporary file. It is in the writing node's staging folder, or in the account's `parts`
+    /// folder once the upload is interrupted.
     pub file: String,
     pub username: Username,
     pub incarnation: LogIndex,
@@ -50,31 +52,34 @@ pub struct Loan {
 pub enum LoanStage {
     Claimed,
     Lent(Amount),
-    /// The file was credited, so its quota is free without the loan.
+    /// The old file was removed and its quota refunded, so there is nothing left to borrow.
     Repaid,
 }
 
 impl UploadTarget {
-    /// A wildcard for the folder. A move sets it in the notes that it carries over, because the new home has other
-    /// inodes.
+    /// A value for `folder` that matches every folder. Interrupted uploads get it when their user is moved to a new
+    /// home, where the folders have other inodes.
     pub(crate) const ANY_FOLDER: CreditedInode = CreditedInode { inode: 0, birth_ns: 0 };
 
-    /// Returns whether a note with this target applies to `other`.
+    /// Returns whether `other` is the same destination: it has the same name, and the same folder unless this target's
+    /// folder is the wildcard.
     pub fn covers(&self, other: &UploadTarget) -> bool {
         self.name == other.name && [other.folder, Self::ANY_FOLDER].contains(&self.folder)
     }
 }
 
 impl NotedUpload {
-    /// The prefix of `file` in the note of a failed replacement. The stored format cannot take another field.
+    /// The prefix of `file` that flags a failed overwrite. It is a prefix because the stored format cannot take another
+    /// field.
     const FAILED: &str = "failed:";
 
-    /// Returns whether the note only prevents a resume. Its user is shown the stored file.
+    /// Returns whether this upload failed to overwrite a file. The user then sees the old file, and the record only
+    /// keeps a client from resuming onto it.
     pub fn has_failed(&self) -> bool {
         self.file.starts_with(Self::FAILED)
     }
 
-    /// Returns whether a file may belong to the note, in staging or among the parts.
+    /// Returns whether the upload may have a temporary file, because it is running or has left data to resume from.
     pub fn has_file(&self) -> bool {
         self.length > 0 || self.writer.is_some()
     }
@@ -88,7 +93,8 @@ impl NotedUpload {
 }
 
 impl Uploads {
-    /// Returns the lent quota. It is counted twice, for a file and for the upload that replaces it.
+    /// Returns the quota that uploads have borrowed from the files they replace. [`Account::taken`] includes it twice,
+    /// once for the file and once for the upload.
     pub fn lent(&self, row: &Account) -> Amount {
         let lent = |loan: &Loan| if let LoanStage::Lent(amount) = loan.stage { amount } else { Amount::ZERO };
         self.loans.iter().filter(|loan| loan.is_backed(row)).map(lent).sum()
@@ -96,7 +102,7 @@ impl Uploads {
 }
 
 impl Loan {
-    /// Returns whether the borrower's epoch still has its grants. A loan does not outlast them.
+    /// Returns whether the borrowing node still has its quota reservations in the account. The loan ends with them.
     pub(crate) fn is_backed(&self, row: &Account) -> bool {
         row.holders.get(&(self.borrower.node, self.borrower.epoch)).is_some_and(|holder| !holder.settled)
     }
@@ -115,7 +121,8 @@ impl State {
         self.uploads.get(&account).map_or(&[], |row| &row.loans)
     }
 
-    /// Returns the amount that counts against a limit: usage plus outstanding grants, minus loans.
+    /// Returns the amount that counts against a limit: usage plus reserved quota, minus the quota that uploads borrow
+    /// from the files they replace.
     pub fn committed(&self, row: &Account) -> Amount {
         row.taken() - self.uploads.get(&row.id).map_or(Amount::ZERO, |uploads| uploads.lent(row))
     }
@@ -141,14 +148,15 @@ impl State {
         self.living_writer(noted).is_none() && (is_useless || noted.expires <= self.time())
     }
 
-    /// Returns whether an upload that claimed this file's quota may still publish over it.
+    /// Returns whether an upload that asked to borrow this file's quota may still overwrite the file.
     pub fn is_lent(&self, account: AccountId, file: CreditedInode) -> bool {
         let holder = |by: SessionId| self.account(account)?.holders.get(&(by.node, by.epoch));
         let may_publish = |loan: &Loan| holder(loan.borrower).is_some_and(|holder| !holder.fenced);
         self.loans(account).iter().any(|loan| loan.file.may_be(file) && may_publish(loan))
     }
 
-    /// Returns whether each live holder has answered the recall at this index, or was created after it.
+    /// Returns whether every live node that uses the account has answered the request to return unused quota made at
+    /// log index `recall`. Nodes that began using the account later need not answer.
     pub fn all_answered(&self, row: &Account, recall: LogIndex) -> bool {
         let mut living = row.holders.iter().filter(|((node, epoch), _)| self.epoch_alive(*node, *epoch));
         living.all(|(_, holder)| holder.answer.as_ref().map_or(holder.since, |answer| answer.begun) >= recall)

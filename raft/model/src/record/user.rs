@@ -91,7 +91,8 @@ pub struct User {
     pub revision: LogIndex,
     /// Log index of the last change that concerns logins (credentials, status, filters, expiry).
     pub credential_revision: LogIndex,
-    /// Sessions opened at or before this index are cut. It only grows, and saves marking each session.
+    /// All of the user's sessions opened at or before this log index must end. The value only grows. It lets a command
+    /// terminate them without updating each session.
     pub sessions_cut_through: LogIndex,
     pub cut_reason: Option<crate::CutReason>,
     pub status: Status,
@@ -103,7 +104,7 @@ pub struct User {
     pub public_keys: Vec<String>,
     pub home: Root,
     pub account: AccountId,
-    /// 0 = no change of owner.
+    /// The owner of the files that the user creates. 0 leaves the owner unchanged.
     pub uid: u32,
     pub gid: u32,
     /// 0 = unlimited.

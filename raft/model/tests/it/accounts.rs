@@ -17,7 +17,7 @@ fn bytes(bytes: i64) -> Amount {
 }
 
 impl Desk {
-    /// A user with a quota of 100 bytes and a session on nodes 1 and 2.
+    /// Creates a cluster with a user that has a quota of 100 bytes, and one session on each of nodes 1 and 2.
     fn new() -> Self {
         let mut world = World::new(3);
         world.create("demo", UserSpec { quota_size: 100, ..spec("demo") });

@@ -1,4 +1,4 @@
-//! The bound on rows touched: 2,000 per command, 20,000 per entry, whatever the size of the state.
+//! Tests that a command touches at most 2,000 rows and a log entry at most 20,000, however large the state is.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

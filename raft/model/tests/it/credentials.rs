@@ -100,7 +100,8 @@ fn another_owner_of_files_ends_the_sessions_that_make_them_under_the_old_one() {
     }
 }
 
-/// Apply does not work out which folders a pattern matches.
+/// A permission change ends the user's sessions if it removes a permissive wildcard entry, or adds a stricter entry
+/// that might override it. Changes that only add permissions do not.
 #[test]
 fn an_entry_that_may_take_over_from_a_pattern_that_allowed_more_ends_sessions() {
     let entries = |entries: &[(&str, &[Permission])]| -> BTreeMap<String, Vec<Permission>> {

@@ -1,4 +1,5 @@
-//! Tests the holders of ended epochs, the removal of accounts, and the order of scans.
+//! Tests how quota accounts track nodes that lost their lease, when accounts are removed, and in which order they are
+//! scanned.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

@@ -1,8 +1,8 @@
-//! Random simulations ("games") of quota accounting, in which nodes write, fail, die, thaw and scan.
+//! Random simulations ("games") of quota accounting, in which nodes write, fail, crash, pause, resume and scan.
 //!
-//! The reference is independent of the account. It consists of the files with their sizes, each process's staged bytes,
-//! and the limit. At every index, a limited account stores at most its limit and at most its count. Once all activity
-//! has ended, it stores exactly its count.
+//! The simulation tracks the real file sizes and unfinished uploads independently of the account. After every log
+//! entry, the real usage of a limited account must exceed neither its limit nor its recorded count. Once all activity
+//! has ended, usage and count must be equal.
 
 mod game;
 mod process;
@@ -64,8 +64,8 @@ fn scans_of_an_account_in_use_leave_nothing_uncounted() {
     assert!(seen.live_scans > 5_000 && seen.exact > 1_000, "{seen:?}");
 }
 
-/// Shows that each rule is needed, by catching its violation. Some violations need a rare sequence of steps, so their
-/// search starts near a known seed.
+/// Breaks each rule for scanning an account in use, one at a time, and expects a simulation to fail. Some failures need
+/// a rare sequence of steps, so their search starts near a known seed.
 #[test]
 fn every_broken_rule_of_the_live_scan_is_caught() {
     for (broken, first) in BROKEN {

@@ -168,7 +168,8 @@ fn encoded_entries_are_those_of_the_first_version() {
     hold_against_golden("entries_v1.txt", &now, "the bytes of stored entries have changed");
 }
 
-/// Compares line by line with a checked-in file, or writes it when asked to.
+/// Asserts that `now` equals a checked-in golden file, line by line. Rewrites the file first if `FLOTILLA_WRITE_GOLDEN`
+/// is set.
 fn hold_against_golden(file: &str, now: &str, changed: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/golden").join(file);
     if std::env::var_os("FLOTILLA_WRITE_GOLDEN").is_some() {

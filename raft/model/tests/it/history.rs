@@ -95,7 +95,8 @@ fn sessions_of_an_ended_epoch_are_told_closed_with_the_reason() {
     assert!(told);
 }
 
-/// Raft's own entries have no timestamp, but may still sweep.
+/// A log entry without commands has no timestamp. When it cleans up the sessions of an expired node, their close events
+/// get the time of the previous event.
 #[test]
 fn what_an_entry_without_commands_sweeps_is_dated_like_the_last_event() {
     let mut world = World::new(3);
@@ -116,7 +117,7 @@ fn changes(world: &World, after: u64) -> Vec<u64> {
     world.state.changes_after(after).unwrap().map(|event| event.number).collect()
 }
 
-/// Logins evict events from the window, but never evict retained changes.
+/// After enough logins to overflow the window of recent events, all earlier administrative events can still be read.
 #[test]
 fn changes_outlive_any_number_of_logins() {
     let mut world = World::new(1);

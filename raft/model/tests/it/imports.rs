@@ -159,7 +159,8 @@ fn an_undo_puts_back_what_was_there_and_leaves_edits_by_hand() {
     assert_eq!((world.source().counts.undone, world.source().counts.left), (1, 1));
 }
 
-/// Three users at any of three depths, in any order.
+/// Creates three users in every combination of nested homes, quotas and write access. A home with a quota may contain
+/// no other home, and may lie only inside homes of read-only users without a quota.
 #[test]
 fn only_a_reader_without_a_quota_stands_above_a_quota() {
     let kinds = (0..12).map(|n| (["a", "a/b", "a/b/c"][n / 4], n & 1 == 1, n & 2 == 2)).collect::<Vec<_>>();

@@ -18,7 +18,8 @@ fn bytes(bytes: i64) -> Amount {
 }
 
 impl Desk {
-    /// A user with sessions on nodes 1 and 2; node 1 has stored 100 bytes and holds 50 more.
+    /// Creates a cluster with a user that has sessions on nodes 1 and 2. Node 1 has stored 100 bytes and reserved 50
+    /// more.
     fn new() -> Self {
         let mut world = World::new(3);
         world.create("demo", UserSpec { quota_size: 1_000, ..spec("demo") });

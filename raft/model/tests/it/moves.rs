@@ -1,4 +1,5 @@
-//! Tests that a move has one runner, switches only under an unbroken lock, and has exclusive use of its homes.
+//! Tests moving a user's files to another home. Only one node works on a move, the home changes only while the user has
+//! been continuously locked out, and no other user may use either home.
 
 use flotilla_model::command::*;
 use flotilla_model::level::FEATURE_LEVEL;
@@ -17,7 +18,8 @@ fn begin(user: &str, to: &str) -> Command {
     command(user, MoveStep::Begin { to: root(to), sealed: Some(b"new".into()), options: MoveOptions::default() })
 }
 
-/// Ann is being moved from `homes/ann` to `new/ann`, each a storage of her own.
+/// Returns a cluster in which a move of the user `ann` from `homes/ann` to `new/ann` has begun. Each home has its own
+/// storage secret.
 fn moving() -> World {
     let mut world = World::new(3);
     world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();

@@ -1,4 +1,4 @@
-//! Tests the deduplication of commands: repeated ids, floors and windows.
+//! Tests the deduplication of commands: repeated ids, and ids that are too old or too far ahead.
 
 use flotilla_model::command::*;
 use flotilla_model::level::FEATURE_LEVEL;
@@ -88,6 +88,8 @@ fn another_request_under_a_used_id_is_refused_and_does_nothing() {
     invariant::check_all(&world.state).unwrap();
 }
 
+/// If a request or its repetition has no content digest, an equal id is enough to get the stored reply.
+///
 /// A request has no digest if an older node received it, or if the digest would reveal a password.
 #[test]
 fn a_request_without_a_mark_is_judged_by_its_id_alone() {
@@ -100,7 +102,8 @@ fn a_request_without_a_mark_is_judged_by_its_id_alone() {
     assert!(world.state.user(&name("demo")).is_none());
 }
 
-/// Applies `count` refused requests, `per_entry` in each millisecond. Refusals are retained too.
+/// Fills the table of stored replies with `count` refused requests, `per_entry` in each log entry. Entries are one
+/// millisecond apart.
 fn refused_requests(world: &mut World, count: u128, per_entry: u128) {
     for first in (0..count).step_by(per_entry as usize) {
         let one =
@@ -168,7 +171,7 @@ fn a_number_at_or_below_the_floor_is_forgotten_and_that_is_not_definite() {
     assert_eq!(world.state.slots_in_use(&name("demo")), 5);
 }
 
-/// The floor must not pass an open that has yet to be retried.
+/// An `OpenSession` that was lost is still accepted when it is retried after commands with higher numbers.
 #[test]
 fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     let mut world = World::new(1);
@@ -180,7 +183,8 @@ fn an_open_that_was_lost_is_taken_when_it_is_repeated_behind_others() {
     assert!(matches!(world.run_as(lost, open), Ok(CommandOutput::Opened { .. })));
 }
 
-/// If a close arrived first and was then forgotten, its open would leak a slot.
+/// A close overtakes its `OpenSession`, and is forgotten before that command arrives. The late `OpenSession` must still
+/// be refused, or the session would count against the limit forever.
 #[test]
 fn a_forgotten_close_cannot_leak_a_slot_across_the_floor() {
     let mut world = World::new(1);

@@ -1,4 +1,5 @@
-//! Checks a million seeded random commands against the reference. They are delayed, repeated, reordered and batched.
+//! Checks a million seeded random commands against an independent reference model. The commands are delayed, repeated,
+//! reordered and batched.
 
 mod driver;
 mod generate;
@@ -7,7 +8,7 @@ mod judge;
 use driver::Driver;
 use flotilla_model::{ApplyOutput, Entry, State, invariant};
 
-/// Commands of the long run; the seed is printed when it fails.
+/// The number of commands in the long random test. A failure prints its seed.
 const COMMANDS: u64 = 1_000_000;
 
 #[test]

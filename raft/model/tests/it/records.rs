@@ -37,7 +37,7 @@ fn key(id: &str, expected: WriteCondition, hash: Option<u8>, admin: Option<&str>
     })
 }
 
-/// Milliseconds of wall time far ahead of the world's.
+/// A Unix time in milliseconds that is far in the test cluster's future.
 const LATER: u64 = 4_000_000_000_000;
 
 #[test]
@@ -102,7 +102,7 @@ fn what_is_named_cannot_be_deleted_and_what_is_missing_cannot_be_named() {
     invariant::check_all(&world.state).unwrap();
 }
 
-/// An admin of a role.
+/// Returns the spec of an admin that is restricted to the users of `role`.
 fn bound_to(role: &str) -> AdminSpec {
     AdminSpec { role: Some(kept(role)), permissions: vec!["view_users".into()], ..admin_spec() }
 }

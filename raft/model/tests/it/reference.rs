@@ -1,18 +1,19 @@
-//! A reference model of logins and sessions, written from the protocol's promises and not from the commands.
+//! A reference model of logins and sessions, written from the protocol's promises and independently of the state
+//! machine.
 //!
-//! It has no log indices or tables. Users are as an administrator sees them, sessions are a set, and a process is alive
-//! or not. It evaluates a change by trying every path, permission and address in a small, fixed world.
+//! It has no log indices or tables, only users, a set of sessions, and processes that are alive or dead. To decide
+//! whether a change reduces a user's access, it tries every path, permission and address from small, fixed lists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::*;
 
-/// Addresses of the small world.
+/// All client addresses that the reference model considers.
 pub const ADDRESSES: [&str; 4] = ["192.0.2.1/32", "192.0.2.2/32", "192.0.2.3/32", "192.0.2.4/32"];
-/// Paths of the small world.
+/// All paths at which the reference model compares permissions.
 pub const PATHS: [&str; 8] = ["/", "/a", "/b", "/ab", "/a/a", "/a/b", "/a/b/c", "/b/a/x"];
-/// Keys of the small world.
+/// The public keys that the random tests assign to users.
 pub const KEYS: [&str; 3] = [
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJwRXsLPCBr9ZfOTYLRZUcSRjBmhvQSVrJHVAvNwPXV1 one",
     "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJwRXsLPCBr9ZfOTYLRZUcSRjBmhvQSVrJHVAvNwPXV2 two",
@@ -24,9 +25,9 @@ pub struct RefUser {
     pub spec: UserSpec,
     /// Distinguishes this user from an earlier one of the same name.
     pub identity: u64,
-    /// Changes with every field that a login depends on.
+    /// A version number that changes whenever a field that logins depend on changes.
     pub login_state: u64,
-    /// The entry in which sessions of this user were last cut together.
+    /// The index of the last log entry that terminated all of this user's sessions at once.
     pub cut_in_entry: u64,
 }
 
@@ -71,7 +72,7 @@ pub enum CutAll {
 pub struct Reference {
     pub users: BTreeMap<Username, RefUser>,
     pub sessions: BTreeMap<SessionId, RefSession>,
-    /// Numbers of opens whose close was taken first.
+    /// The sessions whose `CloseSession` was applied before their `OpenSession`.
     pub closed_before: BTreeSet<SessionId>,
     pub feature_level: u32,
     counter: u64,
@@ -118,7 +119,7 @@ impl Reference {
         self.closed_before.retain(|id| id.node != node);
     }
 
-    /// Cuts all sessions of a user; returns the nodes of those that were not over before.
+    /// Terminates all sessions of a user. Returns the nodes of the sessions that were not terminated already.
     pub fn cut_all(&mut self, username: &Username, entry: u64) -> BTreeSet<NodeId> {
         let mut nodes = BTreeSet::new();
         for (id, session) in self.sessions.iter_mut().filter(|(_, session)| session.username == *username) {
@@ -133,7 +134,8 @@ impl Reference {
         nodes
     }
 
-    /// Cuts the sessions opened with the old password or a removed key. A session's key is not always known.
+    /// Terminates the sessions that logged in with the old password or a removed key, and returns their nodes. A
+    /// session whose key is unknown ends if any key is removed.
     pub fn cut_of_credentials(&mut self, username: &Username, before: &UserSpec, after: &UserSpec) -> BTreeSet<NodeId> {
         let gone: Vec<&String> = before.public_keys.iter().filter(|key| !after.public_keys.contains(key)).collect();
         let is_gone = |method: &str| match method {
@@ -185,7 +187,7 @@ fn lies_in(inner: &str, outer: &str) -> bool {
     inner.len() > outer.len() && inner[..outer.len()] == outer[..]
 }
 
-/// Whether the change of a user takes something away.
+/// Returns which sessions must end because the change from `before` to `after` reduces the user's access.
 pub fn takes_away(before: &UserSpec, after: &UserSpec, wall: u64, feature_level: u32) -> CutAll {
     let disabled = before.status == Status::Enabled && after.status == Status::Disabled;
     let password = before.password_hash.is_some() && after.password_hash != before.password_hash;

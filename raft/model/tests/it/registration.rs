@@ -1,4 +1,5 @@
-//! Tests registration, renewal and expiry with the schedules that break weaker rules, and similar ones.
+//! Tests the registration, renewal and expiry of node leases, above all with duplicated, delayed and reordered
+//! commands.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -17,7 +18,8 @@ fn world() -> World {
     world
 }
 
-/// Without the `replaces` condition, the duplicate would end an epoch under which a session still passes its checks.
+/// A duplicate of a node's registration is refused, and the node's lease and session continue. Accepting it would end a
+/// lease under which the node still serves that session.
 #[test]
 fn a_registration_delivered_twice_ends_nothing() {
     let mut world = world();
@@ -31,7 +33,8 @@ fn a_registration_delivered_twice_ends_nothing() {
     assert!(world.state.epoch_alive(NodeId(1), epoch));
 }
 
-/// Request ids cannot replace the condition, because two attempts of one process have different ids.
+/// A process's second attempt to register is refused after the first succeeded, and its session continues.
+/// Deduplication by request id could not ensure this, because the two attempts would have different ids.
 #[test]
 fn a_second_try_of_the_same_process_ends_nothing() {
     let mut world = world();

@@ -7,7 +7,7 @@ use flotilla_model::*;
 
 use crate::world::{World, name, put_node, root, spec};
 
-/// Two nodes, a limited user with a session and a grant on node 1, a secret and a storage.
+/// Returns a cluster with two nodes, two secrets, a storage, and two users with one session each. One user has a quota.
 fn lived_in() -> World {
     let mut world = World::new(2);
     world.create("limited", UserSpec { quota_size: 1000, max_sessions: 1, ..spec("limited") });

@@ -1,4 +1,4 @@
-//! Sessions, slots and their limit.
+//! Tests opening and closing sessions, and the per-user session limit.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

@@ -1,4 +1,4 @@
-//! Secrets, tokens, storages.
+//! Tests the commands for secrets, admin tokens and storages.
 
 use flotilla_model::command::*;
 use flotilla_model::*;

@@ -41,7 +41,8 @@ fn a_restored_state_equals_the_original_and_goes_on_alike() {
     invariant::check_all(&restored).unwrap();
 }
 
-/// Combines the sections of later feature levels with records of every kind.
+/// A state at the highest feature level survives a snapshot round trip, including administrative records and the
+/// sections that later levels added.
 #[test]
 fn a_state_with_all_that_it_can_hold_is_restored() {
     let mut world = World::new(1);

@@ -167,7 +167,8 @@ fn is_of_others(reply: Reply) -> bool {
     matches!(reply, Err(Refusal::HomeOfOthers { .. }))
 }
 
-/// Creates and deletes users of both tenants, and one without a role.
+/// Returns a cluster with the abandoned homes of deleted users. These users had the role `east`, the role `west` or no
+/// role.
 fn deserted() -> World {
     let mut world = tenants();
     world.run(Command::RaiseFeatureLevel(FEATURE_LEVEL)).unwrap();

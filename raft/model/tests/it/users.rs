@@ -11,7 +11,7 @@ fn patch() -> UserPatch {
     UserPatch::default()
 }
 
-/// Returns a world with a session of `demo`, whose spec `change` has adjusted.
+/// Returns a test cluster in which the user `demo` has one session. `change` adjusts the user before it is created.
 fn with_session(change: impl FnOnce(&mut UserSpec)) -> (World, SessionId) {
     let mut world = World::new(2);
     let mut spec = spec("demo");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flotilla_model::command::*;
 use flotilla_model::*;
 
-/// The state with the next index and each node's next number.
+/// A test cluster without Raft: the replicated state, with counters for the log index and each node's command numbers.
 pub struct World {
     pub state: State,
     pub index: LogIndex,
@@ -60,7 +60,7 @@ pub fn root(path: &str) -> Root {
     Root::new(storage(), path).unwrap()
 }
 
-/// An enabled user at home in `home` with a password and all permissions.
+/// Returns the spec of an enabled user with the home folder `home`, a password, a key and all permissions.
 pub fn spec(home: &str) -> UserSpec {
     UserSpec {
         password_hash: Some("$argon2id$1".into()),
@@ -110,7 +110,8 @@ impl World {
         self.register_as(node, self.epoch(node).0 + 1)
     }
 
-    /// Registers a process with this start number, which may be new or that of the running process.
+    /// Registers `node` for a new lease. A higher `start` counter simulates a restart, and the current one a process
+    /// that is still running.
     pub fn register_as(&mut self, node: u64, start: u64) -> Epoch {
         let replaces = self.epoch(node);
         let command = RegisterNode { store: 1, nonce: 1, node: NodeId(node), start, replaces, version: "test".into() };
@@ -142,7 +143,7 @@ impl World {
         self.run(Command::UpdateUser(UpdateUser { username: name(username), expected_revision: None, patch }))
     }
 
-    /// The open that a node would propose now.
+    /// Returns the `OpenSession` command that a node would propose if this user logged in now.
     pub fn open_command(&self, username: &str) -> Command {
         let user = self.state.user(&name(username)).unwrap();
         Command::OpenSession(OpenSession {
@@ -178,7 +179,8 @@ pub fn envelope(command: Command) -> Envelope {
     Envelope { id: CommandId::Unnumbered, actor: "test".into(), command }
 }
 
-/// Builds three nodes with `users` users, and opens `sessions` sessions of `crowd`. Calls `seen` after each entry.
+/// Builds a three-node cluster with `users` users, plus a user named "crowd" that has `sessions` open sessions. Calls
+/// `seen` after each batch of commands.
 pub fn crowded(users: u64, sessions: u64, seen: impl Fn(&World)) -> World {
     let mut world = World::new(3);
     for first in (0..users).step_by(256) {

@@ -1,6 +1,6 @@
-//! Applies a node's answer to a recall (protocol rule 5.1).
+//! Applies a node's answer to a recall, which asks all nodes to return unused quota (protocol rule 5.1).
 //!
-//! The node settles, returns its unspent grants and lists its unpublished uploads.
+//! The node reports its usage, returns its unused reservations and lists its unfinished uploads.
 
 use super::decide::decide;
 use super::settle::{check, settle};

@@ -1,6 +1,6 @@
-//! Applies a node's confirmation of a new limit (protocol rule 4.4).
+//! Applies a node's confirmation that it enforces a newly set quota limit (protocol rule 4.4).
 //!
-//! The node has reported its deltas, and spends only grants from now on.
+//! The node has reported its earlier writes, and from now on reserves quota before it writes.
 
 use super::decide::decide;
 use super::settle::{check, settle};

@@ -1,4 +1,5 @@
-//! Credits captured files, each inode once (protocol rules 6.1 and 6.2).
+//! Subtracts removed and replaced files from an account's usage. This is called a credit, and happens at most once for
+//! each file (protocol rules 6.1 and 6.2).
 
 use std::sync::Arc;
 
@@ -7,8 +8,8 @@ use super::{loan, scan_live};
 use crate::CreditStatus;
 use crate::command::CreditItem;
 
-/// The maximum number of credited inodes that an account retains. Further credits are dropped and mark the account, so
-/// usage is over-counted but never under-counted.
+/// The maximum number of removed files that an account remembers, to avoid refunding their quota twice. Beyond it,
+/// removals free no quota and flag the account for a scan, so usage may be too high but never too low.
 const MAX_CREDITED_INODES: usize = 4096;
 
 pub(super) fn credit_all(update: &mut AccountUpdate<'_>, credits: &[CreditItem]) {
@@ -44,7 +45,8 @@ fn credit(update: &mut AccountUpdate<'_>, item: &CreditItem) {
     }
 }
 
-/// Removes the credited inodes that every live or unsettled holder has settled past.
+/// Forgets the removed files that no node can report a second time, because every node has since reported all of its
+/// removals up to that point in the log.
 pub(super) fn forget_settled(update: &mut AccountUpdate<'_>) {
     let through =
         update.row.holders.values().filter(|holder| !holder.settled).map(|holder| holder.settled_through).min();

@@ -1,9 +1,10 @@
 //! Decides whether each waiting upload gets quota, keeps waiting or is refused (protocol rules 5.2 and 5.3).
 //!
-//! Freed quota goes to the waiters, oldest first. Only an upload that requests quota can be refused. That happens when:
+//! Freed quota goes to the oldest waiting upload first. Only an upload that requests quota can be refused. That happens
+//! when:
 //!
 //! - too little quota is left for it,
-//! - every live holder has answered the recall since its last grant, and
+//! - every live node has returned its unused quota since it last reserved any, and
 //! - no younger or failed upload holds quota that may be returned.
 
 use super::update::AccountUpdate;
@@ -11,18 +12,19 @@ use crate::{
     Amount, Epoch, Limits, LogIndex, NodeId, OpenUpload, Shortage, UploadOrder, Waiter, WaiterId, WaiterState,
 };
 
-/// Returns whether `need` fits into `room`. A dimension in which nothing is needed is ignored.
+/// Returns whether `need` fits into the free quota `room`. Bytes or files are not compared if none are needed.
 pub(super) fn fits(need: Amount, room: Amount) -> bool {
     (need.bytes <= 0 || need.bytes <= room.bytes) && (need.files <= 0 || need.files <= room.files)
 }
 
-/// Returns whether `held` has quota in a dimension in which `need` exceeds `room`.
+/// Returns whether releasing `held` would help a request for `need`: whether it includes bytes when the free quota
+/// `room` is short of bytes, or files when `room` is short of files.
 fn helps(held: Amount, need: Amount, room: Amount) -> bool {
     (need.bytes > room.bytes && need.bytes > 0 && held.bytes > 0)
         || (need.files > room.files && need.files > 0 && held.files > 0)
 }
 
-/// Serves and refuses as many waiters as the rules currently allow.
+/// Grants or refuses every waiting quota request that can be decided now.
 pub(super) fn decide(update: &mut AccountUpdate<'_>) {
     if update.row.waiters.is_empty() {
         return;
@@ -35,8 +37,10 @@ pub(super) fn decide(update: &mut AccountUpdate<'_>) {
 }
 
 impl AccountUpdate<'_> {
-    /// Returns whether the account can issue grants. Its root must be inspected and its usage certain. If it is
-    /// limited, every live holder must have confirmed the limit (protocol rule 4.4).
+    /// Returns whether nodes may reserve quota in this account now.
+    ///
+    /// Its folder must have been checked for existing files, and its usage must not be possibly under-counted. If it
+    /// has a limit, every live node that uses it must have confirmed that limit (protocol rule 4.4).
     pub fn takes_grants(&self) -> bool {
         let confirmed = self.live_holders().all(|(_, holder)| holder.confirmed >= self.row.limited_since);
         self.row.inspected && !self.is_uncertain() && (confirmed || !self.row.is_limited())
@@ -68,7 +72,7 @@ impl AccountUpdate<'_> {
         }
     }
 
-    /// Returns the undecided waiters, oldest first. A waiter without an order counts as the youngest.
+    /// Returns the quota requests that are still waiting, oldest upload first. Those whose `order` is `None` come last.
     fn waiting(&self) -> Vec<WaiterId> {
         let mut waiting: Vec<(bool, Option<UploadOrder>, WaiterId)> = self
             .row
@@ -141,26 +145,29 @@ impl AccountUpdate<'_> {
         self.all_have_answered() && !self.younger_rooms(waiter.order).any(hopeful)
     }
 
-    /// Returns the quota that failed uploads are about to release. These are the refused uploads that are not yet
-    /// credited, and the failures that nodes report.
+    /// Returns the amounts of quota that failed uploads still hold and are about to release. This covers uploads that
+    /// were refused more quota, and uploads that their nodes reported as failed.
     fn failed_rooms(&self) -> impl Iterator<Item = Amount> {
         let refused = self.row.waiters.values().filter(|waiter| matches!(waiter.state, WaiterState::Refused(_)));
         let reported = self.reported_uploads().filter(|upload| upload.failed).map(|upload| upload.room);
         refused.map(|waiter| waiter.holds).chain(reported)
     }
 
-    /// Returns the quota held by each upload younger than `order`. No upload is younger than `None`.
+    /// Returns the quota held by each upload that is younger than the upload at `order`. Returns nothing if `order` is
+    /// `None`.
     fn younger_rooms(&self, order: Option<UploadOrder>) -> impl Iterator<Item = Amount> {
         let uploads = self.reported_uploads().filter(move |upload| order.is_some_and(|mine| upload.order > mine));
         uploads.map(|upload| upload.room)
     }
 
-    /// Returns the unpublished uploads of live epochs. Those of dead epochs count as used quota.
+    /// Returns the unfinished uploads that live nodes have reported. Uploads of nodes that lost their lease are left
+    /// out, because their quota is treated as used.
     fn reported_uploads(&self) -> impl Iterator<Item = &OpenUpload> {
         self.live_holders().filter_map(|(_, holder)| holder.answer.as_ref()).flat_map(|answer| answer.uploads.iter())
     }
 
-    /// Returns whether every live holder has answered the recall, and has received no grant since its answer began.
+    /// Returns whether every live node that uses the account has answered the request to return unused quota, and has
+    /// reserved no more since it began that answer.
     fn all_have_answered(&self) -> bool {
         self.live_holders()
             .all(|(_, holder)| self.has_answered(holder.last_grant, holder.answer.as_ref().map(|a| a.begun)))

@@ -1,4 +1,5 @@
-//! Records that a dead epoch's staging folder in an account is permanently removed (protocol rule 8.5).
+//! Records that a node which lost its lease is fenced in an account: its staging folder is permanently removed, so it
+//! cannot complete an upload there (protocol rule 8.5).
 
 use super::presence::fold_ended_epochs;
 use super::{Scope, edit};

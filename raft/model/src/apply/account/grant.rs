@@ -1,6 +1,6 @@
-//! Grants the needed quota, and some in advance while no upload is waiting (protocol rule 4.2).
+//! Reserves the quota that a node requests, and extra for later writes if no upload is waiting (protocol rule 4.2).
 //!
-//! A request that does not fit becomes a waiter and triggers a recall (protocol rule 5.1).
+//! A request that does not fit is queued, and all nodes are asked to return their unused quota (protocol rule 5.1).
 
 use super::decide::{decide, fits};
 use super::update::AccountUpdate;
@@ -9,9 +9,9 @@ use crate::command::Grant;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Amount, FirstGrant, Limits, Reply, Session, Waiter, WaiterId, WaiterState};
 
-/// The smallest share that is granted in advance, if that much quota is free.
+/// The least quota that a node may reserve for future writes, provided that this much is free.
 const MIN_AHEAD: Amount = Amount { bytes: 1 << 20, files: 1 };
-/// The largest grant in advance.
+/// The most quota that one request may reserve for future writes.
 const MAX_AHEAD: Amount = Amount { bytes: 256 << 20, files: 1024 };
 /// The maximum number of waiters in one account.
 const MAX_WAITING: usize = 1024;
@@ -35,8 +35,8 @@ fn grant(update: &mut AccountUpdate<'_>, sender: Sender, command: &Grant) -> Res
     Ok(AccountOutput::Granted { index: update.index, limits, amount })
 }
 
-/// Issues the grant that accompanies a session's open. There is none while an upload waits or the account issues no
-/// grants.
+/// Reserves initial quota for a session that is being opened. Returns `None` if there is none to reserve, as when an
+/// upload is waiting for quota or the account allows no reservations yet.
 pub(super) fn first(
     update: &mut AccountUpdate<'_>,
     sender: Sender,
@@ -57,8 +57,8 @@ fn empty_grant(update: &AccountUpdate<'_>, limits: Limits) -> AccountOutput {
     AccountOutput::Granted { index: update.index, limits, amount: Amount::ZERO }
 }
 
-/// Returns the amount to grant in advance. It is a share of `left`, so that other nodes get quota too. Near the limit
-/// it may be all of `left`.
+/// Returns how much quota to reserve for the node's future writes. The node gets only a share of the free quota `left`,
+/// so that other nodes get some too. Near the limit it may get all of `left`.
 fn ahead(update: &AccountUpdate<'_>, sender: Sender, wanted: Amount, limits: Limits, left: Amount) -> Amount {
     let busy = |(node, holder): (_, &crate::Holder)| node == sender.node || holder.outstanding().is_positive();
     let shares = 2 * update.live_holders().filter(|each| busy(*each)).count().max(1) as i64;

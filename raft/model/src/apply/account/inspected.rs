@@ -1,6 +1,6 @@
-//! Records the usage that a root had before its first use (protocol rule 7.2).
+//! Records the size of the files that were already in a home folder before its first use (protocol rule 7.2).
 //!
-//! Only the first report counts. The account issues no grant before it.
+//! Only the first report counts. No quota can be reserved in the account until it arrives.
 
 use super::decide::decide;
 use super::{Scope, edit};

@@ -6,7 +6,7 @@ use crate::command::LoanStep;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Amount, CreditedInode, Loan, LoanStage, Session};
 
-/// The maximum number of loans in one account.
+/// The maximum number of uploads per account that may borrow the quota of the file that they replace.
 const MAX_LOANS: usize = 256;
 
 type Outcome = Result<AccountOutput, AccountRefusal>;
@@ -33,8 +33,8 @@ fn claim(update: &mut AccountUpdate<'_>, session: &Session, file: CreditedInode)
     Ok(AccountOutput::Nothing)
 }
 
-/// Lends the file's quota and grants it in the same step. Otherwise other uploads could get that quota while the old
-/// file still exists.
+/// Lets an upload use the quota of the file that it replaces, and reserves that quota for it in the same step. With two
+/// steps, another upload could take the quota while the old file still exists.
 fn lend(update: &mut AccountUpdate<'_>, session: &Session, at: usize, size: Amount, holds: Amount) -> Outcome {
     if size.is_negative() || holds.is_negative() {
         return Err(AccountRefusal::Negative);
@@ -50,7 +50,8 @@ fn lend(update: &mut AccountUpdate<'_>, session: &Session, at: usize, size: Amou
     Ok(AccountOutput::Granted { index: update.index, limits, amount })
 }
 
-/// Returns whether the file is still counted as measured, and neither a live node nor a frozen thread can rename it.
+/// Returns whether the file that an upload replaces can safely lend its quota. The file must still be included in the
+/// usage, and no node may be able to rename it, not even a paused one that lost its lease.
 fn stays_in_place(update: &AccountUpdate<'_>, loan: &Loan) -> bool {
     let (state, row) = (update.state(), &update.row);
     let is_counted = loan.stage == LoanStage::Claimed && row.scan_committed < loan.claimed && update.takes_grants();
@@ -58,7 +59,8 @@ fn stays_in_place(update: &AccountUpdate<'_>, loan: &Loan) -> bool {
     is_counted && none_is_frozen && state.all_answered(row, loan.claimed)
 }
 
-/// Ends the loans of a credited file. Otherwise its quota would be freed twice.
+/// Stops lending a file's quota to uploads, once the file is removed. The removal frees that quota, so it would
+/// otherwise be available twice.
 pub(super) fn repay(update: &mut AccountUpdate<'_>, file: CreditedInode) {
     update
         .uploads

@@ -1,4 +1,4 @@
-//! Switches a moving user from the old account to the new one (protocol rule 15.4).
+//! Switches a user to another quota account after the user's files were copied to a new home (protocol rule 15.4).
 
 use super::{Scope, edit, inspected};
 use crate::command::RootInspection;
@@ -6,8 +6,8 @@ use crate::level::REPLACEMENTS;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{AccountId, Amount, NotedUpload, Refusal, State, UploadTarget};
 
-/// Checks that no more data can be stored in the account. It must have no session, no grant, and no dead epoch that may
-/// still write or publish.
+/// Checks that no more data can be stored in the account. It must have no session and no reserved quota, and no node
+/// that lost its lease may still be able to write there.
 pub(in crate::apply) fn check_idle_and_fenced(state: &State, account: AccountId) -> Result<(), Refusal> {
     let row = state.account(account).ok_or(Refusal::Account(AccountRefusal::NotFound))?;
     let mut unfenced = state.dead_holders(row).filter(|(_, _, holder)| !holder.fenced);
@@ -16,8 +16,10 @@ pub(in crate::apply) fn check_idle_and_fenced(state: &State, account: AccountId)
     obstacle.map_or(Ok(()), |obstacle| Err(Refusal::Account(obstacle)))
 }
 
-/// Removes the old account, because no scan would clear its dead epochs. Sets the new account's usage, so that the
-/// first upload need not wait.
+/// Replaces the quota account of a user's old home with that of the new home.
+///
+/// The old account is removed here, because no scan would ever release the reservations of dead nodes in it. The new
+/// account's usage is set to `found`, so that the first upload need not wait for a count.
 pub(in crate::apply) fn hand_over(
     scope: &mut Scope<'_>,
     old: AccountId,

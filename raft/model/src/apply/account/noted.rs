@@ -1,4 +1,6 @@
-//! Records the notes of resumable uploads, and lets only one session resume each (protocol section 11).
+//! Tracks uploads that can be resumed, and lets only one session resume each (protocol section 11).
+//!
+//! The record of such an upload is called a note, and its partial file a part.
 
 use super::update::AccountUpdate;
 use crate::command::NoteStep;
@@ -6,9 +8,10 @@ use crate::level::REPLACEMENTS;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{LogTime, NotedUpload, Session, UploadTarget};
 
-/// The maximum number of notes in one account, for running and interrupted uploads together.
+/// The maximum number of resumable uploads that one account tracks, running and interrupted ones together.
 const MAX_NOTED: usize = 64;
-/// The same limit from feature level `REPLACEMENTS` on, where a replacement cannot begin without its note.
+/// The maximum number of uploads that one account tracks from feature level `REPLACEMENTS` on. It exceeds
+/// [`MAX_NOTED`], because at that level an upload cannot overwrite a file unless it is tracked.
 const MAX_WITH_REPLACEMENTS: usize = 1_024;
 const MAX_NAME: usize = 255;
 /// The maximum length of a replaced file's name. In an object store, a name may be as long as a key.
@@ -41,7 +44,8 @@ pub(super) fn apply(
     Ok(AccountOutput::Nothing)
 }
 
-/// Evicts a note's part. Any session of the account may do so, unless another session has resumed the upload.
+/// Records that the partial file of a resumable upload is discarded. Any session of the account may do this, unless
+/// another session has resumed the upload.
 fn drop_part(
     update: &mut AccountUpdate<'_>,
     session: &Session,
@@ -57,7 +61,8 @@ fn drop_part(
     Ok(())
 }
 
-/// Returns whether another note fits. At the limit, evicts the oldest note that has neither a writer nor a part.
+/// Returns whether the account can track one more upload. At the limit, evicts the record of the oldest upload that is
+/// neither running nor has a partial file.
 fn evict_if_full(update: &mut AccountUpdate<'_>) -> bool {
     let (state, all) = (update.state(), &mut update.uploads.noted);
     if state.feature_level() < REPLACEMENTS {
@@ -67,8 +72,10 @@ fn evict_if_full(update: &mut AccountUpdate<'_>) -> bool {
     all.len() < MAX_WITH_REPLACEMENTS || all.iter().position(is_idle).map(|at| all.remove(at)).is_some()
 }
 
-/// Adds a note. `keep_ms` is set for a replacement. Its note may coexist with earlier ones for the same name, so that
-/// the name is never without a note.
+/// Starts tracking an upload so that it can be resumed.
+///
+/// `keep_ms` is set if the upload overwrites a file. Its record may then coexist with earlier records for the same file
+/// name, so that the name is never untracked in between.
 fn begin(
     update: &mut AccountUpdate<'_>,
     session: &Session,

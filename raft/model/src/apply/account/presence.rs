@@ -8,14 +8,15 @@ use super::{Scope, grant, scan_live};
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{AccountId, Amount, Epoch, FirstGrant, Holder, Limits, NodeId, Refusal, Session, SessionId, State, User};
 
-/// The number of ended epochs that an account tracks individually. Beyond it, fenced epochs whose processes have
-/// stopped writing are folded into the usage. That may over-count until a scan, but never under-counts.
+/// The number of ended node leases whose quota reservations an account tracks separately. Beyond it, the reservations
+/// of those that can no longer write are counted as used. That may over-count until a scan, but never under-counts.
 const MAX_TRACKED_ENDED: usize = 64;
-/// The maximum number of ended epochs that cannot be folded into the usage yet. At this number, no new epoch may begin
-/// to use the account.
+/// The maximum number of ended node leases whose processes may still write to one account. At this number, only nodes
+/// that already use the account may open sessions in it.
 pub(crate) const MAX_ENDED: usize = 256;
 
-/// Refuses a session that would let the holders of ended epochs accumulate without bound.
+/// Refuses a node's first session in an account that already has [`MAX_ENDED`] ended leases awaiting cleanup. This
+/// bounds the size of the account's record.
 pub(in crate::apply) fn may_open(state: &State, account: AccountId, node: NodeId, epoch: Epoch) -> Result<(), Refusal> {
     let Some(row) = state.account(account) else { return Ok(()) };
     // The other dead holders can be folded into the usage when the session opens.
@@ -26,12 +27,13 @@ pub(in crate::apply) fn may_open(state: &State, account: AccountId, node: NodeId
     Err(Refusal::Account(AccountRefusal::TooManyEnded { count: count as u64 }))
 }
 
-/// Returns whether a dead holder can no longer store or publish anything.
+/// Returns whether a node that lost its lease can no longer write or complete an upload in the account.
 fn is_over(state: &State, node: NodeId, holder: &Holder) -> bool {
     holder.fenced && state.process_is_over(node, holder)
 }
 
-/// Folds the oldest ended epochs beyond [`MAX_TRACKED_ENDED`] into the usage, if they can no longer store or publish.
+/// Drops the account's records of the oldest ended leases beyond [`MAX_TRACKED_ENDED`], and counts their reserved quota
+/// as used. Leases whose processes may still write are skipped.
 pub(super) fn fold_ended_epochs(update: &mut AccountUpdate<'_>) {
     let mut over: Vec<(Epoch, NodeId)> = Vec::new();
     let mut kept = 0;
@@ -52,7 +54,7 @@ pub(super) fn fold_ended_epochs(update: &mut AccountUpdate<'_>) {
     }
 }
 
-/// Adds a new session to its epoch's holder. Returns the session's first grant, which is at most `wanted`.
+/// Counts a new session in its quota account. Returns the quota reserved for its first writes, at most `wanted`.
 pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session, wanted: Amount) -> Option<FirstGrant> {
     let SessionId { node, epoch, number } = session.id;
     let start = scope.state.node(node).map_or(0, |node| node.start);
@@ -84,7 +86,8 @@ pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session,
     first
 }
 
-/// Removes a closed session from its holder, if the epoch is alive. Its deltas and credits are already settled.
+/// Stops counting a closed session in its quota account, unless its node's lease has ended. The usage does not change,
+/// because the node reports it before the close.
 pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session) {
     let (node, epoch) = (session.id.node, session.id.epoch);
     if !scope.state.epoch_alive(node, epoch) {
@@ -101,13 +104,14 @@ pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session)
     });
 }
 
-/// Does nothing when a dead epoch's session is swept. The holder stays unchanged, as it did when the epoch ended.
+/// The hook for deleting a session whose node lost its lease. It deliberately leaves the quota account unchanged, so
+/// that the node's reservations stay charged.
 pub(in crate::apply) fn session_swept(_scope: &mut Scope<'_>, _session: &Session) {}
 
-/// Updates the accounts of a user that was created (`before` is `None`), changed, or deleted (`after` is `None`).
+/// Updates the quota accounts of a user that was created (`before` is `None`), changed, or deleted (`after` is `None`).
 ///
-/// The user's row must already be updated, and its account must exist. A new or lowered limit recalls all grants.
-/// Returns the nodes that must confirm the limit before it binds.
+/// The user's row must already be updated, and its account must exist. A new or lowered limit makes all nodes return
+/// their unused quota. Returns the nodes that must confirm the limit before it takes effect.
 pub(in crate::apply) fn user_changed(
     scope: &mut Scope<'_>,
     before: Option<&User>,

@@ -1,7 +1,8 @@
-//! Requests and begins scans, and commits those of idle accounts (protocol rule 7.2).
+//! Requests and begins scans, which recount an account's files, and stores the result for idle accounts (protocol rule
+//! 7.2).
 //!
-//! A scan begins only after all dead epochs are fenced. An idle scan commits only if the account has had no activity
-//! since it began.
+//! A scan begins only after the staging folders of all ended node leases are removed. The result for an idle account is
+//! accepted only if the account has had no activity since the scan began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
-//! Scans of accounts that are in use (protocol rule 7.3).
+//! Recounts the files of a quota account while sessions are using it (protocol rule 7.3).
 //!
-//! 1. Every node with sessions or grants confirms the begin and settles. This is the barrier.
+//! 1. Every node that uses the account confirms the scan and reports its usage. The last confirmation is the barrier.
 //! 2. The scanning node walks the files.
-//! 3. Every such node settles again. This is its report.
+//! 3. Every node that uses the account reports its usage again.
 //!
-//! The walk's total plus the usage settled after the barrier is at least the stored usage. A file that the walk missed
+//! The walk's total plus the usage reported after the barrier is at least the real usage. A file that the walk missed
 //! was either stored after the barrier or renamed during the walk, and nodes report such renames.
 
 use super::decide::decide;
@@ -16,7 +16,8 @@ use crate::event::EventKind;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Account, Amount, Epoch, LiveScan, LogIndex, NodeId, Refusal, Reply, WalkTotals};
 
-/// The number of consecutive disturbed scans after which the larger of the old and new counts is accepted.
+/// How often a scan is tried while concurrent renames or truncations make its count unreliable. After that, the larger
+/// of the old and new counts is accepted.
 const MAX_TRIES: u8 = 3;
 
 /// Applies a node's confirmation of the scan. From now on the node reports changes that the walk may miss.
@@ -24,7 +25,7 @@ pub(super) fn confirm(scope: &mut Scope<'_>, sender: Sender, command: &ScanSettl
     apply_scan_settlement(scope, sender, command, |live| live.barrier.is_none())
 }
 
-/// Applies a node's report, which settles all usage that it has stored since its confirmation.
+/// Applies a node's final report for a running scan, with all usage that it has added since it confirmed the scan.
 pub(super) fn report(scope: &mut Scope<'_>, sender: Sender, command: &ScanSettlement) -> Reply {
     apply_scan_settlement(scope, sender, command, |live| live.walked.is_some())
 }
@@ -103,10 +104,11 @@ fn current(row: &mut Account) -> Option<&mut LiveScan> {
     row.scan.as_mut().and_then(|scan| scan.live.as_mut())
 }
 
-/// Records a settlement in the running scan.
+/// Records a node's usage report in the running scan.
 ///
-/// Usage that is settled before the barrier was stored before the walk, so it is not added. A shrink counts from the
-/// scan's begin, because another node may have read the file's size just before it, and confirmed with that size.
+/// `used` is added to the result only once all nodes have confirmed the scan, because the directory walk sees all
+/// earlier writes. `disturbed` counts from the start of the scan, because another node may have confirmed with a file
+/// size that it read just before a truncation.
 pub(super) fn note_settled(update: &mut AccountUpdate<'_>, used: Amount, disturbed: bool) {
     let Some(live) = current(&mut update.row) else { return };
     live.disturbed |= disturbed;
@@ -121,8 +123,8 @@ pub(super) fn note_credited(update: &mut AccountUpdate<'_>, amount: Amount) {
     }
 }
 
-/// Records that a dead holder sent its final settlement or was folded into the usage. If its epoch ended during the
-/// scan, its renames are unknown, so the scan is disturbed.
+/// Informs the running scan that the accounting of the ended lease `key` is closed. If the lease ended during the scan,
+/// its node may have renamed files without reporting it, so the scan is flagged as unreliable.
 pub(super) fn note_gone(update: &mut AccountUpdate<'_>, key: (NodeId, Epoch)) {
     if let Some(live) = current(&mut update.row) {
         live.disturbed |= !live.ended.contains(&key);
@@ -135,7 +137,8 @@ pub(super) fn disturb(update: &mut AccountUpdate<'_>) {
     }
 }
 
-/// Advances the scan once no holder is awaited: first to the barrier, and after the walk to the commit.
+/// Moves a running scan to its next phase once all nodes have responded. After their confirmations the directory walk
+/// may begin, and after their final reports the result is stored.
 pub(super) fn advance(update: &mut AccountUpdate<'_>) {
     let index = update.index;
     let Account { scan, holders, .. } = &mut update.row;

@@ -1,6 +1,7 @@
-//! Applies a node's settlements for a batch of accounts (protocol rules 4.2 and 6.1).
+//! Applies a node's usage reports (settlements) for a batch of quota accounts (protocol rules 4.2 and 6.1).
 //!
-//! A settlement turns spent grants into usage, returns unspent ones, reports usage without a grant, and credits files.
+//! A report lists the reserved quota that the node used or returns, its writes without a reservation, and the files
+//! that it removed.
 
 use super::decide::decide;
 use super::update::AccountUpdate;
@@ -44,8 +45,10 @@ pub(super) fn check(part: &AccountSettlement) -> Result<(), AccountRefusal> {
     Ok(())
 }
 
-/// Settles one account. If the holder was removed or replaced, no count changes, and any usage or credit marks the
-/// account instead.
+/// Applies a node's usage report to one account.
+///
+/// A report is stale if the node's record in the account was removed or replaced since. It then changes no count, and
+/// flags the account for a scan if it lists writes or removals.
 pub(super) fn settle(update: &mut AccountUpdate<'_>, sender: Sender, part: &AccountSettlement) {
     let key = (sender.node, sender.epoch);
     let Some(holder) = update.row.holders.get_mut(&key).filter(|holder| holder.since == part.since) else {

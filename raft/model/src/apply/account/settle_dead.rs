@@ -1,6 +1,7 @@
-//! Applies the final settlement of a process that outlived its lease (protocol rule 7.1).
+//! Applies the final usage report of a process that lost its lease but is still running (protocol rule 7.1).
 //!
-//! After a scan, the settlement changes no count and only marks the account.
+//! If the account was recounted in the meantime, the report changes no count and only flags the account for another
+//! scan.
 
 use super::decide::decide;
 use super::{Scope, credit, edit, scan_live};

@@ -36,10 +36,10 @@ pub(super) struct AccountUpdate<'a> {
     state: &'a State,
 }
 
-/// Runs `rule` on a copy of the account, and stores the result unless the rule refuses.
+/// Runs `rule` on a copy of the account, and stores the copy unless `rule` returns an error.
 ///
-/// Removes the account once it has no users and no holders. A later user of the root gets a new account, which is
-/// counted or marked if the folder is not empty.
+/// Removes the account once no user has it and no node uses it. A later user of the same folder gets a new account, and
+/// any files left there are counted again.
 pub(super) fn edit(
     scope: &mut Scope<'_>,
     account: AccountId,
@@ -107,7 +107,7 @@ impl<'a> AccountUpdate<'a> {
         self.row.holders.get_mut(&(sender.node, sender.epoch)).ok_or(AccountRefusal::NoSession)
     }
 
-    /// Returns the holders whose epochs are alive.
+    /// Returns the nodes that use this account under a live lease, each with its sessions and reserved quota.
     pub fn live_holders(&self) -> impl Iterator<Item = (NodeId, &Holder)> {
         let alive = |key: &(NodeId, Epoch)| self.alive(key.0, key.1);
         self.row.holders.iter().filter(move |(key, _)| alive(key)).map(|(key, holder)| (key.0, holder))
@@ -121,12 +121,13 @@ impl<'a> AccountUpdate<'a> {
         }
     }
 
-    /// Returns whether the account may store more than it counts.
+    /// Returns whether the account's real usage may exceed its recorded usage.
     pub fn is_uncertain(&self) -> bool {
         self.state.account_is_uncertain(&self.row)
     }
 
-    /// Removes a live holder without sessions or grants, or a dead one that is settled and fenced.
+    /// Removes a node's record from the account if it is no longer needed. Under a live lease, the node must have no
+    /// sessions or reserved quota. After the lease, its final usage must be reported and its staging folder removed.
     pub fn drop_holder_if_empty(&mut self, node: NodeId, epoch: Epoch) {
         let key = (node, epoch);
         let Some(holder) = self.row.holders.get(&key) else { return };

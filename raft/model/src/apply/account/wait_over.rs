@@ -1,4 +1,5 @@
-//! Updates a waiter, and re-evaluates all waiters of its account (protocol rules 5.2 and 5.3).
+//! Updates a request that is waiting for quota, and re-evaluates all waiting requests of its account (protocol rules
+//! 5.2 and 5.3).
 //!
 //! The node may report that the 10 s wait has expired, that the session's buffer is full, or that the request is
 //! abandoned.

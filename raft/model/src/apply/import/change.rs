@@ -39,8 +39,8 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
     Ok(done)
 }
 
-/// Carries forward the manually created record that an earlier run replaced. Adds its password hash if this run is the
-/// first to replace that.
+/// If an earlier import overwrote a manually created user, returns that original record so that an undo can still
+/// restore it. Adds the original password hash if this import is the first to change the password.
 fn taken_over(state: &State, user: &User, standing: &ImportState, keeps_password: bool) -> Option<ImportState> {
     let origin = state.origin(&user.username).filter(|_| *standing == ImportState::InStep)?;
     let mut first = origin.before.as_ref()?.made_by_hand()?.clone();

@@ -1,4 +1,5 @@
-//! Previews the import of a user with apply's own rules. The planner uses these read-only queries.
+//! Read-only queries with which the import planner predicts the effect of importing a user. They use the same rules as
+//! the state machine.
 
 use crate::apply::{change_user, narrowing, validate};
 use crate::command::ImportedUser;
@@ -45,8 +46,8 @@ impl State {
 
 /// Returns the spec to store for an imported user.
 ///
-/// The stored hash is retained while the source's password is unchanged. The hash may have been upgraded, and restoring
-/// the old one would cut the user's sessions.
+/// If the password is unchanged at the import source, the stored hash is retained. That hash may have been upgraded
+/// since, and restoring the old one would look like a password change and end the user's sessions.
 pub(super) fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<UserSpec, Refusal> {
     let has_it = |user: &User| {
         let origin = state.origin(&user.username);

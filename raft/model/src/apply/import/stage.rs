@@ -1,4 +1,5 @@
-//! Stages new users in the real table. They reserve their names and homes, but are hidden until the run shows them.
+//! Creates an import's new users in hidden form. They occupy their names and homes, but stay invisible until the import
+//! reveals them all.
 
 use super::preview::spec_to_store;
 use crate::apply::{Scope, create_user, validate};

@@ -62,7 +62,8 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     done
 }
 
-/// Removes a staged user that was never visible. It has no sessions to cut, and never owned its home.
+/// Removes an imported user that was still hidden. Unlike a normal deletion, this ends no sessions and records no
+/// former home.
 fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> CommandOutput {
     scope.remove::<Origin>(&user.username);
     scope.remove::<User>(&user.username);

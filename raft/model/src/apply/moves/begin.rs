@@ -1,4 +1,5 @@
-//! Begins a move between two homes that no other user can write to (protocol rule 15.1).
+//! Begins moving a user's files to another home. No other user may have write access to either home (protocol rule
+//! 15.1).
 
 use super::super::{Scope, change_user, root, validate};
 use super::{emit_event, open, store};

@@ -1,4 +1,4 @@
-//! Applies the steps of a move's runner (protocol rules 15.2 to 15.5).
+//! Applies the commands of the node that is moving a user's files to another home (protocol rules 15.2 to 15.5).
 
 use super::super::{Scope, account, change_user, validate};
 use super::{emit_event, store, unlocked};
@@ -68,7 +68,8 @@ fn lock(scope: &mut Scope<'_>, row: Move) -> Result<Move, Refusal> {
     Ok(Move { stage: MoveStage::Switching, ..row })
 }
 
-/// Gives the user the new home with its usage, and swaps the secrets of the two homes.
+/// Switches the user to the new home, whose usage is `found`. The user gets the new home's storage credentials, and the
+/// move retains those of the old home.
 fn switch(scope: &mut Scope<'_>, row: Move, found: Amount) -> Result<Move, Refusal> {
     let user = change_user::expect(scope, &row.username, None)?;
     account::check_idle_and_fenced(scope.state, user.account)?;

@@ -21,15 +21,15 @@ use crate::world::*;
 #[derive(Clone, Copy)]
 pub struct Rules {
     pub dying: bool,
-    /// Limits are set, removed, raised and lowered.
+    /// Whether the simulation sets, removes, raises and lowers the quota limit.
     pub changing: bool,
     pub byte_limit: i64,
     pub file_limit: i64,
-    /// The account is scanned while it is in use; files are renamed, and written and shortened in place.
+    /// Whether the simulation scans the account while it is in use, and renames, extends and truncates existing files.
     pub live: bool,
-    /// A rule of the live scan that nodes break.
+    /// The scan rule that the simulated nodes deliberately violate, if any.
     pub broken: Option<live::Broken>,
-    /// Runs only back-to-back live scans and the operations that can disturb them.
+    /// Whether the simulation runs only back-to-back scans and the file operations that can make a scan miscount.
     pub scans_only: bool,
 }
 
@@ -63,18 +63,19 @@ pub struct Game {
     /// The real sizes of the published files, by inode.
     files: BTreeMap<u64, i64>,
     next_inode: u64,
-    /// The current process of each node, and those whose epoch ended but which still run.
+    /// The current process of each node. `ended` holds the processes that lost their lease but still run.
     current: Vec<Option<Process>>,
     ended: Vec<Process>,
-    /// Staged files of processes that crashed: on the disk until their epoch is fenced.
+    /// The size of the temporary files that each crashed process left. They stay on disk until its staging folder is
+    /// removed.
     orphans: BTreeMap<(NodeId, Epoch), Amount>,
     scan: Option<(LogIndex, Option<Amount>)>,
     /// The folder, one of two, that each published file is in.
     folders: BTreeMap<u64, u64>,
     walk: Option<live::Walk>,
-    /// The unsettled amounts of the process whose command is being delivered.
+    /// The result of `Process::unsettled` for the process whose command is being applied.
     sending: Option<[Amount; 3]>,
-    /// Steps for which no session begins and those that are open end.
+    /// The number of steps left in a quiet period, during which open sessions end and no new one begins.
     resting: u64,
     pub seen: Seen,
 }
@@ -313,7 +314,7 @@ impl Game {
         self.current[node] = Some(process);
     }
 
-    /// Picks a step, with few uploads and many in-place operations.
+    /// Picks the code of the next random step, favouring changes to existing files over uploads.
     fn focus(&mut self, uploads: usize) -> u64 {
         match self.roll(60) {
             0..=5 if uploads > 0 => 0,

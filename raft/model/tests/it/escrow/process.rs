@@ -23,7 +23,8 @@ pub struct Upload {
     pub stage: UploadStage,
 }
 
-/// A captured file. It stays on the disk until it is measured and unlinked.
+/// A removed or replaced file that was moved to the staging folder. It stays on disk until its size is read and it is
+/// unlinked.
 #[derive(Clone, Copy, Debug)]
 pub struct Caught {
     pub token: u64,
@@ -31,15 +32,15 @@ pub struct Caught {
     pub size: i64,
 }
 
-/// A file that is written in place. Only growth beyond `charged` is charged.
+/// An existing file that is open for writing. Only growth beyond `charged` bytes costs quota.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenFile {
     pub charged: i64,
-    /// The latest scan at the time when `charged` was read.
+    /// The log index of the latest scan at the time when `charged` was read from the file's size.
     pub known_at: LogIndex,
 }
 
-/// A write in place that is charged and not on the disk yet.
+/// A write to an existing file that is charged to the quota but has not reached the disk yet.
 #[derive(Debug)]
 pub struct Writing {
     pub inode: u64,
@@ -54,7 +55,7 @@ pub struct Flight {
     pub number: u64,
     pub command: Command,
     pub errand: ProposalKind,
-    /// It was applied, whether its answer came or not.
+    /// Whether the command was applied, even if its reply was lost.
     pub applied: bool,
 }
 
@@ -64,7 +65,7 @@ pub struct Process {
     pub epoch: Epoch,
     pub session: Option<(SessionId, Spender)>,
     pub book: Option<QuotaEngine>,
-    /// The change count at which the session left the quota engine.
+    /// The quota engine's change counter at the time when the session stopped using the engine, or `None` before that.
     pub left: Option<u64>,
     /// The state that the node has applied.
     pub view: State,
@@ -76,7 +77,8 @@ pub struct Process {
     pub held: Vec<Caught>,
     /// Unfinished renames (`false`) and shrinks (`true`) that have reached the disk.
     pub moving: Vec<bool>,
-    /// An operation that disturbs a scan has completed since the last settlement. `shrunk` is set if it was a shrink.
+    /// Whether an operation that can make a scan miscount has completed since the last usage report. `shrunk` is set if
+    /// it was a truncation.
     pub moved: bool,
     pub shrunk: bool,
     pub flights: Vec<Flight>,
@@ -118,7 +120,7 @@ impl Process {
         self.note(Event::End(upload));
     }
 
-    /// Inode of an upload, from its first byte on.
+    /// Returns the simulated inode number of an upload's file.
     pub fn inode_of(&self, upload: u64) -> u64 {
         (self.epoch.0 << 32) + upload
     }
@@ -127,8 +129,8 @@ impl Process {
         self.uploads.iter().map(|upload| Amount::new(upload.written, i64::from(upload.written > 0))).sum()
     }
 
-    /// Returns three amounts: removed files that are still counted, usage that may be stored but is not settled, and
-    /// credits that may be unsettled.
+    /// Returns the amounts that the log may not know about yet, in this order: removed files that are still on disk,
+    /// unreported writes, and unreported refunds.
     pub fn unsettled(&self) -> [Amount; 3] {
         let Some(book) = &self.book else { return [Amount::ZERO; 3] };
         let taken = self.caught.iter().chain(&self.held).map(|file| Amount::new(file.size, 1)).sum();

@@ -1,4 +1,5 @@
-//! A fixed script of commands, with the state hash after each. It shows the first step at which apply has changed.
+//! Runs a fixed script of commands, and compares the state hash after each with a golden file. A mismatch shows the
+//! first command whose behaviour has changed.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,5 @@
-//! A snapshot from the first version must load and behave the same. At its feature level it must also encode the same.
+//! Tests that a snapshot written by the program's first version still loads and behaves the same. A state at that
+//! version's feature level must also still encode to the same bytes.
 
 use std::fmt::Write as _;
 use std::path::Path;

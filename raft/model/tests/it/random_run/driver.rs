@@ -14,7 +14,7 @@ use crate::world::{name, put_node};
 pub const USERS: [&str; 10] = ["ann", "bob", "cy", "dan", "eve", "fay", "gus", "hal", "ida", "jo"];
 pub const NODES: u64 = 4;
 
-/// A node as its own process sees itself.
+/// The local state of a simulated node's process: its lease and the commands that it has sent.
 #[derive(Clone, Debug, Default)]
 pub struct Process {
     pub epoch: Epoch,
@@ -32,13 +32,14 @@ pub struct Process {
 #[derive(Clone, Debug)]
 pub struct Sent {
     pub envelope: Envelope,
-    /// For an open, the user as read when the credential was verified.
+    /// For an `OpenSession`, the version of the user against which the credential was verified.
     pub view: Option<View>,
     /// For an update, its change to the user.
     pub change: Option<Change>,
 }
 
-/// A change of one field, for both the state and the reference.
+/// A change of one user field: a function and its random argument. It is applied to both the real state and the
+/// reference model.
 #[derive(Clone, Copy, Debug)]
 pub struct Change(pub fn(&mut UserSpec, u64), pub u64);
 
@@ -55,12 +56,12 @@ pub struct Driver {
     pub processes: BTreeMap<NodeId, Process>,
     pub on_the_way: Vec<Sent>,
     pub old_views: Vec<(Username, View, LogIndex, LogIndex)>,
-    /// Replies, and how many requests there were by then.
+    /// The first reply to each request, with the number of requests that had been answered by then.
     pub requests: BTreeMap<RequestId, (Reply, u64)>,
     pub repeatable: Vec<Envelope>,
     pub request_count: u64,
     pub commands: u64,
-    /// The entry at hand, for messages.
+    /// The commands of the entry being checked, for failure messages.
     current: Vec<Envelope>,
     pub registered_in: LogIndex,
     pub recorded: Option<Vec<Recorded>>,
@@ -168,7 +169,8 @@ impl Driver {
         self.look();
     }
 
-    /// Cleans up dead epochs as real nodes do. Otherwise thousands of dead holders would accumulate.
+    /// Sends the cleanup commands for ended leases, as real nodes do. Otherwise the quota accounts would accumulate
+    /// thousands of records of them.
     fn settle_and_fence_dead_epochs(&mut self) {
         let mut commands = Vec::new();
         for account in self.state.accounts() {

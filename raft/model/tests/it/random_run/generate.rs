@@ -218,7 +218,8 @@ impl Driver {
         }
     }
 
-    /// Closes a session that the node has, or an open of its own whose outcome it does not know.
+    /// Generates a `CloseSession` for a random node. It targets an open session, or one whose `OpenSession` has no
+    /// reply yet.
     fn close(&mut self) -> Option<Sent> {
         let node = self.node();
         let process = &self.processes[&node];

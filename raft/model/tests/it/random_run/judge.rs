@@ -9,7 +9,7 @@ use super::driver::{Driver, Sent};
 use super::generate::changed;
 use crate::reference::{CutAll, RefSession, RefUser, Verdict, concerns_logins, takes_away};
 
-/// Requests after which a reply may be forgotten.
+/// The number of later requests after which the state machine may forget a reply.
 const REQUEST_WINDOW: u64 = 10_000;
 
 impl Driver {
@@ -243,8 +243,8 @@ impl Driver {
         }
     }
 
-    /// Checks that the reply names all nodes that must confirm. Every named node must have a session of the user or, in
-    /// a recall, a session or a grant.
+    /// Checks the nodes listed in the reply to a revocation. The list must include `must_confirm`, and only nodes with
+    /// a session of the user. If `recalls` is set, nodes with any session or with reserved quota are allowed too.
     fn names(&self, sent: &Sent, reply: &Reply, username: &Username, must_confirm: &BTreeSet<NodeId>, recalls: bool) {
         let named: BTreeSet<NodeId> = match reply {
             Ok(CommandOutput::Revoked { nodes, .. }) => nodes.iter().copied().collect(),

@@ -1,4 +1,5 @@
-//! Epochs that end: crashes, freezes, registrations, fences, late settlements.
+//! Simulates nodes that lose their lease by crashing or pausing, and the recovery: new registrations, removal of
+//! staging folders and late usage reports.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -21,7 +22,7 @@ impl Game {
         }
     }
 
-    /// The process crashes, or is frozen and will thaw.
+    /// Decides at random whether a process that lost its lease has crashed, or is only paused and will resume later.
     pub(super) fn leave_behind(&mut self, process: Process) {
         if self.roll(2) == 0 {
             let caught: Amount = process.caught.iter().map(|file| Amount::new(file.size, 1)).sum();
@@ -72,8 +73,8 @@ impl Game {
         self.admin(AccountCommand::Fenced(FenceReport { account: self.account, node, epoch })).unwrap();
     }
 
-    /// Resumes a process whose epoch has ended. Its late commands are refused as stale. It unlinks its staged files and
-    /// settles its epoch.
+    /// Resumes a paused process that has lost its lease. Its pending commands are refused as stale. It deletes its
+    /// temporary files and sends its final usage report.
     pub(super) fn thaw(&mut self, at: usize) {
         let mut process = self.ended.swap_remove(at);
         while let Some(flight) = process.flights.pop() {

@@ -1,4 +1,5 @@
-//! Simulates live scans. The walk visits staging, both folders and staging again, concurrently with all other steps.
+//! Simulates scans of an account that is in use. The directory walk visits the staging area, the two simulated folders
+//! and the staging area again, interleaved with all other steps.
 
 use std::collections::BTreeMap;
 
@@ -13,29 +14,29 @@ use super::{Game, NODES};
 /// A deliberate violation of a live scan's rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
-    /// The walk begins before all have confirmed.
+    /// The directory walk begins before all nodes have confirmed the scan.
     EarlyWalk,
     /// Staging is not walked again at the end.
     NoLastStaging,
-    /// A report that settles nothing.
+    /// A node's report at the end of the scan omits the usage that the node has added.
     EmptyReport,
     SilentRename,
     SilentShrink,
-    /// A write that began before the confirmation is not reported.
+    /// A node does not report a write that began before it confirmed the scan.
     SilentOldWrite,
     /// A report omits unfinished renames and shrinks.
     SilentMoving,
-    /// A report omits unfinished writes that began before the confirmation.
+    /// A node's scan report omits writes that began before it confirmed the scan and are still running.
     SilentOldWriting,
-    /// Open files retain their earlier charged size.
+    /// After a scan, a node does not re-read the size of its open files, and charges growth from the outdated size.
     KeepsCharged,
     /// A report omits removed files that are still open.
     SilentHeld,
-    /// An open file that is removed is credited with its charge from before the scan.
+    /// Removing an open file refunds the size that was charged before the scan, although it may be outdated.
     StaleCredit,
 }
 
-/// Each violation, with the first seed to search from.
+/// Each deliberate rule violation, with the seed at which the search for a failing simulation starts.
 pub const BROKEN: [(Broken, u64); 11] = [
     (Broken::EarlyWalk, 7_000),
     (Broken::NoLastStaging, 7_000),
@@ -140,7 +141,8 @@ impl Game {
         }
     }
 
-    /// Returns the command to send for a quota engine's scan report.
+    /// Turns a node's scan report into the command to send, and falsifies it if this simulation breaks a reporting
+    /// rule.
     pub(super) fn report(&mut self, process: &mut Process, mut word: ScanSettlement) -> AccountCommand {
         if self.breaks(Broken::EmptyReport) {
             let empty = AccountSettlement { account: self.account, since: word.settlement.since, ..Default::default() };
@@ -177,15 +179,16 @@ impl Game {
         }
     }
 
-    /// Asserts that a scan that claims to be exact counts the stored usage, apart from unsettled amounts.
+    /// Asserts that the usage recorded by a scan equals the real usage, allowing for changes that nodes have not
+    /// reported yet.
     fn assert_exact(&self, sending: Option<[Amount; 3]>) {
         let Some((least, most)) = self.counted(sending) else { return };
         let used = self.row().used;
         assert!(least.fits(used) && used.fits(most), "seed {}: {used:?} of {least:?} to {most:?}", self.seed);
     }
 
-    /// Returns the stored and settled usage, with and without credits in flight. Returns `None` in games where nodes
-    /// die.
+    /// Returns the lower and upper bound for the account's recorded usage, computed from the real files. They differ by
+    /// the refunds that may not have reached the log yet. Returns `None` in simulations where nodes die.
     pub(super) fn counted(&self, sending: Option<[Amount; 3]>) -> Option<(Amount, Amount)> {
         if self.rules.dying {
             return None;
@@ -197,7 +200,7 @@ impl Game {
         Some((least, least + credits))
     }
 
-    /// Restarts all nodes, so that no thread of a dead epoch is running.
+    /// Restarts all nodes, so that no process that lost its lease can still write.
     fn restart_all(&mut self) {
         for node in 0..NODES as usize {
             if let Some(process) = self.current[node].take() {

@@ -1,4 +1,4 @@
-//! Simulates idle scans and the end of a game, when the count must equal the stored usage.
+//! Simulates scans of an idle account, and the end of a simulation, when the recorded usage must equal the real usage.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -33,8 +33,8 @@ impl Game {
         }
     }
 
-    /// Delivers all commands, closes all sessions, and fences and settles all dead epochs. The count must then equal
-    /// the stored usage.
+    /// Delivers all commands, closes all sessions, and cleans up after all nodes that lost their lease. Then asserts
+    /// that the recorded usage equals the real usage.
     pub fn come_to_rest(&mut self) {
         let crashed = !self.orphans.is_empty() || self.rules.dying;
         while !self.ended.is_empty() {

@@ -1,4 +1,4 @@
-//! Simulates a running process's sessions, uploads, captures and waiter updates.
+//! Simulates a running process's sessions, uploads, file removals and waits for quota.
 
 use flotilla_model::command::*;
 use flotilla_model::*;
@@ -113,7 +113,8 @@ impl Game {
         }
     }
 
-    /// Discards a refused upload. Occasionally a client abandons any upload, even one that waits for quota.
+    /// Discards an upload that was refused quota. One time in 20 it discards an upload in any stage instead, as if its
+    /// client had given up.
     pub(super) fn discard(&mut self, process: &mut Process) {
         let given_up = self.roll(20) == 0;
         self.discard_one(process, |stage| given_up || stage == UploadStage::Refused);
