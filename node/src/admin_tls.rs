@@ -47,8 +47,8 @@ fn operator_certificate_file(config: &Config) -> Option<&Path> {
     config.admin.tls.as_ref()?.certificate_file.as_deref()
 }
 
-/// Builds the listener's TLS state, if configured. An expired certificate is only logged, so the node still serves
-/// SFTP.
+/// Sets up TLS for the admin listener, or returns `None` if TLS is not configured. An expired certificate is logged but
+/// does not fail the call, so the node still serves SFTP.
 pub fn start(config: &Config) -> Result<Option<Arc<Tls>>> {
     let material = load(config)?;
     if let Err(error) = load_valid(config) {

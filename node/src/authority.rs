@@ -1,4 +1,5 @@
-//! The operations that need this node's cluster key: handling joins, and managing the cluster's keys.
+//! Admits new nodes to the cluster, and manages the cluster's keys. Both tasks need the cluster key, which encrypts the
+//! secrets in the Raft log.
 
 #[cfg(test)]
 mod tests;
@@ -24,11 +25,12 @@ use crate::secrets::{Keyring, new_cluster_key};
 
 /// The maximum clock skew of a joining node, so that all nodes agree on certificate validity and expiry dates.
 const MAX_CLOCK_SKEW_MS: u64 = 5 * 60 * 1_000;
-/// The timeout for distributing a new cluster key. Members that miss it fetch the key later.
+/// The timeout for sending a new cluster key to the other nodes. A node that does not receive the key in time fetches
+/// it later.
 const OFFER_TIMEOUT: Duration = Duration::from_secs(3);
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// Admits new nodes, issues their certificates, and seals the cluster's secrets.
+/// Admits new nodes, issues their certificates, and encrypts the cluster's secrets.
 pub struct ClusterAuthority {
     pub handle: Handle,
     pub identity: Arc<Identity>,
@@ -42,7 +44,8 @@ pub fn wall_ms() -> u64 {
 }
 
 impl ClusterAuthority {
-    /// Returns the cluster's CA, with its key unsealed from the replicated state.
+    /// Returns the certificate and private key of the cluster's CA. The key is read from the replicated state and
+    /// decrypted.
     pub fn authority(&self) -> Result<pki::Identity> {
         let state = self.handle.state();
         let secret = state.secret(CA_KEY).context("the CA key is not in the log yet")?;
@@ -56,7 +59,8 @@ impl ClusterAuthority {
         Ok(pki::certify(&self.authority()?, cluster_id, node.0, public_key, self.certificate_life, names)?)
     }
 
-    /// Issues, stores and activates a new certificate for this node's key and `names`.
+    /// Issues a new certificate for this node, stores it, and starts using it. The certificate keeps the node's key,
+    /// and covers the addresses and DNS names in `names`.
     pub fn renew_own(&self, names: &[String]) -> Result<()> {
         let public_key = pki::public_key(&self.identity.key_pem)?;
         let certificate = self.certify(self.handle.node(), &public_key, names)?;
@@ -146,7 +150,8 @@ impl ClusterAuthority {
     }
 }
 
-/// Returns advice for the operator if the join leaves an odd number of voters plus one node without a vote.
+/// Returns advice for the operator after a node has joined. There is advice only if the cluster now has an odd number
+/// of voters and exactly one non-voting node.
 ///
 /// `nodes` already counts the joining node. `voters` comes from Raft's membership, which is updated slightly later.
 fn after_join(voters: usize, nodes: usize) -> Vec<String> {

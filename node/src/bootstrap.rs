@@ -1,4 +1,5 @@
-//! One-time setup of a new cluster by its first node: host keys, the first admin token, and the demo user of `dev`.
+//! One-time setup of a new cluster. The first node stores the SSH host keys, the first admin token and, for
+//! `flotilla dev`, a demo user.
 
 #[cfg(test)]
 mod tests;
@@ -24,12 +25,13 @@ const JOIN_TOKEN_MS: u64 = 10 * 60 * 1_000;
 /// The name of a cluster's first admin token, and the default of `token reset`.
 pub const FIRST_TOKEN: &str = "admin";
 
-/// The timeout for one command or read barrier.
+/// The timeout for each Raft write or read barrier during cluster setup.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before a failed read barrier is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The initial contents of a cluster. `init` and `dev` write this file into the first node's identity folder.
+/// The initial tokens, secrets and demo user of a new cluster. `flotilla init` and `flotilla dev` save them as a JSON
+/// file in the first node's identity folder.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bootstrap {
@@ -37,7 +39,7 @@ pub struct Bootstrap {
     /// SHA-256 of the admin token's text, hexadecimal.
     pub token_sha256: String,
     pub demo: Option<DemoUser>,
-    /// The hexadecimal SHA-256 hashes of the join tokens that `dev` uses for its other nodes.
+    /// The hexadecimal SHA-256 hashes of the join tokens with which `flotilla dev` adds the remaining nodes.
     #[serde(default)]
     pub join_tokens: Vec<String>,
     /// The cluster's initial secrets, as pairs of name and hex-encoded ciphertext. They are written to the log in this
@@ -64,8 +66,9 @@ impl Bootstrap {
         }
     }
 
-    /// Sets up the cluster from the bootstrap file, if that exists. Setup may wait for a quorum, so the file is then
-    /// removed to spare later starts that wait.
+    /// Sets up the cluster from `file`, and then removes the file. Does nothing if the file does not exist.
+    ///
+    /// Setup may wait for a quorum. Removing the file lets the node restart without waiting again.
     pub async fn apply_once(file: &Path, cluster: &Arc<dyn Cluster>) -> Result<()> {
         let Some(bootstrap) = Bootstrap::load(file)? else { return Ok(()) };
         bootstrap.apply(cluster).await?;
@@ -150,7 +153,7 @@ pub fn new_host_keys() -> Result<Vec<u8>> {
     Ok(flotilla_ssh::generate_host_keys()?.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect())
 }
 
-/// Parses unsealed host keys, which are concatenated OpenSSH private keys.
+/// Parses the decrypted SSH host keys. `bytes` holds concatenated OpenSSH private keys.
 pub fn parse_host_keys(bytes: &[u8]) -> Result<flotilla_ssh::HostKeys> {
     let text = std::str::from_utf8(bytes).context("host keys are not text")?;
     let pems = text.split_inclusive("-----END OPENSSH PRIVATE KEY-----\n").filter(|pem| !pem.trim().is_empty());

@@ -6,7 +6,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 const PER_CONNECTION: u64 = 3;
 const PER_NODE: u64 = 256;
 
-/// Raises the soft limit as far as `connections` needs, up to the hard limit.
+/// Raises the process's soft limit on open files enough for `connections` client connections, but not above the hard
+/// limit.
 pub fn raise(connections: u64) {
     let limit = getrlimit(Resource::Nofile);
     let wanted = connections.saturating_mul(PER_CONNECTION).saturating_add(PER_NODE);

@@ -29,7 +29,8 @@ const JOIN_TOKENS: &str = "join.tokens";
 const SHELL_ENV_FILE: &str = "env";
 /// How long the nodes may take to become ready.
 const START_TIMEOUT: Duration = Duration::from_secs(45);
-/// The drain time in seconds. It is short, so that the demo stops quickly.
+/// How many seconds a stopping node waits for running transfers. The time is short, so that the demo cluster stops
+/// quickly.
 const DRAIN_SECONDS: u32 = 4;
 /// How long a node may take to exit before it is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The polling interval for expensive gauges, such as those that visit all accounts.
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Starts the polling tasks. They end with the runtime.
+/// Starts the tasks that periodically update the gauges. They run until the Tokio runtime shuts down.
 pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeReadiness>) {
     gauge!("flotilla_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     let poll = Arc::clone(&cluster);

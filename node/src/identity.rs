@@ -91,7 +91,8 @@ impl Identity {
         Ok(())
     }
 
-    /// Writes all files into a temporary folder, then renames it into place.
+    /// Saves a new node's identity in the data folder `data`. The files are written to a temporary folder, which is
+    /// then renamed into place.
     pub fn write(data: &Path, new: &NewIdentity) -> Result<()> {
         let temporary = data.join("identity.new");
         let _ = std::fs::remove_dir_all(&temporary);

@@ -21,12 +21,13 @@ use crate::join_token::JoinToken;
 use crate::owner;
 use crate::secrets::{Keyring, new_cluster_key, random_text};
 
-/// The file that holds the node's key during a join. A retry must use the same key.
+/// The name of the file that holds a node's private key while the node joins a cluster. The key is saved because a
+/// retried join must present the same key.
 const JOINING_KEY: &str = "joining.key";
 /// The example configuration that the package installs.
 const EXAMPLE: &str = "/usr/share/doc/flotilla/examples/flotilla.toml";
-/// The free disk space that a node needs for its first log segments and snapshots. `join` checks it before spending the
-/// single-use token.
+/// The free disk space that a node needs for its first Raft log segments and snapshots. `flotilla join` checks for this
+/// space before it uses the join token, which works only once.
 const MIN_FREE_BYTES: usize = 4 << 20;
 /// How long `join` keeps retrying the cluster's nodes. This outlasts a leader election, which takes a second or two.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -122,7 +123,8 @@ impl MachineArgs {
         Ok((ConfigArgs::of(&aside).load()?.config, true))
     }
 
-    /// Returns the temporary path that a new configuration has until the data folder is ready.
+    /// Returns the temporary path of a newly generated configuration file. The file stays there until the data folder
+    /// is ready.
     fn temporary_config(&self) -> PathBuf {
         self.config.with_extension("toml.new")
     }
@@ -237,7 +239,7 @@ pub struct InitialCredentials {
     pub token_name: String,
     pub token: String,
     pub demo: Option<DemoUser>,
-    /// SHA-256 of join tokens' secrets.
+    /// The SHA-256 hash of the secret of each join token that the new cluster will accept.
     pub join_tokens: Vec<[u8; 32]>,
 }
 

@@ -28,7 +28,7 @@ impl JoinToken {
         JoinToken { cluster_id, ca_fingerprint, secret: rand::random(), addresses }
     }
 
-    /// Returns the secret's hash, which is all that the cluster stores.
+    /// Returns the SHA-256 hash of the token's secret. The cluster stores this hash, never the secret itself.
     pub fn hash(&self) -> [u8; 32] {
         Sha256::digest(self.secret).into()
     }

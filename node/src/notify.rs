@@ -16,7 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a change in the node's readiness must last before it is logged.
 const LOG_DELAY: Duration = Duration::from_secs(3);
 
-/// Whether READY was sent. It is global because a process has one notification socket.
+/// Whether the `READY` notification has been sent to systemd. The flag is global because a process has only one
+/// notification socket.
 static READY_SENT: AtomicBool = AtomicBool::new(false);
 
 /// Reports the node's readiness to systemd and the log, until the task is aborted.
@@ -46,7 +47,7 @@ pub async fn report_readiness(readiness: Arc<NodeReadiness>) {
     }
 }
 
-/// Reports the start of a reload. Must be followed by [`reloaded`].
+/// Notifies systemd that a configuration reload has begun. The caller must call [`reloaded`] when the reload ends.
 pub fn reloading() {
     // During startup, systemd would take the READY that ends a reload as the end of the startup.
     if !READY_SENT.load(Ordering::Acquire) {
@@ -64,7 +65,7 @@ pub fn reloaded() {
     }
 }
 
-/// Reports that the node is draining, and extends the unit's stop timeout to `within`.
+/// Notifies systemd that the node is shutting down, and extends the service's stop timeout to `within`.
 pub fn stopping(within: Duration) {
     let within = u32::try_from(within.as_micros()).unwrap_or(u32::MAX);
     let status = NotifyState::Status("draining: transfers that run may end");

@@ -1,4 +1,5 @@
-//! Lets root act on a data folder as the folder's owner, because the service could not read files owned by root.
+//! Switches from root to the owner of the data folder while a command works in that folder. Otherwise the command would
+//! create files owned by root, which the service cannot read.
 
 use std::path::Path;
 

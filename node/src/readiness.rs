@@ -14,7 +14,8 @@ const MIN_LEASE_MS: u64 = TTL_MS / 3;
 /// The maximum number of unapplied log entries on a ready node.
 const MAX_LAG_ENTRIES: u64 = 5_000;
 
-/// Checks the readiness of the node's components. It must be cheap, because every health check calls it.
+/// Determines whether the node is ready to serve clients. The check must be cheap, because it runs for every health
+/// request.
 pub struct NodeReadiness {
     pub cluster: Arc<dyn Cluster>,
     pub core: Arc<Core>,

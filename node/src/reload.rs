@@ -1,4 +1,5 @@
-//! Reloads the configuration on SIGHUP. Applies the reloadable keys, and logs those that need a restart.
+//! Reloads the configuration on SIGHUP. Applies the settings that can change at runtime, and logs the changed settings
+//! that need a restart.
 
 use std::sync::Arc;
 
@@ -27,7 +28,8 @@ const TLS_PREFIX: &str = "admin.tls.";
 /// The configuration currently in effect.
 pub struct RunningConfig {
     config: Mutex<Config>,
-    /// Serializes reloads and certificate renewals, including their file reads.
+    /// The lock that keeps configuration reloads and certificate renewals from overlapping. Each holds the lock while
+    /// it reads its files, too.
     apply_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -65,7 +67,7 @@ pub struct Reloader {
     pub tls: Option<Arc<flotilla_api::Tls>>,
 }
 
-/// The keys that differ after a reload.
+/// The configuration keys that a reload found changed, split into those applied and those that need a restart.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
     applied: Vec<String>,
@@ -73,7 +75,7 @@ struct Changes {
 }
 
 impl Reloader {
-    /// Reloads on every SIGHUP. A failed reload changes nothing.
+    /// Reloads the configuration on every SIGHUP. A failed reload changes nothing.
     pub async fn run(self, mut hangup: Signal) {
         let this = Arc::new(self);
         while hangup.recv().await.is_some() {

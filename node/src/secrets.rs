@@ -16,7 +16,7 @@ use rand::RngExt;
 use crate::config::secret_file;
 use crate::identity::replace_private;
 
-/// A 32-byte key that seals the secrets in the log.
+/// A 32-byte key that encrypts the secrets stored in the Raft log.
 struct ClusterKey(LessSafeKey);
 
 /// The current and former cluster keys of a node, oldest first. Encryption uses the newest key. Decryption tries all
@@ -54,12 +54,13 @@ impl Keyring {
         self.keys.read().expect("no panic while keys are locked")
     }
 
-    /// Returns all keys, one per line.
+    /// Returns all keys of the keyring in hexadecimal, one per line.
     pub fn text(&self) -> String {
         self.keys().iter().map(|(text, _)| format!("{text}\n")).collect()
     }
 
-    /// Adds a key, persists it, and seals with it from now on. Does nothing if the key is known.
+    /// Adds the hexadecimal key `text` and saves the key file. All later encryption uses the new key. Does nothing if
+    /// the keyring already has the key.
     pub fn add(&self, text: &str) -> Result<()> {
         let mut keys = self.keys.write().expect("no panic while keys are locked");
         let mut all: Vec<String> = keys.iter().map(|(text, _)| text.clone()).collect();
@@ -74,8 +75,8 @@ impl Keyring {
         Ok(())
     }
 
-    /// Encrypts a secret, and returns the nonce, the ciphertext and the tag. The name and the cluster id are
-    /// authenticated.
+    /// Encrypts the secret `plain` with the newest key, and returns the nonce, the ciphertext and the tag. Decryption
+    /// succeeds only with the same `cluster_id` and `name`.
     pub fn seal(&self, cluster_id: &str, name: &str, plain: &[u8]) -> Result<Vec<u8>> {
         let keys = self.keys();
         let (_, key) = keys.last().context("there is no cluster key")?;

@@ -58,7 +58,8 @@ pub async fn run(arguments: ServeArgs) -> Result<()> {
 }
 
 impl RunningNode {
-    /// Waits until a signal or an administrator requests a drain. Returns the number of signals received.
+    /// Waits until a stop signal or an administrator requests a graceful shutdown. Returns the number of signals
+    /// received, which is 0 or 1.
     async fn run(&mut self, stop: &mut StopSignals) -> Result<u32> {
         let mut failure = self.services.handle.failure();
         let mut drain_requested = self.services.handle.drain_requested();
@@ -74,7 +75,8 @@ impl RunningNode {
     }
 }
 
-/// Logs why the node ended. Call it after the runtime has stopped, so that the reason is the last line.
+/// Logs why the node exited. Call this after the Tokio runtime has stopped, so that the reason is the last line in the
+/// log.
 pub fn log_exit(outcome: Result<()>) -> Result<()> {
     match outcome {
         // A requested stop is not a failure.

@@ -1,8 +1,9 @@
-//! Opens storages on S3, Swift and Tahoe-LAFS, and adds encryption to any storage. Errors have the form `key: reason`.
+//! Opens storages on S3, Swift and Tahoe-LAFS, and can wrap any storage in encryption. Error messages start with the
+//! faulty setting, as in `endpoint: reason`.
 //!
-//! A user can have their own object store. Its settings (`filesystem`) are stored encrypted, apart from the user
-//! record, which holds only a hash of the store's address. Only this module decrypts them. The admin API and the
-//! sessions call it through `Filesystems` and `UserStorageFactory`.
+//! A user can have their own object store. Its settings (`filesystem`) are encrypted and stored outside the user
+//! record. The record holds only a hash of the store's address. Only this module decrypts the settings. The admin API
+//! and the sessions use this module through `Filesystems` and `UserStorageFactory`.
 
 mod address_filter;
 mod filesystem;
@@ -21,7 +22,7 @@ use crate::config::{StorageSection, StoresSection, secret_file};
 pub use location::Location;
 pub use user_stores::UserStores;
 
-/// Opens storages that share the node's memory budget and HTTP clients.
+/// A factory for storages. All storages that it opens share one memory budget and the same HTTP clients.
 pub struct Stores {
     section: StoresSection,
     memory: Arc<MemoryBudget>,
@@ -30,7 +31,7 @@ pub struct Stores {
 }
 
 struct Clients {
-    /// The client for stores in the node's configuration. It may connect to any address.
+    /// The HTTP client for object stores defined in the node's configuration. It may connect to any address.
     unrestricted: Http,
     restricted: Http,
 }

@@ -35,7 +35,8 @@ struct Output {
     file: Arc<ArcSwapOption<File>>,
     /// Whether standard error is connected to systemd's journal.
     is_journal: bool,
-    /// The priority prefix of the current line. The journal strips it and filters by it (`journalctl -p warning`).
+    /// The prefix that gives systemd's journal the severity of the log line being written. The journal strips the
+    /// prefix, and uses it for filters such as `journalctl -p warning`.
     priority: &'static str,
 }
 
@@ -131,7 +132,8 @@ impl Logs {
         Ok(Logs { filter: handle, output })
     }
 
-    /// Parses the level and reopens the file, which allows log rotation. Nothing changes before [`Logs::replace`].
+    /// Parses the configured log level and reopens the log file, which allows log rotation. The result takes effect
+    /// only when it is passed to [`Logs::replace`].
     pub fn prepare(&self, log: &LogSection) -> Result<PreparedLog> {
         Ok(PreparedLog { filter: filter(log)?, file: Output::open(log.file.as_deref())? })
     }

@@ -35,7 +35,8 @@ pub fn start(files: Handle, consensus: flotilla_raft::Handle, stop: Cancellation
     Ok(())
 }
 
-/// Returns whether both probes succeeded within `limit`, and logs each one that did not.
+/// Awaits the liveness checks of Raft (`consensus`) and of the file-serving runtime (`files`). Returns whether both
+/// passed within `limit`, and logs each failure.
 async fn progress(limit: Duration, consensus: impl Future<Output = bool>, files: impl Future<Output = bool>) -> bool {
     let answered = async |side: &str, answer: &mut (dyn Future<Output = bool> + Unpin)| {
         let answered = tokio::time::timeout(limit, answer).await.unwrap_or(false);

@@ -17,7 +17,8 @@ const MAGIC: &[u8] = b"flotilla-backup 1\n";
 const MANIFEST: u8 = 1;
 const CHUNK: u8 = 2;
 const END: u8 = 3;
-/// The maximum frame length. Chunks have at most 1 MiB, so a longer frame is corrupt and gets no allocation.
+/// The maximum length of a frame in a backup file. A valid chunk of data has at most 1 MiB. A frame over this limit is
+/// rejected as corrupt before memory is allocated for it.
 const MAX_FRAME_BYTES: u32 = 4 << 20;
 
 /// A backup's metadata, readable without a key. An unknown field means corruption, because a new format version would
@@ -35,7 +36,8 @@ pub struct Manifest {
     /// The program version of the node that took the snapshot.
     pub version: String,
     pub users: u64,
-    /// The names of the saved secrets. They are sealed with the cluster key, which is not in the backup.
+    /// The names of the secrets in the backup. Their values are encrypted with the cluster key, which is not in the
+    /// backup.
     pub secrets: Vec<String>,
     /// The hexadecimal salt for deriving the file's key from the backup key. `None` if the file is not encrypted.
     pub salt: Option<String>,
@@ -46,7 +48,7 @@ pub struct Manifest {
 struct Trailer {
     chunks: u64,
     bytes: u64,
-    /// The hexadecimal SHA-256 of the concatenated chunks.
+    /// The hexadecimal SHA-256 of all the backup's data chunks, concatenated and unencrypted.
     sha256: String,
 }
 
@@ -60,7 +62,8 @@ pub struct Writer<W: Write> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Writes the magic line and the manifest. With a key, the manifest gets a new salt.
+    /// Starts a backup by writing the format's magic line and `manifest` to `out`. If `key` is given, the rest of the
+    /// backup is encrypted, and a new salt is stored in the manifest.
     pub fn new(out: W, mut manifest: Manifest, key: Option<&BackupKey>) -> Result<Self> {
         let mut out = out;
         manifest.salt = key.map(|_| super::seal::new_salt());
@@ -156,7 +159,8 @@ impl<R: Read> Reader<R> {
         self.manifest.salt.is_none() || self.sealer.is_some()
     }
 
-    /// Returns the next chunk. Returns `None` after verifying the trailer and the end of the file.
+    /// Returns the next chunk of the saved state. After the last chunk, verifies the backup's checksum, checks that the
+    /// file ends there, and returns `None`.
     pub fn chunk(&mut self) -> Result<Option<Vec<u8>>> {
         ensure!(self.is_readable(), "it is encrypted: give its key with --key-file");
         let (kind, mut bytes) = read_frame(&mut self.input)?;

@@ -36,7 +36,7 @@ pub fn new_salt() -> String {
     hex::encode(rand::rng().random::<[u8; 32]>())
 }
 
-/// Seals or opens the frames of one file, in their order.
+/// Encrypts or decrypts the frames of one backup file. The frames must be passed in file order.
 pub struct Sealer {
     key: LessSafeKey,
     manifest: Vec<u8>,
@@ -68,8 +68,8 @@ impl Sealer {
         Ok(())
     }
 
-    /// Returns the next frame's nonce and associated data. The frame number is a safe nonce, as no two files share a
-    /// key.
+    /// Returns the nonce and associated data for the next frame of the backup. The nonce is the frame's number, which
+    /// is safe because each backup file has its own key.
     fn next(&mut self, kind: u8) -> (Nonce, Aad<Vec<u8>>) {
         let mut nonce = [0; 12];
         nonce[4..].copy_from_slice(&self.frame.to_be_bytes());

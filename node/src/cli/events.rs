@@ -49,7 +49,7 @@ impl EventsArgs {
 
 const COLUMNS: &[&str] = &["number", "time", "kind", "object", "actor", "source", "changes"];
 const TAIL_EVENTS: u64 = 100;
-/// A special resume token that selects only admin changes.
+/// A special value for a request's `resume_token`. It limits the listed events to changes made by admins.
 const CHANGES: &str = "changes";
 
 pub(super) async fn run(client: &Client, arguments: EventsArgs, format: Format) -> Result<Output, CliError> {

@@ -136,8 +136,8 @@ async fn get(client: &Client, username: &str) -> Result<v1::Move, CliError> {
 }
 
 impl WaitArgs {
-    /// With `--wait`, shows progress until the move ends. Fails if it pauses, times out, or ends in a stage other than
-    /// `wanted`.
+    /// If `--wait` was given, shows progress until the move of the user's files ends. Fails if the move pauses, if the
+    /// wait times out, or if the move's final stage is not `wanted`.
     async fn follow(
         &self,
         client: &Client,

@@ -29,7 +29,7 @@ pub(crate) struct Output {
 #[derive(Debug)]
 pub(super) enum Data {
     None,
-    /// A single line, such as a secret.
+    /// A single line of output, such as a newly generated secret.
     Line(String),
     One(Value),
     /// A value with preformatted text for the table format.
@@ -61,7 +61,7 @@ impl Output {
     pub(crate) fn line(text: String) -> Output {
         Output { data: Data::Line(text), notes: Vec::new() }
     }
-    /// Reports success with a note and no data.
+    /// Creates an output that prints the success message `what` to stderr, and nothing to stdout.
     pub(crate) fn done(what: String) -> Output {
         Output { data: Data::None, notes: Some(what).filter(|what| !what.is_empty()).into_iter().collect() }
     }
@@ -79,7 +79,7 @@ impl Output {
         Output { data, ..self }
     }
 
-    /// Prints the notes and the data. A broken pipe (`| head`) is not an error.
+    /// Prints the command's messages to stderr and its data to stdout. A broken pipe (`| head`) is not an error.
     pub(crate) fn print(self, format: Format) -> ExitCode {
         for note in &self.notes {
             eprintln!("{note}");

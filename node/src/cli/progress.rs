@@ -9,7 +9,7 @@ use flotilla_proto::admin::v1;
 
 use super::failure::CliError;
 
-/// The delay before a bar appears.
+/// How long an operation runs before its progress bar appears.
 const SHOW_DELAY: Duration = Duration::from_secs(1);
 /// The minimum time between redraws.
 const REDRAW_INTERVAL: Duration = Duration::from_millis(100);

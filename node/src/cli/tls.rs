@@ -52,8 +52,8 @@ fn certificates(flag: &str, file: &Path) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-/// Verifies the admin listener's certificate. It may name the dialed host, or any node of the cluster, since nodes are
-/// dialed by address.
+/// Verifies the certificate of a node's admin listener. The certificate may be for the host that the client connected
+/// to. It may also be for any node of the cluster, because clients connect to nodes by address.
 ///
 /// The certificate must be issued by a CA in `--ca-file`, or be in that file itself. The second case admits self-signed
 /// certificates from `openssl req -x509`, which are marked as CAs.

@@ -86,7 +86,8 @@ pub(super) async fn run(client: &Client, command: TokenCommand) -> Result<Output
     }
 }
 
-/// Replaces a token through the node's Unix socket. Access to the data folder is the only authorization needed.
+/// Replaces the admin token `name`, through the Unix socket in the node's data folder. Access to that folder is the
+/// only authorization needed.
 pub(super) async fn reset(
     name: String,
     data: &Path,
@@ -100,7 +101,8 @@ pub(super) async fn reset(
     token_output(done, &name, text, out)
 }
 
-/// Deletes the token and creates a new one with all permissions. The old one stays revoked even if creation fails.
+/// Replaces the admin token `name` with a new token that has the secret `text` and all permissions. The old token is
+/// deleted first, and stays revoked even if the new token cannot be created.
 async fn replace(client: &Client, name: &str, text: &str) -> Result<Option<v1::ChangeResult>, CliError> {
     const AGAIN: &str = "run it again, with another --out";
     let request = v1::DeleteTokenRequest { name: name.to_owned(), ..Default::default() };

@@ -135,7 +135,8 @@ impl FilterFields {
         lists.iter().any(|list| !list.is_empty()) || self.max_upload_file_size.is_some()
     }
 
-    /// Sets the given filters and keeps the others.
+    /// Copies options such as `--allowed-ip` into the user's `filters`. A filter whose option was not given keeps its
+    /// value.
     fn apply(self, filters: &mut v1::Filters) {
         let lists = [
             (self.allowed_ip, &mut filters.allowed_ip),

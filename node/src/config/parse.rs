@@ -15,7 +15,8 @@ const MAX_ATTEMPTS: usize = 100;
 /// socket address, which covers all required keys except tables.
 const PLACEHOLDER_TEXT: &str = "127.0.0.1:0";
 
-/// The substitutes for an invalid configuration value that let parsing continue. They are tried in this order.
+/// A substitute for an invalid configuration value, which lets parsing continue and find further errors. The variants
+/// are tried in order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Placeholder {
     Nothing,
@@ -64,9 +65,10 @@ fn is_within(key: &str, known: &str) -> bool {
     key.strip_prefix(known).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// Replaces the value at `key` with `placeholder`, and returns the placeholder actually used. `Nothing` removes the
-/// value, and falls back to `Text` for a list item or an absent key. Returns `None` if the key's parent or list item
-/// does not exist.
+/// Replaces the configuration value at `key` with `placeholder`, and returns the placeholder actually used.
+///
+/// `Placeholder::Nothing` removes the value. If the value is a list item or is already absent, `Placeholder::Text` is
+/// used instead. Returns `None` if the parent of `key` does not exist, or if `key` names a missing list item.
 fn put(value: &mut Value, key: &str, placeholder: Placeholder) -> Option<Placeholder> {
     let mut path: Vec<Step<'_>> = steps(key).collect();
     let last = path.pop()?;

@@ -131,7 +131,8 @@ fn hook(Config { actions, .. }: &Config, found: &mut ProblemCollector<'_>) {
     }
 }
 
-/// Returns the reason why a storage is not writable, if any. If the share hangs, the checking thread is leaked.
+/// Returns the reason why the storage folder at `path` is not writable, if any. The check runs on its own thread, which
+/// is leaked if a network file system hangs.
 fn probe_storage(path: &Path) -> Option<String> {
     let (to, answer) = mpsc::channel();
     let path = path.to_owned();

@@ -12,7 +12,8 @@ pub fn read(key: &str, file: &Path) -> Result<String> {
     std::fs::read_to_string(file).with_context(|| format!("{key} = {}: cannot be read", file.display()))
 }
 
-/// Checks the file's type and mode without reading it.
+/// Checks that the secret file is a regular file that other users cannot access, without reading it. `key` is the
+/// configuration key to name in errors.
 pub fn check(key: &str, file: &Path) -> Result<()> {
     let found = std::fs::metadata(file).with_context(|| format!("{key} = {}: cannot be read", file.display()))?;
     ensure!(found.is_file(), "{key} = {}: not a file", file.display());

@@ -25,7 +25,8 @@ pub fn reword(key: &str, value: Option<&Value>, message: &str) -> Option<String>
     Some(format!("{found}expected {expected}"))
 }
 
-/// Describes the expected number, taking its unit from the key's suffix.
+/// Returns a phrase such as "a number of seconds" for an error about the configuration key `key`. The unit comes from
+/// the end of the key's name.
 fn number(key: &str) -> String {
     let name = key.rsplit('.').next().unwrap_or(key);
     match name.rsplit('_').next() {

@@ -1,4 +1,4 @@
-//! Locates a user's file for a hook, as a path on this node or a key in a store.
+//! Finds where a user's file is stored, so that the operator's hook can be given its local path or object key.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -31,7 +31,8 @@ impl FileLocator {
     /// Returns the base path and the object store address of the storage that holds the event's file. The path is empty
     /// for a store configured per user.
     ///
-    /// Returns `None` if this node does not know the storage, or if the user has left their own store since the event.
+    /// Returns `None` if this node does not know the storage. That includes a per-user store that no longer holds the
+    /// user's home.
     pub(super) fn of(&self, event: &FileEvent) -> Option<(PathBuf, Location)> {
         self.configured.get(event.home.storage.as_str()).cloned().or_else(|| {
             let state = self.cluster.state();

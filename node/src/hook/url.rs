@@ -35,7 +35,7 @@ impl Endpoint {
         Ok(Endpoint { headers: headers(&url, section.headers_file.as_deref())?, url, client, key })
     }
 
-    /// Posts the payload. Ignores the response body and does not follow redirects.
+    /// Posts `facts` as JSON to the hook's URL. Ignores the response body and does not follow redirects.
     pub async fn post(&self, facts: &HookPayload) -> Result<()> {
         let (body, mut request) =
             (facts.json(), Request::post(&self.url).header(header::CONTENT_TYPE, "application/json"));

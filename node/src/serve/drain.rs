@@ -1,7 +1,7 @@
-//! Shuts a node down: first its front ends, then its sessions, then consensus.
+//! Shuts a node down gracefully: first its file transfer servers, then its sessions, then Raft.
 //!
-//! Leadership is handed over last. A draining node is still a voter, so after an earlier handover it could be elected
-//! again while its transfers finish.
+//! Raft leadership is handed over last. The node remains a voter while its transfers finish, so it could be elected
+//! again if it handed over earlier.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::notify;
 /// The timeout of each shutdown step that follows the file transfers: closing sessions, handing over leadership, and
 /// sending the last API replies.
 const STEP_TIMEOUT: Duration = Duration::from_secs(4);
-/// How long connected clients may still log in after a drain has begun. It is shorter than [`STEP_TIMEOUT`].
+/// How long already connected clients may still log in after shutdown has begun. This is shorter than [`STEP_TIMEOUT`].
 const LOGIN_GRACE: Duration = Duration::from_secs(2);
 /// How long a balancer takes to notice that a node is not ready: two checks a second apart, plus a margin.
 const BALANCER_DELAY: Duration = Duration::from_secs(3);
@@ -70,7 +70,8 @@ impl RunningNode {
     }
 }
 
-/// Returns whether clients arrive through a balancer, which is assumed to poll `/readyz`.
+/// Returns whether any SFTP listener requires the PROXY protocol, which indicates a load balancer. The balancer is
+/// assumed to poll `/readyz`.
 fn has_balancer(config: &Config) -> bool {
     config.sftp.listen.iter().any(|listen| listen.proxy_protocol == ProxyProtocol::Required)
 }

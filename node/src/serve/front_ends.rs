@@ -1,4 +1,4 @@
-//! The servers that accept file transfer clients. They run and drain together.
+//! The servers that accept file transfer clients. They run and shut down as a group.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -16,7 +16,7 @@ pub(super) struct FrontEnds {
 }
 
 impl FrontEnds {
-    /// Returns the token that is cancelled when the drain begins.
+    /// Returns a token that is cancelled when the servers must stop accepting connections.
     pub fn drain_token(&self) -> CancellationToken {
         self.drain.clone()
     }

@@ -1,4 +1,4 @@
-//! Reads the SSH host keys from the log, so that all nodes present the same ones.
+//! Reads the SSH host keys from the replicated state, so that all nodes present the same keys to clients.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Starts consensus, storage and the session core, which all listeners share.
+//! Starts the services that all of a node's listeners share: Raft, the storages and session management.
 
 use std::sync::Arc;
 use std::time::Duration;

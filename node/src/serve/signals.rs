@@ -26,7 +26,8 @@ impl StopSignals {
         }
     }
 
-    /// Runs a startup step, unless a signal arrives first.
+    /// Runs one step of the node's startup. If a stop signal arrives first, cancels the step and fails with
+    /// [`StartInterrupted`].
     pub async fn interruptible<T>(&mut self, step: impl Future<Output = Result<T>>) -> Result<T> {
         tokio::select! {
             done = step => done,

@@ -1,6 +1,7 @@
-//! Starts a node: first its services, then the admin API, then the front ends.
+//! Starts a node: first shared services such as Raft, then the admin API, then the file transfer servers.
 //!
-//! The front ends need the host keys from the log. The API starts earlier, so that it answers while the node waits.
+//! The file transfer servers must wait for the SSH host keys from the Raft log. The admin API starts earlier, so that
+//! it responds during that wait.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -25,7 +26,8 @@ use crate::telemetry::Logs;
 use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
 
 impl RunningNode {
-    /// Returns once the node accepts clients. Each `hangup` signal reloads the configuration from `arguments`.
+    /// Starts the node, and returns once it accepts clients. On each SIGHUP from `hangup`, the node reloads the
+    /// configuration that `arguments` selects.
     pub(super) async fn start(
         config: &Config,
         arguments: ConfigArgs,
@@ -95,7 +97,8 @@ async fn api_server(
     Ok(ApiServer::bind(listen, Arc::new(service), Arc::clone(&services.readiness) as _, metrics).await?)
 }
 
-/// Starts the SSH server, and the socket for OpenSSH's subsystem if one is configured.
+/// Starts the built-in SSH server. If `[subsystem]` is configured, also listens on the Unix socket for SFTP sessions
+/// relayed from an external sshd.
 fn start_sftp(
     config: &Config,
     NodeServices { core, cluster, .. }: &NodeServices,

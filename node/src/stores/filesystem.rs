@@ -13,7 +13,8 @@ use sha2::{Digest, Sha256};
 
 use super::{Location, Stores, key_prefix, sftpgo_secret, within};
 
-/// SFTPGo's tuning settings. They are ignored in favour of the node's memory budget and deadlines.
+/// The SFTPGo transfer settings that are accepted but ignored. The node applies its own memory budget and timeouts
+/// instead.
 const IGNORED: [&str; 5] = [
     "upload_concurrency",
     "download_concurrency",
@@ -69,10 +70,11 @@ struct CommonSettings {
     of_the_kind: Value,
 }
 
-/// Builds the home at `path` in the object store whose address is `place`.
+/// Returns the storage name and path for a home folder at `path` in an object store. `place` holds the parts of the
+/// store's address.
 ///
-/// The storage name is a hash of the address. Users with the same store and path therefore share their quota usage, and
-/// the name reveals no secret.
+/// The storage name is `kind` followed by a hash of the address, so it reveals no secret. Users with the same store and
+/// path get the same result, and therefore share their quota usage.
 pub fn root_at(kind: &str, place: &[&str], path: &str) -> Result<Root, String> {
     let place: Vec<&str> = place.iter().map(|part| part.trim().trim_end_matches('/')).collect();
     let name = StorageName::parse(&format!("{kind}-{}", hex::encode(&Sha256::digest(place.join("\n"))[..12])));
@@ -132,7 +134,8 @@ impl Filesystem {
         ))
     }
 
-    /// Returns the store's location. It omits `key_prefix`, which is the path of the user's home.
+    /// Returns the address of the user's object store. The result's `key_prefix` is empty, because the path of the
+    /// user's home already holds that prefix.
     pub fn location(&self) -> Location {
         let text = |key: &str| self.settings.get(key).and_then(Value::as_str).map(str::to_owned);
         let (endpoint, bucket) =

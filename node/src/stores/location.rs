@@ -6,7 +6,8 @@ use crate::config::StorageSection;
 /// The address of an object store. The default value means that the storage is a local folder instead.
 #[derive(Clone, Debug, Default)]
 pub struct Location {
-    /// The provider number, as in `filesystem.provider`.
+    /// The kind of storage: 0 for a local folder, 1 for S3, 100 for Swift and 101 for Tahoe-LAFS. A user's
+    /// `filesystem.provider` setting has the same numbers.
     pub provider: u8,
     pub endpoint: String,
     pub bucket: String,

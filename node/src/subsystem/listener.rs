@@ -1,4 +1,5 @@
-//! The node's side of the subsystem socket. Admits the connecting system user, and creates a user record if needed.
+//! Accepts the SFTP sessions that `flotilla subsystem` relays from sshd over a Unix socket. Logs in the connecting
+//! system user, and creates a Flotilla user for them if needed.
 
 use std::net::SocketAddr;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
@@ -20,7 +21,7 @@ use tokio::time::{Instant, timeout};
 use super::Hello;
 use crate::config::SubsystemSection;
 
-/// The maximum number of connections awaiting admission.
+/// The maximum number of connections that have been accepted but have not yet logged in.
 const MAX_STARTUPS: usize = 128;
 const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_HELLO: u64 = 8 << 10;
@@ -87,7 +88,8 @@ impl Listener {
         }
     }
 
-    /// Creates the user's record, or checks that the existing one has the expected home.
+    /// Creates a Flotilla user for the system user `user`, if none exists. An existing Flotilla user must have the same
+    /// home that a new user would get, unless `hello.preserve_home` is set.
     async fn ensure_record(&self, user: &User, hello: &Hello) -> Result<()> {
         let username = Username::parse(&user.name)?;
         self.cluster.barrier(LOGIN_TIMEOUT).await?;

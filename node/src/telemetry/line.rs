@@ -18,7 +18,7 @@ pub struct JsonLine;
 /// splitting on it is safe.
 const FIELD_SEPARATOR: char = '\n';
 
-/// Returns whether the span is Flotilla's. The fields of libraries' spans are omitted.
+/// Returns whether the tracing span comes from a Flotilla crate. Log lines omit the fields of all other spans.
 fn is_ours(span: &Metadata<'_>) -> bool {
     span.target().starts_with("flotilla")
 }
@@ -61,7 +61,8 @@ where
     }
 }
 
-/// Writes the span's fields, except those that the event has too.
+/// Appends a span's formatted fields, `of_span`, to the log line. Skips a field if `event` has a field of the same
+/// name.
 fn write_missing(writer: &mut Writer<'_>, of_span: &str, event: &Metadata<'_>) -> fmt::Result {
     for field in of_span.split(FIELD_SEPARATOR).filter(|field| !field.is_empty()) {
         let name = field[1..].split('"').next().unwrap_or_default();

@@ -6,8 +6,8 @@ use anyhow::{Context, Result};
 use metrics::counter;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
-/// The unlabelled counters, registered at zero on startup. Without an earlier sample, `rate()` misses the first
-/// increment.
+/// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
+/// their first increment.
 const INITIAL_COUNTERS: [&str; 14] = [
     "flotilla_panics_total",
     "flotilla_raft_entries_total",
@@ -24,7 +24,8 @@ const INITIAL_COUNTERS: [&str; 14] = [
     "flotilla_bytes_uploaded_total",
     "flotilla_bytes_downloaded_total",
 ];
-/// The interval for aggregating summary samples, which otherwise use memory until the next scrape.
+/// How often recorded samples are folded into the Prometheus summaries. The samples would otherwise accumulate in
+/// memory until the next scrape.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Installs the recorder; the handle renders `/metrics`.

@@ -15,7 +15,8 @@ use crate::cli::failure::{CliError, is_retryable};
 /// How long a call is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// A batch ends at this many rows, or once it reaches [`BATCH_BYTES`]. A node accepts requests of up to 1 MiB.
+/// The maximum number of rows sent in one import request. [`BATCH_BYTES`] also limits a batch, because a node accepts
+/// requests of only up to 1 MiB.
 const BATCH_ROWS: usize = 500;
 const BATCH_BYTES: usize = 512 << 10;
 
@@ -105,7 +106,8 @@ impl RetryingClient {
     }
 }
 
-/// Takes the next batch from `items`. Returns `None` when they are exhausted.
+/// Takes items for one request, until the batch reaches [`BATCH_ROWS`] or [`BATCH_BYTES`]. `size` returns an item's
+/// size in bytes. Returns `None` if no items are left.
 pub(super) fn batch<T>(
     items: &mut impl Iterator<Item = anyhow::Result<T>>,
     size: impl Fn(&T) -> usize,

@@ -8,8 +8,8 @@ use super::link::RetryingClient;
 use super::options::{MissingPolicy, PlanOptions};
 use crate::cli::failure::CliError;
 
-/// The default limit on the missing users that one import may disable. It rises to a tenth of the source's enabled
-/// users if that is more.
+/// The default limit on how many users an import may disable because its source no longer lists them. If a tenth of the
+/// enabled users from that source is more, the tenth is the limit.
 const BASE_DISABLE_LIMIT: u64 = 100;
 
 pub(super) async fn plan(

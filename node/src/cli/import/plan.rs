@@ -1,4 +1,5 @@
-//! Creates a plan: reads the source, has a node validate each row, and hashes new cleartext passwords.
+//! Plans an import. Reads the users from the source, sends each row to a node for validation, and hashes new cleartext
+//! passwords.
 
 use std::path::Path;
 

@@ -49,8 +49,8 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     Ok(Output::preformatted(value, text))
 }
 
-/// Returns up to [`MAX_JSON_ROWS`] rows, ordered by verdict with refusals first. Rows with a reason precede those
-/// without.
+/// Returns up to [`MAX_JSON_ROWS`] entries of the plan, sorted by verdict with refused entries first. Within a verdict,
+/// entries that have an explanation come first.
 fn most_urgent(plan: &Plan) -> Result<Vec<Value>> {
     let mut kept = BTreeMap::new();
     for (place, entry) in plan.entries(&[])?.enumerate() {

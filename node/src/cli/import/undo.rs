@@ -26,7 +26,8 @@ pub(super) async fn run(link: &mut RetryingClient, source: &str, all: bool) -> R
     Ok(report::run(link, &run, &done))
 }
 
-/// Repeats `step` until the run is undone. The loop terminates because each call advances a cursor over the users.
+/// Sends the undo request `step` repeatedly, until the cluster reports that the import is undone. The loop ends because
+/// each request advances a cursor over the imported users.
 pub(super) async fn run_until_undone(
     link: &mut RetryingClient,
     run: &mut v1::ImportSource,
