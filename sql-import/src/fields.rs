@@ -1,6 +1,6 @@
 //! The user fields that a mapping can fill, and their usual column names in other products.
 
-/// The way in which a cell is parsed.
+/// The kind of value in a source column, which determines how the column's cells are parsed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CellType {
     Name,

@@ -19,8 +19,8 @@ pub struct Layout {
     /// A message for each unused column that seems to restrict users. The operator must map or exclude these columns
     /// before an import can be planned.
     pub questions: Vec<String>,
-    /// The number of the first row whose quota has no unit and is implausibly small for bytes. The whole column may
-    /// then be in megabytes.
+    /// The number of the first row whose quota has no unit and is too small to plausibly mean bytes. Such a row
+    /// suggests that the whole quota column is in megabytes.
     pub doubtful_quota: Option<u64>,
     /// Notes about data in the source that is not imported.
     pub notes: Vec<String>,
@@ -98,8 +98,8 @@ impl<'a> Intake<'a> {
         Layout { questions: self.unused.iter().filter_map(UnusedColumn::question).collect(), ..self.layout }
     }
 
-    /// Passes a row to the callback as refused or skipped, without converting it. Only the user name, if present, is
-    /// taken from `cells`.
+    /// Reports a source row as refused or skipped, according to `outcome`, without converting it to a user. Only the
+    /// user name, if present, is taken from `cells`.
     pub fn exclude_row(&mut self, number: u64, cells: &[impl AsRef<[u8]>], outcome: Outcome) -> Result<()> {
         // A line without separators may contain a password, so it is not shown as a name.
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
@@ -122,7 +122,8 @@ fn is_excluded(mapping: &Mapping, columns: &[String], column: &String) -> bool {
         || FIELDS.iter().filter(is_replaced).any(|field| field.guess(columns) == Some(column))
 }
 
-/// Validates the names in `without`. A misspelt one would import data that was meant to be excluded.
+/// Checks that each name in `mapping.without` is a field, a filter or a column. With a misspelt name, the import would
+/// include data that the operator meant to exclude.
 fn check_exclusions(mapping: &Mapping, columns: &[String]) -> Result<()> {
     let known =
         Vec::from_iter(FIELDS.iter().map(|field| field.name).chain(mapping.unserved.iter().map(String::as_str)));

@@ -1,8 +1,9 @@
-//! Reads users from other servers' tables and files, and stores the import plan. It does not access the cluster.
+//! Reads users from other servers' tables and files, and stores the import plan. This crate does not access the
+//! cluster.
 //!
-//! Each [`source`] is read as a table. A [`mapping`] assigns columns to fields, and [`row`] converts each row to a
-//! user. [`survey`] finds rows that conflict with each other. A node validates the rest, and the [`plan`] holds all
-//! verdicts.
+//! Each [`source`] is read as a table. A [`mapping`] assigns columns to user fields, and [`row`] converts each row to a
+//! user. [`survey`] finds rows that conflict with each other. The caller sends the remaining rows to a node for
+//! validation. The [`plan`] records the decision on each row.
 
 mod fields;
 mod intake;

@@ -23,14 +23,15 @@ pub struct Mapping {
     pub password_formats: Vec<PasswordFormat>,
     /// Whether to import a user without a password if the password cannot be imported.
     pub no_password_for_unknown: bool,
-    /// The columns with unsupported settings. A row that sets one of them is refused.
+    /// The source columns that hold settings which Flotilla does not support. A row is refused if it uses such a
+    /// setting.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unserved: Vec<String>,
     /// The columns that may be ignored without asking the operator, because they do not restrict users. Listing a
     /// column that the source lacks is not an error.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub harmless: Vec<String>,
-    /// The fields, `filters.NAME` entries and columns to exclude.
+    /// The names of the user fields, single filters (`filters.NAME`) and source columns to leave out of the import.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
     /// The column or constant that supplies each user field, by field name. For a field not listed here, the column is
@@ -41,7 +42,7 @@ pub struct Mapping {
     pub homes: BTreeMap<String, String>,
 }
 
-/// The source of a field's value.
+/// Defines how an import fills one user field: from a source column, or with a constant.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rule {
@@ -109,7 +110,7 @@ impl Mapping {
         }
     }
 
-    /// Returns whether a user's field comes from the source or is explicitly excluded.
+    /// Returns whether this mapping either supplies the user field `field` or explicitly excludes it.
     pub fn covers(&self, field: &str) -> bool {
         let feeding = match field {
             "filters" => &["filters", "allowed_ip", "denied_ip"][..],

@@ -16,9 +16,9 @@ use tempfile::NamedTempFile;
 
 use crate::summary::Summary;
 
-/// The first line, which holds the format version.
+/// The first line of every plan file. It holds the format version.
 const MAGIC_LINE: &str = "{\"flotilla_plan\":1}\n";
-/// The prefix of an entry's line.
+/// The prefix that identifies a line of the plan file as an [`Entry`].
 const ENTRY_PREFIX: &str = "{\"row\":";
 
 /// Identifies the cluster, source and point in time for which the plan is valid.
@@ -150,8 +150,8 @@ impl Plan {
         }
     }
 
-    /// Returns the entries with one of these verdicts, or all entries if the list is empty. Only one iterator may be in
-    /// use at a time.
+    /// Returns the plan's entries whose verdict is in `verdicts`, or all entries if `verdicts` is empty. Use only one
+    /// such iterator at a time, because they share a file position.
     pub fn entries(&self, verdicts: &[Verdict]) -> Result<impl Iterator<Item = Result<Entry>>> {
         (&self.file).rewind()?;
         let wanted = |line: std::io::Result<String>| {

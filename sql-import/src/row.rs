@@ -38,7 +38,7 @@ pub enum Outcome {
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct User {
-    /// A JSON object with all fields except the password.
+    /// The user's fields as a JSON object, without the password.
     json: String,
     pub password: Option<Password>,
     /// The home folder. `None` means the cluster's default.
@@ -68,8 +68,8 @@ impl std::fmt::Debug for Password {
 }
 
 impl Password {
-    /// Returns a SHA-256 digest for detecting password changes between imports. It covers the text, and whether that is
-    /// a hash or clear text.
+    /// Returns a SHA-256 digest for detecting password changes between imports. A password hash and a clear-text
+    /// password get different digests even if their text is equal.
     pub fn digest(&self) -> Vec<u8> {
         let (kind, text) = match self {
             Password::Hash(text) => ("hash ", text),

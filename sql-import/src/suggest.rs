@@ -15,7 +15,8 @@ use crate::summary::Summary;
 
 const MAX_REASONS: usize = 20;
 
-/// Returns the suggested mapping as TOML, for `--map`.
+/// Suggests a column mapping for `source`, as TOML that `--map` accepts. `explicit` holds the settings that the
+/// operator has already given.
 pub async fn mapping(source: &Source, mut explicit: Mapping) -> Result<String> {
     let error = match try_mapping(source, explicit.clone()).await {
         Ok(text) => return Ok(text),

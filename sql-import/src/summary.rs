@@ -47,7 +47,7 @@ pub struct Summary {
     pub counts: BTreeMap<Verdict, u64>,
     /// The counts of newly imported passwords, by kind.
     pub passwords: BTreeMap<String, Passwords>,
-    /// The counts of homes, by parent folder.
+    /// Counts of the users' home folders, grouped by parent folder.
     pub homes: BTreeMap<String, Homes>,
     /// The column or constant that provides each field.
     pub fields: BTreeMap<String, String>,

@@ -62,7 +62,8 @@ struct NestedHome {
 }
 
 impl Survey {
-    /// Creates a survey that spools rows in `folder`. Users without a home get one in `default_parent`.
+    /// Creates an empty survey that buffers rows in a temporary file in `folder`. A user whose row gives no home folder
+    /// gets the home `default_parent/USERNAME`.
     pub fn new(folder: &Path, default_parent: String) -> Result<Survey> {
         let spool = tempfile::tempfile_in(folder).with_context(|| format!("writing in {}", folder.display()))?;
         Ok(Survey {
@@ -87,7 +88,8 @@ impl Survey {
         Ok(self.index.rows)
     }
 
-    /// Returns the index, and the rows in their original order.
+    /// Ends the collection of rows. Returns the index of their user names and homes, and the rows themselves in their
+    /// original order.
     pub fn finish(self, layout: &Layout) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
         let Survey { spool, mut clear_passwords, mut index, .. } = self;
         index.names.sort_unstable();

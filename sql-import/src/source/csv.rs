@@ -41,8 +41,11 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Finds the header by trying each line of `head` with each separator, and choosing the pair with the most recognized
-/// column names. Ties go to the earliest line, and then to the most columns.
+/// Finds the CSV header in `head`, the file's first lines. Returns the header's index, its separator and its column
+/// names.
+///
+/// Each line is tried with each separator, and the pair with the most recognized column names wins. Ties go to the
+/// earliest line, and then to the most columns.
 fn header(head: &[(u64, String)], mapping: &Mapping) -> Option<(usize, u8, Vec<String>)> {
     let tries = head.iter().enumerate().flat_map(|(at, line)| SEPARATORS.map(|separator| (at, separator, line)));
     let split = tries.filter_map(|(at, separator, line)| {

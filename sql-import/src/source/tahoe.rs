@@ -1,5 +1,6 @@
 //! Reads Tahoe-LAFS's account file. A user has any number of lines, each `NAME PASSWORD ROOTCAP` or
-//! `NAME KEYTYPE KEY ROOTCAP`. Capabilities are secret, and are never stored.
+//! `NAME KEYTYPE KEY ROOTCAP`. `ROOTCAP` is the secret that grants access to the user's files, and the import never
+//! stores it.
 
 use std::collections::BTreeMap;
 use std::path::Path;

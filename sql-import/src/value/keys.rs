@@ -18,7 +18,8 @@ pub(crate) fn split_cell(text: &str) -> Result<Vec<String>> {
     Ok(super::items(text)?.unwrap_or_else(blocks))
 }
 
-/// Reads the key texts from a file, or from all files in a folder. A missing path has no keys.
+/// Returns the content of the public key file at `path`, or of each file in it if `path` is a folder. Returns an empty
+/// list if `path` does not exist.
 pub(crate) fn read_path(path: &Path) -> Result<Vec<String>> {
     let read = || {
         let files = if path.try_exists()? && path.is_dir() { sorted_entries(path)? } else { vec![path.to_owned()] };

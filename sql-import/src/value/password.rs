@@ -23,8 +23,8 @@ const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
 
 const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
 
-/// Parses a password cell. Returns `None` if it is empty or holds a lock marker, so that the user had no password login
-/// on the old server.
+/// Parses a cell of the password column. Returns `None` if the cell is empty or marks the password as locked. Such a
+/// user could not log in with a password on the old server.
 pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Password>> {
     let Ok(text) = std::str::from_utf8(cell) else {
         return bare_digest(cell, formats).context("it is not UTF-8")?.map(Some);

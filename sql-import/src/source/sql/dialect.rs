@@ -5,7 +5,8 @@ pub(super) struct Dialect {
     /// The statements that begin a read-only snapshot transaction.
     pub snapshot: &'static str,
     pub tables: &'static str,
-    /// The aggregate that joins a group's values with newlines. `{}` stands for the column.
+    /// The SQL aggregate expression that concatenates a column's values, separated by newlines. `{}` stands for the
+    /// column.
     lines_of: &'static str,
     /// Returns the expression that truncates a cell of this type, or `None` if the type is always short.
     pub truncate: fn(cell: &str, kind: &str, length: usize) -> Option<String>,

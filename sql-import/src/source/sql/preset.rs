@@ -1,5 +1,5 @@
-//! Presets for other products' tables. Columns are found by their usual names, so a preset holds only the settings that
-//! cannot be guessed.
+//! Built-in import settings for the user tables of products such as SFTPGo and ProFTPD. The import recognizes most
+//! columns by name, so a preset holds only the settings that cannot be guessed.
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
