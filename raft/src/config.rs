@@ -28,7 +28,8 @@ pub struct PeerAddress {
     pub peer: String,
     pub admin: String,
     pub sftp: String,
-    /// The DER SubjectPublicKeyInfo of its certificate. If empty, any key that the CA signed is accepted (tests only).
+    /// The public key in the node's certificate, as DER SubjectPublicKeyInfo. If empty, any key that the cluster's CA
+    /// signed is accepted (tests only).
     pub public_key: Vec<u8>,
 }
 
@@ -76,7 +77,7 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The listen address for peers. Port 0 picks a free port (see `RaftNode::peer_address`).
     pub listen: SocketAddr,
-    /// All nodes of the first membership, this one included. A node that joined has `roster` instead.
+    /// The nodes that the cluster is created with, including this node. A node that joined later uses `roster` instead.
     pub peers: BTreeMap<NodeId, PeerAddress>,
     /// The members listed in the response to `Join`. They are trusted until this node's own log is newer.
     pub roster: Option<Roster>,

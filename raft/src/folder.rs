@@ -59,7 +59,7 @@ pub struct DataFolder {
 }
 
 impl DataFolder {
-    /// Locks the folder, checks that it is ours and takes the next start number.
+    /// Locks the data folder, checks that it belongs to `cluster` and `node`, and increments its start counter.
     pub fn open(path: &Path, cluster: &str, node: NodeId) -> Result<Self, FolderError> {
         let io = |error| FolderError::Io(path.to_owned(), error);
         fs::create_dir_all(path).map_err(io)?;

@@ -98,7 +98,8 @@ impl Handle {
         })
     }
 
-    /// Sets the join handler. Only the first call has an effect.
+    /// Sets the handler for requests to join the cluster and to exchange cluster keys. Only the first call has an
+    /// effect.
     pub fn set_join_handler(&self, join_handler: Arc<dyn JoinHandler>) {
         let _ = self.manager.join_handler.set(join_handler);
     }
@@ -132,7 +133,8 @@ impl Handle {
         timeout(within, lease.wait_for(alive)).await.ok()?.ok()?.clone()
     }
 
-    /// Watches the last reason for which a peer refused this node's hello, such as a store that was rolled back.
+    /// Watches the reason that a peer last gave for refusing a connection with this node. An example is that this
+    /// node's data folder was rolled back.
     pub fn peer_refusal(&self) -> watch::Receiver<Option<String>> {
         self.peers.us().refused.subscribe()
     }

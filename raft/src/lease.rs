@@ -13,7 +13,7 @@ pub use removal::end_when_removed;
 use serde::{Deserialize, Serialize};
 pub use tracker::{FrozenLease, FrozenTracker, LeaseTracker, RenewalRecord};
 
-/// A numbered renewal that a node sends to the leader.
+/// A node's request that the leader renew its lease. The renewals of a lease are numbered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
     pub node: NodeId,

@@ -21,10 +21,12 @@ use crate::snapshot::{SnapshotBuilder, SnapshotFile, Snapshots};
 use crate::store::LogStore;
 use crate::types::{LogId, Membership, RaftEntry, Replies, Snapshot, SnapshotMeta, TypeConfig};
 
-/// A batch is published after this many entries or this much time, whichever comes first.
+/// The maximum number of log entries that are applied before the new state is published. The state is published earlier
+/// if `BATCH_TIME` has passed.
 const BATCH_ENTRIES: usize = 256;
 const BATCH_TIME: Duration = Duration::from_millis(10);
-/// A batch that takes longer is logged as slow. The budget is 10 ms, plus one last entry of at most 20 ms.
+/// Applying a batch of log entries is logged as slow if it takes longer than this. A batch may take 10 ms, plus at most
+/// 20 ms for its last entry.
 const SLOW_BATCH: Duration = Duration::from_millis(30);
 
 /// Adapts [`State`] to openraft's [`RaftStateMachine`].
@@ -34,7 +36,7 @@ pub struct StateMachine {
     membership: Membership,
     shared: Arc<Shared>,
     snapshots: Snapshots,
-    /// The term of the last entry that was applied, to notice the first of a term.
+    /// The term of the last applied entry. It is used to detect the first entry of a new term.
     last_term: u64,
 }
 

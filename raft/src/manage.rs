@@ -96,7 +96,7 @@ impl Manager {
         }
     }
 
-    /// Checks that `to` may lead. For `None`, checks that any other node may.
+    /// Checks that node `to` can take over the leadership. If `to` is `None`, checks that at least one other node can.
     fn may_lead(&self, to: Option<NodeId>) -> Result<(), String> {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let state = self.shared.state();
@@ -112,7 +112,7 @@ impl Manager {
         Err(if known { format!("node {to} has no vote, so it cannot lead") } else { format!("there is no node {to}") })
     }
 
-    /// Repeats the transfer until `to` or any other node leads. Returns that leader.
+    /// Retries the leadership transfer until `to`, or any node other than this one, is the leader. Returns that leader.
     async fn step_aside(&self, to: Option<NodeId>) -> NodeId {
         let mut leadership = self.shared.leadership.subscribe();
         loop {
@@ -131,7 +131,8 @@ impl Manager {
     }
 }
 
-/// Returns whether `voter` may succeed this leader. It must be another node that is not being removed.
+/// Returns whether `voter` may take over the leadership from this node. The voter must be another node that is not
+/// being removed.
 fn may_succeed(shared: &Shared, state: &State, voter: u64) -> bool {
     voter != shared.node.0 && state.node(NodeId(voter)).is_some_and(|row| !row.leaving)
 }

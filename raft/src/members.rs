@@ -22,7 +22,8 @@ use crate::types::Raft;
 
 /// A learner may vote once it is at most this many entries behind.
 const MAX_PROMOTION_LAG: u64 = 200;
-/// The leader's polling interval. Roster changes wake the task, but a learner's progress does not.
+/// The interval at which the leader checks whether Raft's membership must change. Polling is needed because the task is
+/// woken when the member list changes, but not when a learner catches up.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);

@@ -30,7 +30,7 @@ pub use server::PeerServer;
 pub use service::PeerService;
 pub use tls::Tls;
 
-/// The generated client and server (`proto/peer.proto`); a test checks that they are current.
+/// The gRPC client and server, generated from `proto/peer.proto`. A test checks that the code is up to date.
 #[allow(clippy::all, clippy::pedantic, unused_qualifications, rust_2018_idioms, missing_docs)]
 pub mod wire {
     include!("gen/flotilla.peer.v1.rs");

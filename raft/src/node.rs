@@ -86,7 +86,7 @@ impl RaftNode {
         self.peer_address
     }
 
-    /// Hands leadership over, stops the engine and returns when its store is closed.
+    /// Transfers leadership to another node, stops openraft, and waits for the log store to close.
     pub async fn shutdown(mut self) {
         self.handle.transfer_leadership(TRANSFER_TIMEOUT).await;
         let raft = self.handle.raft.clone();
@@ -134,8 +134,8 @@ struct NodeParts {
 
 /// Closes the log store when the runtime drops this task.
 ///
-/// Clones of the store can outlive the runtime. An append stream holds one, and may enter a connection's queue just
-/// after the runtime has dropped the task that drains it.
+/// The store must be closed explicitly, because its clones can outlive the runtime. A stream of append requests holds a
+/// clone. Such a stream may be queued on a connection just after the runtime has dropped the connection's task.
 async fn close_with_runtime(_log: CloseGuard) {
     std::future::pending().await
 }

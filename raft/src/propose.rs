@@ -12,9 +12,10 @@ pub use forward::Forwarder;
 pub use leader::LeaderQueue;
 pub use submit::Proposer;
 
-/// The maximum number of commands in a forwarded group or a log entry.
+/// The maximum number of commands in one log entry, or in one batch that is forwarded to the leader.
 pub const GROUP_COMMANDS: usize = 256;
-/// The maximum size of a forwarded group or a log entry, in bytes. A single larger command is refused.
+/// The maximum size in bytes of one log entry, or of one batch of commands that is forwarded to the leader. A single
+/// larger command is refused.
 pub const GROUP_BYTES: usize = 1 << 20;
 
 /// The outcome of one attempt to append a command to the log.
@@ -24,9 +25,9 @@ pub enum Outcome {
         index: LogIndex,
         reply: Reply,
     },
-    /// This attempt did nothing and never will.
+    /// This attempt did not append the command to the Raft log, and never will.
     NotAppended(String),
-    /// It may have been appended and may still be committed.
+    /// The command may have been appended to the Raft log, and may still be committed.
     Unknown(String),
 }
 

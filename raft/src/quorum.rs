@@ -17,9 +17,9 @@ pub struct QuorumMonitor {
     /// How long a leader may go without a majority's response before the quorum counts as lost. By then the other nodes
     /// start an election.
     within: Duration,
-    /// The start of the outage, if one is logged.
+    /// When the quorum was lost. It is set once the loss has been logged.
     lost: Option<Instant>,
-    /// The time since which this node has led other voters.
+    /// When this node became the leader of a cluster with several voters. `None` on a follower or a sole voter.
     leads: Option<Instant>,
     term: u64,
 }

@@ -93,8 +93,10 @@ struct WaiterQueue {
 }
 
 impl WaiterQueue {
-    /// Collects callers in `waiting`, up to its capacity, until a ReadIndex round should start. That is immediately if
-    /// any caller has [`Purpose::Read`], and otherwise at `next_refusal`. Returns `None` when the channel is closed.
+    /// Moves read requests from the channel into `waiting`, up to its capacity, until a ReadIndex round is due.
+    ///
+    /// A request with [`Purpose::Read`] makes the round due immediately. Other requests wait until the time
+    /// `next_refusal`. Returns `None` when the channel is closed.
     async fn round_due(&mut self, next_refusal: Instant) -> Option<()> {
         loop {
             while self.has_room()
@@ -120,13 +122,13 @@ impl WaiterQueue {
         }
     }
 
-    /// Returns whether `waiting` has capacity. It is bounded because rounds may keep failing. Further callers stay in
-    /// the channel, and are refused when that is full.
+    /// Returns whether `waiting` can take another read request. The list is bounded because ReadIndex rounds may keep
+    /// failing. Further requests stay in the channel, and are refused when the channel is full.
     fn has_room(&self) -> bool {
         self.waiting.len() < QUEUE
     }
 
-    /// Removes cancelled callers after a failed round. The others join the next round.
+    /// Removes the cancelled read requests after a failed ReadIndex round. The other requests wait for the next round.
     fn drop_cancelled(&mut self) {
         self.waiting.retain(|waiter| !waiter.answer.is_closed());
     }

@@ -1,9 +1,9 @@
 //! The roster: the cluster's members and their keys, against which peers are authenticated.
 //!
-//! It is derived from the replicated state. A file caches it, because a starting node contacts its peers before it has
-//! applied its log again.
+//! The roster is derived from the replicated state. It is cached in a file, because a starting node contacts its peers
+//! before it has replayed its Raft log.
 //!
-//! An id at or below `Settings::last_node` without a row belongs to a removed node.
+//! A node counts as removed if its id was assigned (it is at most `Settings::last_node`) but is no longer listed.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,10 +21,10 @@ use crate::pki;
 /// The delay before a failed write of the roster file is retried.
 const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// A member as the log holds it.
+/// A member of the cluster, as recorded in the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// The `host:port` at which it accepts peer connections.
+    /// The `host:port` at which the member accepts peer connections.
     pub address: String,
     /// The DER SubjectPublicKeyInfo. If empty, any key that the cluster's CA signed is accepted (tests only).
     pub public_key: Vec<u8>,
@@ -48,7 +48,7 @@ pub fn voucher_message(cluster_id: &str, node: NodeId, public_key: &[u8]) -> Vec
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
     pub index: LogIndex,
-    /// The highest id that was assigned. An id up to this one without a member was removed.
+    /// The highest node id assigned so far. An assigned id that is missing from `members` belongs to a removed node.
     pub last_node: NodeId,
     pub members: BTreeMap<NodeId, Member>,
 }
@@ -100,9 +100,11 @@ impl Roster {
 }
 
 impl Roster {
-    /// Checks that an admitted peer is still allowed. This runs for each request, read and write.
+    /// Returns whether a connected peer may stay connected. It is called for each request, socket read and socket
+    /// write.
     ///
-    /// `vouched_by` is the result of [`Self::admits`]. A voucher is valid while its issuer is a member.
+    /// For a peer that is not in the member list yet, `vouched_by` is the member that signed its proof of membership
+    /// (see [`Self::admits`]). The proof is valid while the signer is a member.
     pub fn still_admits(&self, node: NodeId, public_key: &[u8], vouched_by: Option<NodeId>) -> bool {
         match self.members.get(&node) {
             Some(member) => member.public_key.is_empty() || member.public_key == public_key,
@@ -126,7 +128,8 @@ pub struct RosterStore {
 }
 
 impl RosterStore {
-    /// Loads the roster file. Falls back to `first`, which comes from the configuration or a join response.
+    /// Loads the cluster's member list from `file`. If the file does not exist, uses `first`, which comes from the
+    /// configuration or was received when this node joined.
     pub fn open(cluster_id: &str, file: &Path, first: Roster) -> Result<Arc<Self>, FolderError> {
         let kept: Option<Roster> = folder::read_value(file)?;
         let now = kept.unwrap_or(first);

@@ -18,7 +18,7 @@ use crate::roster::RosterStore;
 pub struct TermBase {
     pub term: u64,
     pub time: LogTime,
-    /// CLOCK_BOOTTIME at that moment, in ns.
+    /// The value of CLOCK_BOOTTIME when the term's first entry was applied, in ns.
     pub boot: u64,
 }
 
@@ -112,8 +112,8 @@ impl Shared {
         self.lease_tracker.lock().expect("no panic in the lease book")
     }
 
-    /// Installs the node's callbacks and reconciles them with the whole state. It takes the same lock as
-    /// [`Self::publish`], so they miss no batch.
+    /// Installs the callbacks that react to state changes, and calls `reconcile` once with the whole current state.
+    /// This takes the same lock as [`Self::publish`], so the callbacks miss no change.
     pub fn set_callbacks(&self, callbacks: Arc<dyn NodeCallbacks>) {
         let mut slot = self.callbacks.lock().expect("no agent panics while it reconciles");
         callbacks.reconcile(&self.state(), &StateChange::Everything);

@@ -22,7 +22,8 @@ const SUFFIX: &str = ".fls";
 #[derive(Clone, Debug)]
 pub struct SnapshotFile {
     pub path: PathBuf,
-    /// Set for a file from a peer. It removes the temporary file, complete or not, when the last clone is dropped.
+    /// Deletes the temporary file of a snapshot received from a peer, complete or not, when the last clone is dropped.
+    /// `None` for a local snapshot.
     _received: Option<Arc<TempFileGuard>>,
 }
 
@@ -153,7 +154,8 @@ fn publish(dir: &Path, current: &CurrentSnapshot, meta: &SnapshotMeta, from: &Pa
     }
 }
 
-/// Makes `path` the current snapshot, unless the current one is newer. Returns the file to remove.
+/// Makes `path` the current snapshot, unless the snapshot in `slot` is newer. Returns the path of the superseded
+/// snapshot, which the caller must delete.
 fn choose(slot: &mut Option<(SnapshotMeta, PathBuf)>, meta: &SnapshotMeta, path: &Path) -> Option<PathBuf> {
     if slot.as_ref().is_some_and(|(old, _)| old.last_log_id > meta.last_log_id) {
         return Some(path.to_owned());

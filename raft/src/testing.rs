@@ -8,7 +8,7 @@ pub use crate::shared::Shared;
 pub use crate::store::{LogStore, SpaceBudget};
 pub use crate::types::{LogId, Payload, RaftEntry, TypeConfig, Vote};
 
-/// The settings that the running engine uses.
+/// Returns the openraft configuration of a running node.
 pub fn engine_config(handle: &crate::Handle) -> std::sync::Arc<openraft::Config> {
     std::sync::Arc::clone(handle.raft.config())
 }

@@ -49,7 +49,8 @@ impl<'de> Deserialize<'de> for Payload {
 pub struct Replies(pub Vec<Reply>);
 
 openraft::declare_raft_types!(
-    /// Standard Raft: one leader per term; a log id is (term, index).
+    /// The types that openraft is instantiated with. As in standard Raft, a term has at most one leader, and a log id
+    /// is a term and an index.
     pub TypeConfig:
         D = Payload,
         R = Replies,

@@ -157,8 +157,10 @@ impl LeaderLeaseTask {
     }
 }
 
-/// Returns the command that expires a node's lease, if the lease is overdue by both of the leader's clocks and no
-/// renewal of it is waiting to be logged.
+/// Returns the command that expires the lease of node `row`, if the lease is overdue.
+///
+/// The last applied renewal (`note`) must be too old by both the boot clock and the raw monotonic clock. Returns `None`
+/// if a renewal of the same lease is `waiting` to be proposed.
 pub fn due_expiry(
     row: &Node,
     note: Option<RenewalRecord>,

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use crate::net::HelloContext;
 use crate::shared::Shared;
 
-/// Kills the lease whenever a peer refuses this node as removed. Peers may disconnect it before it has applied its
-/// removal, so its own log may never show that.
+/// Ends this node's lease whenever a peer reports that the node was removed from the cluster.
+///
+/// The node may never learn of its removal from the Raft log, because its peers may disconnect it first.
 pub async fn end_when_removed(shared: Arc<Shared>, us: Arc<HelloContext>) {
     let (mut refusals, mut leases) = (us.refused.subscribe(), shared.lease.subscribe());
     loop {

@@ -19,7 +19,8 @@ use tokio::sync::watch;
 
 use crate::metric;
 
-/// The maximum number of renewals in flight. Older send times are dropped, so those renewals extend nothing.
+/// The maximum number of lease renewals whose send times are remembered. An older renewal does not extend the lease
+/// when it is applied.
 const MAX_RENEWALS_IN_FLIGHT: usize = 64;
 /// A renewal that takes longer than this is logged as slow.
 const SLOW_RENEWAL: Duration = Duration::from_secs(1);
@@ -43,7 +44,7 @@ struct ClockSample {
 /// This node's pending request for a new lease, across all retries.
 struct Registration {
     sent: Clocks,
-    /// Whether an attempt has an unknown outcome, and so may still be applied.
+    /// Whether the request was ever sent with an unknown outcome, and so may still be applied.
     unresolved: bool,
 }
 
@@ -86,7 +87,8 @@ impl LeaseTracker {
         }
     }
 
-    /// Records the send time of a registration. A retry retains the first time.
+    /// Records when this node sent its request for a new lease. `replaces` identifies the previous lease. A retry does
+    /// not change the recorded time.
     pub fn registration_sent(&mut self, replaces: Epoch) {
         let now = self.clock.now();
         self.registrations.entry(replaces).or_insert(Registration { sent: now, unresolved: false });
@@ -119,7 +121,8 @@ impl LeaseTracker {
         self.renewals.get(&node).copied()
     }
 
-    /// Processes one applied entry. An ended lease dies immediately, but extensions wait for [`Self::settle`].
+    /// Updates the tracker from one applied log entry. If the entry ends this node's lease, the lease dies immediately.
+    /// An extension of the lease takes effect only in [`Self::settle`].
     pub fn observe(&mut self, entry: &Entry, replies: &[Reply], state: &State) {
         for (envelope, reply) in entry.commands.iter().zip(replies) {
             match (&envelope.command, reply) {
@@ -227,7 +230,7 @@ impl LeaseTracker {
         self.end_if_replaced(state);
     }
 
-    /// Treats a renewal of this node that arrived in a snapshot like one that arrived in an entry.
+    /// Queues an extension of this node's lease if the snapshot `state` includes a renewal of that lease.
     fn settle_from_snapshot(&mut self, state: &State) {
         let Some(row) = state.node(self.node).filter(|row| row.alive && row.start == self.start) else { return };
         match &self.lease {
@@ -285,8 +288,11 @@ fn record_latency(number: u64, ns: u64) {
     }
 }
 
-/// Returns whether this node's clocks must have stopped. The interval `own_ns` encloses the interval `leader_ns`, so
-/// with running clocks it is shorter by at most twice the allowed drift (`RHO_PERCENT`).
+/// Returns whether this node's clocks must have stopped between two lease renewals.
+///
+/// `leader_ns` is the time between the renewals on the leader's clock. `own_ns` is the local time from sending the
+/// first to applying the second, which in reality takes longer. So with running clocks, `own_ns` falls short of
+/// `leader_ns` by at most twice the allowed drift (`RHO_PERCENT`).
 fn clocks_stood_still(own_ns: u64, leader_ns: u64) -> bool {
     own_ns.saturating_mul(100) < leader_ns.saturating_mul(100 - 2 * RHO_PERCENT)
 }

@@ -43,10 +43,12 @@ fn lock(sent: &InFlight) -> std::sync::MutexGuard<'_, VecDeque<SentRequest>> {
     sent.lock().expect("no panic while the requests under way are locked")
 }
 
-/// Opens the stream once the first request is available. openraft delays that request after a failure, so its backoff
-/// also limits how often an unreachable peer is dialled.
+/// Opens a stream of append requests to `node`, once `requests` yields its first item.
 ///
-/// `within` bounds the opening and the wait for each response. An idle stream stays open.
+/// After a failure, openraft delays that first request. Its backoff therefore also limits how often an unreachable peer
+/// is dialled.
+///
+/// `within` is the timeout for opening the stream and for each response. An idle stream stays open.
 pub async fn open(
     mut client: Client,
     peers: Arc<Peers>,
@@ -100,7 +102,7 @@ struct ResponseReader {
     within: Duration,
 }
 
-/// Yields the responses, up to and including the first that is not an acknowledgement.
+/// Yields a follower's responses to append requests. The stream ends after the first rejection or error.
 fn response_stream(receiving: ResponseReader) -> impl Stream<Item = Answer> + Send + 'static {
     futures::stream::unfold(Some(receiving), |receiving| async move {
         let mut receiving = receiving?;

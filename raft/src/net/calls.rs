@@ -24,10 +24,10 @@ use crate::roster::RosterStore;
 /// Why a call has no answer.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The peer never saw it.
+    /// The peer never saw the request.
     #[error("{0}")]
     NotSent(String),
-    /// The peer may have acted on it.
+    /// No response arrived, but the peer may have acted on the request.
     #[error("{0}")]
     Unanswered(String),
 }

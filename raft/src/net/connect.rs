@@ -37,8 +37,8 @@ pub fn channel(tls: &Tls, us: &Arc<HelloContext>, node: NodeId, address: &str, w
         }))
 }
 
-/// Checks that `node` is at `address` and accepts this node. The outer error means that the TCP connection failed. The
-/// inner error means that TLS or the hello failed.
+/// Checks that `node` listens at `address` and accepts connections from this node. The outer error means that the TCP
+/// connection failed. The inner error means that TLS or the peer handshake failed.
 pub async fn reach(
     tls: &Tls,
     us: &HelloContext,

@@ -126,7 +126,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
         Ok(answer.into_inner())
     }
 
-    /// Pipelines entries. Heartbeats are single calls on the control connection, which carries no large message.
+    /// Sends append requests to the peer on one stream, without waiting for each response.
+    ///
+    /// A client for heartbeats makes one call per request instead. It uses the control connection, which carries no
+    /// large messages.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,

@@ -34,14 +34,14 @@ pub struct Hello {
     pub cluster_id: String,
     pub node: NodeId,
     pub start: StoreStart,
-    /// Term of the durable vote and index of the last durable entry.
+    /// The term of the sender's durable vote. `last_index` is the index of the sender's last durable log entry.
     pub vote_term: u64,
     pub last_index: u64,
     /// Proof of membership, for peers that do not know this node yet.
     pub voucher: Option<Voucher>,
 }
 
-/// The response to a hello.
+/// Accepts or refuses a peer's handshake message ([`Hello`]).
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum HelloResponse {
     Welcome,
@@ -57,13 +57,13 @@ pub struct HelloContext {
     pub memory: Arc<PeerMemory>,
     pub rosters: Arc<RosterStore>,
     pub voucher: Option<Voucher>,
-    /// The last refusal of this node by a peer, for operators and `/readyz`.
+    /// The reason that a peer last gave for refusing this node's handshake. It is shown to operators and in `/readyz`.
     pub refused: watch::Sender<Option<String>>,
     pub logged: LoggedRefusals,
 }
 
-/// The last logged refusal for each peer. Refusals repeat many times a second, so each is logged only once until a
-/// hello succeeds.
+/// The last logged reason for a refused handshake, for each peer. A refusal repeats many times a second, so it is
+/// logged only once until a handshake with that peer succeeds.
 #[derive(Default)]
 pub struct LoggedRefusals(Mutex<BTreeMap<NodeId, String>>);
 
@@ -79,7 +79,8 @@ impl LoggedRefusals {
 }
 
 impl HelloContext {
-    /// Returns the last refusal, if its reason is that this node was removed.
+    /// Returns the message with which a peer last refused this node, if it says that this node was removed from the
+    /// cluster.
     pub fn removal(&self) -> Option<String> {
         self.refused.borrow().clone().filter(|why| why.contains(&roster::removal_message(self.node)))
     }

@@ -19,7 +19,8 @@ use crate::roster::{Roster, Voucher};
 pub const VERSION: u32 = 1;
 const REQUEST_MAX: usize = 8 << 10;
 const ANSWER_MAX: usize = 256 << 10;
-/// The timeout for the request. The response gets longer, because it may wait for an election and a commit.
+/// The timeout for transmitting a request to join the cluster. `RESPONSE_TIMEOUT` is longer, because the response may
+/// have to wait for an election and a commit.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,14 +32,14 @@ pub struct JoinRequest {
     pub cluster_id: String,
     /// The join token's secret, which is the request's only credential.
     pub secret: Vec<u8>,
-    /// DER SubjectPublicKeyInfo of the key that the machine has made.
+    /// The public key that the joining machine has generated, as DER SubjectPublicKeyInfo.
     pub public_key: Vec<u8>,
     pub name: String,
-    /// `host:port` at which the others reach it.
+    /// The `host:port` at which other nodes can reach the joining machine.
     pub peer_address: String,
     pub admin_address: String,
     pub sftp_address: String,
-    /// Its wall clock, ms since 1970.
+    /// The joining machine's wall clock time, in ms since 1970.
     pub wall_ms: u64,
     pub program: String,
 }
@@ -61,7 +62,8 @@ pub struct Welcome {
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinResponse {
     Welcome(Box<Welcome>),
-    /// `why` gives the reason and the remedy. `again` is set if the request may succeed later, or through another node.
+    /// The machine was not admitted to the cluster. `why` gives the reason and the remedy. `again` is set if the
+    /// request may succeed later, or through another node.
     Refused {
         why: String,
         again: bool,
@@ -78,7 +80,7 @@ pub trait JoinHandler: Send + Sync + 'static {
     fn keys(&self) -> String;
 }
 
-/// The shared cell for the join handler. It is empty while the node starts.
+/// A shared cell for the handler of requests to join the cluster. The cell is empty while the node starts.
 pub type JoinHandlerSlot = Arc<OnceLock<Arc<dyn JoinHandler>>>;
 
 /// Reads one join request and responds to it.

@@ -1,7 +1,7 @@
-//! Remembers the peers' stores, in order to refuse one that was wiped or rolled back.
+//! Remembers each peer's data folder, in order to refuse a peer whose folder was wiped or rolled back.
 //!
-//! Each store's identity, start counter and nonce are saved in a file. Acknowledgements are held only in memory,
-//! because only a leader that still relies on them needs them.
+//! Each folder's id, start counter and nonce are saved in a file. The log positions that peers have acknowledged are
+//! held only in memory, because they matter only to the running leader that relies on them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -32,11 +32,11 @@ impl AckPosition {
     }
 }
 
-/// The log positions that one peer has acknowledged, kept separately for its current process and its earlier ones.
+/// The log positions that one peer has acknowledged, kept separately for before and after its last restart.
 ///
-/// The log end in a peer's handshake is checked only against the earlier processes, because the current one may have
-/// acknowledged more on another connection meanwhile. That suffices, because a log is never rolled back while its
-/// process runs.
+/// A connecting peer reports its last log index. That index is checked only against the acknowledgements from before
+/// the restart, because the peer may meanwhile have acknowledged more on another connection. This check suffices,
+/// because a log is never rolled back while its process runs.
 #[derive(Clone, Debug, Default)]
 struct PeerAcks {
     earlier: AckPosition,
@@ -61,7 +61,7 @@ struct KnownPeers {
 pub struct PeerMemory {
     file: PathBuf,
     known: Mutex<KnownPeers>,
-    /// The lock for writing the file. `KnownPeers::starts` changes only under this lock.
+    /// Serializes writes to `file`, which stores `KnownPeers::starts`. That map changes only under this lock.
     writing: Arc<tokio::sync::Mutex<()>>,
 }
 

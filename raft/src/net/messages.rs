@@ -1,4 +1,4 @@
-//! Bodies of the calls that are neither openraft's nor proposals.
+//! The messages that nodes exchange, apart from openraft's own messages and forwarded commands.
 
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
 use flotilla_cluster::{ActiveTransfer, LastRequest, StorageRequest};
@@ -44,11 +44,11 @@ pub enum ManageRequest {
     OfferKey(String),
     /// Lists the node's cluster keys.
     Keys,
-    /// Lists the active transfers of its sessions.
+    /// Lists the file transfers that are in progress on the node.
     Transfers,
     /// Lists the time of each session's last request.
     LastRequests,
-    /// Queries the login monitor for refused logins and bans.
+    /// Queries the node's records of refused logins and banned clients.
     Door(LoginQuery),
     Storages(StorageRequest),
 }
@@ -61,7 +61,7 @@ pub enum ManageResponse {
     Keys(String),
     Refused(String),
     Transfers(Vec<ActiveTransfer>),
-    /// The operation has started and may still take effect.
+    /// The outcome is unknown. The requested operation has started and may still take effect.
     Unknown(String),
     LastRequests(Vec<LastRequest>),
     Door(LoginReport),

@@ -48,7 +48,8 @@ impl OutageTracker {
         })
     }
 
-    /// Records one check of a peer, and logs an outage or its end when due.
+    /// Records the result of one connectivity check of `peer`. `failure` is `None` if the peer responded. Logs that the
+    /// peer is unreachable or reachable again, if such a message is due.
     pub fn report(&mut self, peer: NodeId, failure: Option<String>) {
         match self.record(peer, failure.is_none(), Instant::now()) {
             Some(OutageEvent::Away { for_ms, failed }) => {

@@ -67,7 +67,7 @@ pub struct PeerStream {
     stream: TlsStream<TcpStream>,
     peer: PeerNode,
     rosters: Arc<RosterStore>,
-    /// Wakes the reader when the peer's membership ends, because the connection may be idle then.
+    /// Completes when the peer is removed from the cluster. This wakes a pending read even on an idle connection.
     ended: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
@@ -92,7 +92,8 @@ async fn ended(peer: PeerNode, rosters: Arc<RosterStore>) {
     }
 }
 
-/// Checks membership for each request, which may have been read before its sender was removed.
+/// Returns an interceptor that refuses requests from nodes that are no longer members. Each request is checked, because
+/// its sender may have been removed after the request was read from the connection.
 fn members_only(rosters: Arc<RosterStore>) -> impl Interceptor + Clone {
     move |request: tonic::Request<()>| match request.extensions().get::<PeerNode>() {
         Some(peer) => peer.still_admitted(&rosters).map(|()| request).map_err(Status::permission_denied),
@@ -101,7 +102,7 @@ fn members_only(rosters: Arc<RosterStore>) -> impl Interceptor + Clone {
 }
 
 impl PeerServer {
-    /// Serves until stopped; open connections are closed then.
+    /// Serves peer connections until `self.stop` is cancelled, and then closes them.
     pub async fn run(self, listener: TcpListener) {
         let (passed, connections) = mpsc::channel(MAX_HANDSHAKES);
         let members_only = members_only(Arc::clone(&self.us.rosters));
@@ -179,7 +180,8 @@ impl PeerAcceptor {
         }
     }
 
-    /// Performs TLS and the hello. Returns `None` for a client without a certificate, which may only join.
+    /// Performs the TLS handshake and the peer handshake. Returns `None` for a client without a certificate. Such a
+    /// client may only request to join the cluster, which a separate task handles.
     async fn handshake(self: Arc<Self>, tcp: TcpStream, from: SocketAddr) -> io::Result<Option<PeerStream>> {
         tcp.set_nodelay(true)?;
         let mut stream = timeout(HELLO_TIMEOUT, self.tls.acceptor.accept(tcp)).await??;

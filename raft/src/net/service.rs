@@ -25,7 +25,7 @@ use crate::manage::Manager;
 use crate::snapshot::SnapshotFile;
 use crate::types::SnapshotMeta;
 
-/// The upper bound on the timeout of a `CutsEffective` request.
+/// The longest time that a `CutsEffective` request may wait for this node to end revoked sessions.
 const MAX_CUTS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for checking whether sessions are alive. The check itself takes up to 2 s (protocol rule 2.5).
 const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);

@@ -42,7 +42,7 @@ pub enum TlsError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub node: NodeId,
-    /// DER SubjectPublicKeyInfo.
+    /// The peer's public key, as DER SubjectPublicKeyInfo.
     pub public_key: Arc<[u8]>,
 }
 

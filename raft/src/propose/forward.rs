@@ -1,4 +1,4 @@
-//! Forwards commands to a remote leader. Commands are batched while earlier groups are in flight.
+//! Forwards commands to a remote leader in batches. New commands accumulate while earlier batches are in flight.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -12,9 +12,9 @@ use super::{ForwardedCommands, GROUP_BYTES, GROUP_COMMANDS, Outcome, size_of};
 use crate::net::{CallError, PeerRpc};
 
 const QUEUE: usize = 4_096;
-/// The maximum number of groups in flight to one peer.
+/// The maximum number of command batches in flight to one peer.
 const IN_FLIGHT: usize = 8;
-/// The longest wait for a group's response. Its commands are then retried under the same ids.
+/// The longest wait for the leader's response to a batch of commands. The commands are then retried under the same ids.
 const MAX_FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
 
 struct QueuedCommand {

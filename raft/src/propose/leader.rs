@@ -26,7 +26,7 @@ const TERM_BASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 struct Proposal {
     envelope: Envelope,
-    /// The only term in which the command may be proposed. It is set for the leader's own commands.
+    /// If set, the command may be proposed only in this term. The leader sets it when it renews or expires leases.
     term: Option<u64>,
     deadline: Instant,
     answer: oneshot::Sender<Outcome>,
@@ -39,7 +39,7 @@ pub struct LeaderQueue {
 }
 
 impl LeaderQueue {
-    /// Starts the grouping task on the current runtime.
+    /// Creates the queue, and spawns the task that batches its commands into log entries on the current runtime.
     pub fn spawn(raft: Raft, shared: Arc<Shared>) -> Self {
         let (queue, proposals) = mpsc::channel(QUEUE);
         let batcher =

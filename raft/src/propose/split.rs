@@ -14,7 +14,8 @@ pub struct EntrySize {
 }
 
 impl EntrySize {
-    /// Starts an entry with its first command, which is always accepted.
+    /// Returns the size of a log entry that holds only the command `first`. The limits are not checked for this
+    /// command.
     pub fn of(first: &Envelope) -> Self {
         EntrySize { commands: 1, bytes: size_of(first), rows: first.max_rows(), registers: is_registration(first) }
     }

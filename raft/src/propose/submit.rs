@@ -16,7 +16,7 @@ use crate::lease::Renewal;
 use crate::net::PeerRpc;
 use crate::shared::Shared;
 
-/// The delay before the next attempt, unless the leader changes.
+/// The delay before a command is sent to the leader again. A change of leader ends the delay early.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The timeout of a command that is sent to all members, some of which may be unreachable.
 const BROADCAST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ pub struct Proposer {
     pub queue: LeaderQueue,
     pub forwarder: Forwarder,
     pub calls: Arc<dyn PeerRpc>,
-    /// The queue of this node's `LeaderLeaseTask`.
+    /// Passes lease renewals to this node's `LeaderLeaseTask`, which proposes them while this node leads.
     pub renewals: mpsc::Sender<Renewal>,
 }
 
@@ -98,8 +98,10 @@ impl Proposer {
         }
     }
 
-    /// Returns whether `command` may announce a new address of this node. Such a command must be sent to all members,
-    /// because the leader cannot make itself known to this node until it has the address.
+    /// Returns whether `command` may announce a new address of this node.
+    ///
+    /// Such a command must be sent to all members. The leader cannot reach this node without the new address, so this
+    /// node cannot learn which member leads.
     fn may_have_moved(&self, command: &Command) -> bool {
         let is_own = matches!(command, Command::PutNode(put) if put.node == self.shared.node);
         is_own && !self.shared.caught_up.load(Ordering::Acquire)
@@ -174,7 +176,7 @@ impl Proposer {
     }
 }
 
-/// Returns a refusal if the command does not fit into an entry by itself.
+/// Returns a refusal if the command alone exceeds the size limit of a log entry.
 fn too_large(envelope: &Envelope) -> Option<Refusal> {
     let bytes = size_of(envelope);
     (bytes > GROUP_BYTES).then(|| {

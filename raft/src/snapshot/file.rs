@@ -42,7 +42,7 @@ pub fn read(path: &Path) -> io::Result<(SnapshotMeta, State)> {
     Ok((meta, state))
 }
 
-/// Checks that the file is complete and matches `named`, without building a state.
+/// Checks that the snapshot file is complete and has the same last log id as `named`. The state is not decoded.
 pub fn check(path: &Path, named: &SnapshotMeta) -> io::Result<()> {
     let (meta, mut input) = open(path)?;
     if meta.last_log_id != named.last_log_id {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::types::{LogId, Vote};
 
-/// One change of the store. A slice of them is written as one atomic group.
+/// One write operation on the log store. Operations are written in atomic batches.
 #[derive(Clone, Debug)]
 pub enum Op {
     /// Encoded entries at consecutive indexes.
@@ -44,7 +44,7 @@ pub struct StoreContents {
 
 /// The write half of a back end. The IO thread owns it.
 pub trait LogBackend: Send + 'static {
-    /// Writes a group atomically with respect to crashes.
+    /// Writes `ops` atomically, so that a crash leaves either all or none of them.
     fn write(&mut self, ops: &[Op]) -> io::Result<()>;
     /// Makes all earlier writes durable, also against a power cut.
     fn sync(&mut self) -> io::Result<()>;
@@ -55,7 +55,7 @@ pub trait LogBackend: Send + 'static {
 
 /// The read half of a back end.
 pub trait LogReads: Send + Sync + 'static {
-    /// Returns contiguous encoded entries of the range with verified checksums. Starts at the first stored one, and
-    /// stops at about `max_bytes`.
+    /// Reads consecutive encoded log entries and verifies their checksums. Starts at the first stored entry in `range`,
+    /// and stops after about `max_bytes`.
     fn entries(&self, range: RangeInclusive<u64>, max_bytes: usize) -> io::Result<Vec<(u64, Bytes)>>;
 }

@@ -16,8 +16,8 @@ pub fn is_damage_error(error: &io::Error) -> bool {
     error.to_string().starts_with(DAMAGED)
 }
 
-/// Runs `open` and adds the folder to its error. The storage libraries panic on some damaged files, so a panic is
-/// reported as damage.
+/// Calls `open`, and prefixes any error with the path `dir`. A panic is reported as a damaged store, because the
+/// storage libraries panic on some damaged files.
 pub fn open_guarded<T>(dir: &Path, open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let opened = std::panic::catch_unwind(AssertUnwindSafe(open));
     let opened = opened.unwrap_or_else(|panic| {

@@ -10,7 +10,7 @@ use crate::{metric, priority};
 
 /// The capacity of the queue. Further requests are refused, but openraft keeps far fewer in flight.
 const QUEUE: usize = 16_384;
-/// The maximum number of requests in one group.
+/// The maximum number of operations that are written as one batch.
 const MAX_GROUP: usize = 512;
 /// The back end's maintenance runs at least once per this many batches of writes.
 const MAINTAIN_EVERY: u64 = 64;
@@ -39,7 +39,8 @@ pub struct IoThread {
 }
 
 impl IoThread {
-    /// Starts the thread. It holds `guard`, such as the folder's lock, until the back end is closed.
+    /// Starts the thread that writes the Raft log. The thread holds `guard`, such as the data folder's lock, until
+    /// `backend` is closed.
     pub fn spawn(backend: impl LogBackend, guard: impl Send + 'static) -> io::Result<Self> {
         let (queue, requests) = sync_channel(QUEUE);
         std::thread::Builder::new().name("flotilla-log".to_owned()).spawn(move || {

@@ -43,16 +43,16 @@ struct Disk {
 }
 
 struct Inner {
-    /// `None` once the store is closed.
+    /// The reader and writer of the log on disk. `None` once the store is closed.
     disk: ArcSwapOption<Disk>,
     metadata: Mutex<LogMetadata>,
 }
 
 impl LogMetadata {
-    /// Advances `last` to at least the purge point.
+    /// Advances `last` to the last purged entry, if the log ends before that entry.
     ///
-    /// This compares indexes, not log ids, which order by term first. A deposed leader's uncommitted entries may have a
-    /// higher term than a snapshot with a higher index.
+    /// This compares indexes, because log ids are ordered by term first. A deposed leader's uncommitted entries may
+    /// have a higher term than a snapshot, but a lower index.
     fn advance_to_purged(&mut self) {
         if self.last.map(|last| last.index) <= self.purged.map(|purged| purged.index) {
             self.last = self.purged;
@@ -104,7 +104,7 @@ impl LogStore {
         Self::open(Box::new(io), Box::new(reader), recovered)
     }
 
-    /// Creates a store from any writer and reader.
+    /// Creates a log store from a storage engine's writer and reader. `recovered` describes the data already stored.
     pub fn open(io: Box<dyn Writer>, reads: Box<dyn LogReads>, recovered: StoreContents) -> io::Result<Self> {
         let last = match recovered.present {
             Some((_, last)) => Some(read_one(&*reads, last)?.log_id),
@@ -148,7 +148,7 @@ impl LogStore {
         self.inner.metadata.lock().expect("no panic while the log's bookkeeping is locked")
     }
 
-    /// Writes and waits until it is on the disk.
+    /// Queues `op` and waits until it is written to disk.
     async fn write(&self, op: Op) -> io::Result<()> {
         let (answer, written) = oneshot::channel();
         let done = Box::new(move |result| {
@@ -224,11 +224,14 @@ impl Drop for CloseGuard {
 pub struct LogView(Weak<Inner>);
 
 impl LogView {
-    /// Returns whether an append stream may send this request. Otherwise the stream ends, in two cases:
-    /// - The follower's next entry is purged, so it needs a snapshot.
-    /// - This node has voted in a later term. openraft 0.10.0-alpha.37 reads the commit after it has checked its
-    ///   leadership (upstream #2245), so the request may pair old entries with a later term's commit. The engine saves
-    ///   that term's vote before it publishes the commit, and this check runs after the commit was read.
+    /// Returns whether `request` may be sent to a follower. Returns false, which ends the append stream, in two cases:
+    ///
+    /// - The follower's next entry is purged, so the follower needs a snapshot.
+    /// - This node has voted in a later term than the request's.
+    ///
+    /// The second case works around a race in openraft 0.10.0-alpha.37 (upstream #2245). openraft reads the commit
+    /// index after it has checked its leadership, so a request may pair old entries with a later term's commit index.
+    /// This check always sees that term's vote, because openraft saves the vote before it publishes the commit index.
     pub fn may_send(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         let metadata = inner.metadata.lock().expect("no panic while the log's bookkeeping is locked");

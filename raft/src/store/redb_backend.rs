@@ -1,10 +1,11 @@
-//! The log on redb. The file `log.redb` has one table for entries and one for metadata.
+//! Stores the Raft log in redb. The file `log.redb` has one table for entries and one for metadata.
 //!
-//! Writes stay in one open transaction until `sync` commits it. So each group is atomic and costs one `fdatasync`. The
-//! file is created under a temporary name and renamed when complete. redb syncs the file, but never its folder.
+//! Writes stay in one open transaction until `sync` commits it. So each batch of writes is atomic and costs one
+//! `fdatasync`. The file is created under a temporary name and renamed when complete. redb syncs the file, but never
+//! its folder.
 //!
-//! redb reuses freed pages and truncates the file when it can, so the log never has to move. After a kill, redb walks
-//! the file when it opens.
+//! redb reuses freed pages and truncates the file when it can, so the log never has to be copied into a new file. After
+//! a process was killed, redb scans the file on the next open.
 
 use std::fs;
 use std::io;

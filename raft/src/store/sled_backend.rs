@@ -1,9 +1,9 @@
-//! The log on sled 0.34.7, with the workarounds that make it durable.
+//! Stores the Raft log in sled 0.34.7, with workarounds for durability and disk usage.
 //!
-//! Plain `flush` never calls fsync, and lost acknowledged entries in eight of eight power cuts. So each group is one
-//! batch on one tree, then `flush`, then `fdatasync` on a separate descriptor of sled's file. Values stay below 4 KiB,
-//! or sled would write blob files that it never syncs. sled's file never shrinks, so the log periodically moves into a
-//! new store.
+//! - sled's `flush` never calls fsync, and lost acknowledged entries in eight of eight power cuts. So queued writes are
+//!   applied as one batch on one tree and flushed. Then `fdatasync` is called on a separate descriptor of sled's file.
+//! - Values stay below 4 KiB. Otherwise sled would write blob files, which it never syncs.
+//! - sled's file never shrinks, so the log is periodically copied into a new database.
 
 mod entries;
 mod files;
@@ -169,7 +169,7 @@ impl SledWriter {
         Ok(())
     }
 
-    /// Removes one slice of purged entries. Returns whether more may remain.
+    /// Deletes up to `PURGE_SLICE` keys of purged log entries. Returns whether more may remain.
     fn purge_slice(&mut self) -> io::Result<bool> {
         let Some(purged) = self.purged else { return Ok(false) };
         let mut batch = Batch::default();
@@ -178,7 +178,7 @@ impl SledWriter {
         Ok(removed == PURGE_SLICE)
     }
 
-    /// Returns the number of bytes to preallocate.
+    /// Returns the disk space to preallocate for a sled database, in bytes.
     fn preallocation(&self) -> u64 {
         self.live * self.space.factor + self.space.floor
     }
@@ -246,7 +246,7 @@ impl SledWriter {
 }
 
 impl LogBackend for SledWriter {
-    /// Writes a group. A truncation gets its own batch, because it reads the stored keys.
+    /// Writes `ops` to sled. A truncation gets its own sled batch, because it must read the keys written before it.
     fn write(&mut self, ops: &[Op]) -> io::Result<()> {
         let mut batch = Batch::default();
         for op in ops {

@@ -1,5 +1,5 @@
-//! An in-memory cache of the newest entries. It holds all unwritten entries, and those that followers and apply will
-//! read soon.
+//! An in-memory cache of the newest log entries. It holds all entries that are not on disk yet, and those that will
+//! soon be replicated or applied.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,8 @@ use bytes::Bytes;
 use super::format;
 use crate::types::RaftEntry;
 
-/// The cache's limit, in entries and in bytes. Only written entries are evicted.
+/// The number of log entries that the cache retains. `KEEP_BYTES` limits their total size. An entry is evicted only
+/// after it is written to disk.
 const KEEP_ENTRIES: usize = 4_096;
 const KEEP_BYTES: usize = 16 << 20;
 

@@ -26,7 +26,7 @@ pub struct Links {
 /// The number of connections that can still carry data, per link.
 type Open = watch::Sender<BTreeMap<Link, usize>>;
 
-/// A guard that counts one connection in [`Open`].
+/// A guard that counts a proxied connection as open until the guard is dropped.
 struct Passing(Open, Link);
 
 impl Passing {
@@ -60,7 +60,7 @@ impl Links {
         Arc::new(Links { proxies, cut, frozen, tried, open })
     }
 
-    /// Returns the route that sends a node's outgoing connections through the proxies.
+    /// Returns an address mapping that makes node `from` connect to its peers through the test's proxies.
     pub fn route(self: &Arc<Self>, from: NodeId) -> Route {
         let links = Arc::clone(self);
         Arc::new(move |to, address| {

@@ -1,4 +1,5 @@
-//! Tests that a survivor becomes a one-node cluster only if no quorum is reachable.
+//! Tests of forced recovery, which turns a surviving node into a one-node cluster. Recovery must be refused while a
+//! quorum is reachable.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -225,8 +225,8 @@ fn files_of(dir: &Path) -> Vec<std::path::PathBuf> {
     files
 }
 
-/// A flipped bit may be harmless, or drop the log's end, which only peers notice. Any damage that the store detects
-/// must give an error with a remedy, not a panic.
+/// Flips bits in the log store's files. Any damage that the store detects must give an error with a remedy, not a
+/// panic. A flip may also go undetected: it may be harmless, or drop the last entries, which only peers can notice.
 #[tokio::test]
 async fn flipped_bits_in_any_file_of_the_store_are_told_with_what_to_do() {
     flipped("db", StoreChoice::Sled).await;

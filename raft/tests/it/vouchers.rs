@@ -15,7 +15,7 @@ use crate::cluster::{LONG, Testbed, leader, request};
 const STRANGER: NodeId = NodeId(99);
 const ASKED: NodeId = NodeId(1);
 
-/// A join handler that returns a key to every caller that reaches it.
+/// A stub [`JoinHandler`] that gives a fixed cluster key to every caller.
 struct KeyHandler;
 
 #[async_trait]

@@ -97,7 +97,7 @@ impl Sum {
         Duration::from_millis(self.processor_ms)
     }
 
-    /// Returns the kinds of event that occurred too rarely to prove anything.
+    /// Returns the kinds of event, such as expired leases, that occurred too rarely in these runs to count as tested.
     pub fn vacuous(&self) -> Vec<&'static str> {
         let least = [
             ("sessions", self.opened, self.runs),

@@ -23,7 +23,7 @@ const FLIGHTS: usize = 24;
 struct Request {
     id: CommandId,
     command: Command,
-    /// Whether an attempt may have been applied.
+    /// Whether an earlier submission of this request may have been applied.
     uncertain: bool,
     tries: u64,
     /// Whether the request was already answered, so that this is a deliberate duplicate.
@@ -76,8 +76,8 @@ impl Clients {
         }
     }
 
-    /// Advances the clients by one millisecond. Collects results, sends due retries, and sometimes starts a new
-    /// request.
+    /// Advances the clients by one millisecond. Collects results and sends due retries. If `wanted` is set, sometimes
+    /// starts a new request.
     pub fn tick(&mut self, now: u64, nodes: &[Node], wanted: bool) {
         self.take_results(now, nodes);
         let due: Vec<Request> = {
@@ -147,7 +147,8 @@ impl Clients {
         });
     }
 
-    /// Sends a request through every node, to check that each can commit one. Returns their numbers.
+    /// Sends a command through every node, to check that every node can get a command committed. Returns the request
+    /// numbers, for [`Self::is_under_way`].
     pub fn last_words(&mut self, now: u64, nodes: &[Node]) -> Vec<u64> {
         let mut numbers = Vec::new();
         for node in nodes {

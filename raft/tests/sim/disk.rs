@@ -205,7 +205,8 @@ impl Writer for QueueWriter {
     }
 }
 
-/// Mirrors the product's IO thread. It writes the queue as one group, syncs once, and completes the requests in order.
+/// Simulates the log store's IO thread. Writes the queued operations as one batch, syncs once, and completes them in
+/// order.
 async fn write_all(disk: Arc<Disk>, queue: Arc<Queue>) {
     let mut backend = Backend(Arc::clone(&disk));
     loop {

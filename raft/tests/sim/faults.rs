@@ -15,9 +15,11 @@ enum Undo {
     Links,
     /// Reconnects an isolated node briefly, and schedules [`Undo::CutAgain`].
     Hear(usize),
-    /// Isolates the node again as soon as it has applied the given index, and at the latest at the given time.
+    /// Isolates a briefly reconnected node again. This happens once the node has applied the given log index, or at the
+    /// given time if that comes first.
     CutAgain(usize, LogIndex, u64),
-    /// Reconnects a node after its second isolation. The epoch identifies the lease that it held when that began.
+    /// Reconnects a node that was isolated, briefly reconnected and isolated again. The epoch identifies the node's
+    /// lease at the start of the second isolation.
     Back(usize, Option<Epoch>),
     Disk(usize),
 }
@@ -33,7 +35,8 @@ pub struct FaultCounts {
     pub flaps: u64,
     /// How often a briefly reconnected node caught up with the log before it was isolated again.
     pub caught_up: u64,
-    /// How often the cluster ended a node's lease while the node was isolated for the second time.
+    /// How often a node was isolated twice in quick succession, and the cluster ended its lease during the second
+    /// isolation.
     pub ended_cut: u64,
     pub disks: u64,
     pub snapshots: u64,

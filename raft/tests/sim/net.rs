@@ -94,7 +94,7 @@ pub struct Link {
     pub cut: bool,
     /// The loss rate, per thousand packets.
     pub lost: u64,
-    /// The maximum extra delay, in ms.
+    /// The maximum extra delay of a packet on this link, in ms.
     pub slow_ms: u64,
 }
 
@@ -260,8 +260,11 @@ impl Inner {
     }
 }
 
-/// Returns whether the network may duplicate a call. Proposals are excluded, because a connection delivers a call once
-/// and `NotAppended` is final. Their sender retries them under the same id if it gets no response.
+/// Returns whether the simulated network may deliver a call twice.
+///
+/// Forwarded commands are never duplicated. A real connection delivers a call only once, and a `NotAppended` response
+/// promises that the call will have no effect. If no response arrives, the sender itself retries the commands under the
+/// same ids.
 fn may_come_twice(question: &Question) -> bool {
     match question {
         Question::Append(_) | Question::Vote(_) | Question::PreVote(_) | Question::Renew(_) | Question::ReadIndex => {

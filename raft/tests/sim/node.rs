@@ -83,9 +83,10 @@ pub struct Node {
     dir: PathBuf,
     clock: Arc<SimClock>,
     rng: Rng,
-    /// Parts per million that its clocks run faster than the simulation.
+    /// How much faster the node's clocks run than simulated time, in parts per million.
     rate: i64,
-    /// The node's time in ms, as its runtime counts it. The next two fields are the offsets of its other clocks.
+    /// The time of the node's tokio runtime, in ms. `boot_ahead` and `wall_ahead` are the offsets of the node's boot
+    /// clock and wall clock.
     local: u64,
     boot_ahead: u64,
     wall_ahead: i64,
@@ -150,7 +151,8 @@ impl Node {
         self.process.as_ref()?.core.lock().expect("no panic while the core is set").clone()
     }
 
-    /// Calls a function with the core, without cloning it.
+    /// Calls `look` with the node's consensus [`Core`], without cloning it. Returns `None` while the node is down or
+    /// still starting.
     pub fn with_core<T>(&self, look: impl FnOnce(&Core) -> T) -> Option<T> {
         self.process.as_ref()?.core.lock().expect("no panic while the core is set").as_ref().map(look)
     }

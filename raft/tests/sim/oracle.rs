@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 
 /// The number of recent log indexes whose full state is kept, for comparison between nodes.
 const STATES: usize = 1_024;
-/// Every so many entries a node's whole state is compared, not only its hash.
+/// The number of log entries between full comparisons of the nodes' states. In between, only hashes are compared.
 const WHOLE_EVERY: u64 = 32;
 
 /// The number of entries between checks of the event log's hash chain. Occasional checks suffice, because a broken
@@ -247,7 +247,8 @@ impl Inner {
         }
     }
 
-    /// Compares a whole state with that of the node that applied the index first.
+    /// Checks that the `state` of `node` at log index `index` equals the state of the first node that reached that
+    /// index.
     fn compare(&mut self, node: u64, index: LogIndex, state: &State) {
         let Some(first) = self.states.get(&index) else { return };
         self.counts.states_compared += 1;

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use crate::batch::{Batch, Bound};
 
-/// The planted bugs that the simulation must find: those below the session and storage layers.
+/// The names of the deliberately planted bugs that the simulation must find. Bugs in the session and file storage
+/// layers are out of its scope.
 pub const BUGS: [&str; 11] = [
     "no-sync",
     "vote-not-written",

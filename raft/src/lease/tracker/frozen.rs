@@ -27,7 +27,8 @@ pub struct FrozenTracker {
     /// The number and first send time of each lease renewal.
     pub sends: Vec<(u64, Clocks)>,
     pub next_number: u64,
-    /// The last applied renewal: its term, the leader's clock in ms, and its first send time.
+    /// The clock readings for this node's last applied lease renewal: the leader's term, the leader's clock in ms, and
+    /// the local time at which the renewal was first sent.
     pub clock_sample: Option<(u64, u64, Clocks)>,
     pub renewals: Vec<(NodeId, RenewalRecord)>,
 }

@@ -81,7 +81,7 @@ struct ClockScenario {
     leader_stops: Option<u64>,
     /// Two delays for each renewal, in ms: until the leader applies it, and from then until the lease holder does.
     delays: [(u64, u64); 4],
-    /// The index of the last renewal that reaches the leader.
+    /// The position in `delays` of the last lease renewal that reaches the leader.
     last: usize,
 }
 
@@ -103,8 +103,8 @@ fn first_commands() -> [Command; 3] {
     ]
 }
 
-/// Runs until the leader may expire the lease. Returns how many true ms earlier the holder's lease died, or `Err` if it
-/// is still alive.
+/// Simulates `scenario` until the leader may expire a node's lease. Returns how long before that moment the node itself
+/// gave the lease up, in ms of true time. Returns `Err` if the node still considers the lease valid.
 fn run(scenario: ClockScenario) -> Result<u64, u64> {
     let (holder_clock, leader_clock) = (Machine::new(scenario.holder), Machine::new(scenario.leader));
     let mut holder = Replica::new(1, Arc::clone(&holder_clock));

@@ -1,4 +1,5 @@
-//! The store folders `sled.N`. The highest one that contains the file `COMPLETE` is the log. All others are removed.
+//! Manages the numbered sled databases, each in a folder `sled.N`. The Raft log is in the highest-numbered folder that
+//! contains the marker file `COMPLETE`. All other such folders are removed.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,15 +15,15 @@ use crate::metric;
 /// The marker file of a folder that holds the whole log. It is created last, and synced with the folder.
 const COMPLETE: &str = "COMPLETE";
 
-/// The marker file in the parent folder while the first store is created. Nothing has been acknowledged while it
-/// exists, so any remains of a power cut can be discarded.
+/// The name of a marker file that exists in the log folder while the first sled database is being created. No write has
+/// been acknowledged at that stage, so any files that a power cut leaves can be discarded.
 const MAKING: &str = "MAKING";
 
 /// The size of a sled segment. An unused one begins with zeros.
 const SEGMENT: u64 = 512 << 10;
 const SEGMENT_HEADER: usize = 20;
 
-/// One open store.
+/// An open sled database in a folder `sled.N`.
 pub struct SledStore {
     number: u64,
     dir: PathBuf,
@@ -106,7 +107,8 @@ impl SledStore {
         sync_dir(&self.dir)
     }
 
-    /// Returns the used bytes of the file, rounded up to a segment, and the preallocated bytes after them.
+    /// Returns the used and the unused (preallocated) bytes of sled's data file. The used size is rounded up to a whole
+    /// sled segment.
     pub fn extent(&self) -> io::Result<(u64, u64)> {
         let used = used(&self.file)?;
         Ok((used, self.file.metadata()?.len().saturating_sub(used)))
@@ -154,8 +156,8 @@ pub fn exists(parent: &Path) -> bool {
     parent.join(MAKING).exists() || numbers(parent).is_ok_and(|numbers| !numbers.is_empty())
 }
 
-/// Fails if any of these databases, which have no `COMPLETE` marker file, holds a vote or entries. Its marker must then
-/// have been lost.
+/// Checks that the databases `numbers`, which lack a `COMPLETE` marker file, are empty. A database that holds a vote or
+/// entries must have lost its marker, and is reported as damaged.
 fn refuse_unmarked(parent: &Path, numbers: &[u64]) -> io::Result<()> {
     for number in numbers {
         let files = SledStore::open(parent, *number)?;
@@ -252,8 +254,8 @@ fn remove_generating(dir: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Reports sled's blob files. Chunking should prevent them, so one indicates a bug. It is not fatal while the entries
-/// pass their checksums.
+/// Logs an error if sled has written blob files, which it never syncs. Entries are split into small values to prevent
+/// this, so a blob file indicates a bug. The store stays usable while its entries pass their checksums.
 fn report_blobs(dir: &Path) -> io::Result<()> {
     match fs::read_dir(dir.join("blobs")) {
         Ok(found) => {

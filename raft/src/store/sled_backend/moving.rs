@@ -1,5 +1,5 @@
-//! Copies the live log into a new store, one slice at a time between write groups. Writes go to the old store until the
-//! copy is complete.
+//! Compacts the Raft log by copying its unpurged entries into a new sled database. The copy runs in small steps between
+//! writes. Writes go to the old database until the copy is complete.
 
 use std::io;
 use std::path::Path;
@@ -17,7 +17,7 @@ use super::{KEY_COMMITTED, KEY_PURGED, KEY_VOTE, to_io};
 const SLICE_ENTRIES: usize = 2_048;
 const SLICE_BYTES: usize = 512 << 10;
 
-/// A running copy of the log into a new store.
+/// The progress of copying the Raft log into a new sled database.
 pub struct LogMove {
     new: TargetStore,
     /// The next entry to copy.
@@ -25,7 +25,8 @@ pub struct LogMove {
     copied: u64,
 }
 
-/// The new store. A separate thread creates it, because the log must not wait while its file grows.
+/// The sled database that the Raft log is copied into. A separate thread creates it, so that preallocating its file
+/// does not delay log writes.
 enum TargetStore {
     Pending(PendingStore),
     Ready(SledStore),
@@ -34,7 +35,8 @@ enum TargetStore {
 struct PendingStore(Receiver<io::Result<SledStore>>);
 
 impl Drop for PendingStore {
-    /// Waits for the thread, so that the folder can safely be removed or locked afterwards.
+    /// Waits until the background thread has finished creating the database. The database's folder can then safely be
+    /// removed or locked.
     fn drop(&mut self) {
         let _ = self.0.recv();
     }
@@ -51,7 +53,7 @@ impl LogMove {
         Ok(LogMove { new: TargetStore::Pending(PendingStore(coming)), next: 0, copied: 0 })
     }
 
-    /// Returns the new store, or `None` while it is being created.
+    /// Returns the database that the log is copied into, or `None` while that database is being created.
     fn files(&mut self) -> io::Result<Option<&SledStore>> {
         if let TargetStore::Pending(coming) = &self.new {
             match coming.0.try_recv() {
@@ -63,12 +65,15 @@ impl LogMove {
         Ok(if let TargetStore::Ready(files) = &self.new { Some(files) } else { None })
     }
 
-    /// Records that the old store was truncated at `from`. The next slice truncates the new store before it copies.
+    /// Records that the entries from index `from` on were removed from the old database. The next copy step first
+    /// removes them from the new database too.
     pub fn truncated(&mut self, from: u64) {
         self.next = self.next.min(from);
     }
 
-    /// Copies the next slice. Returns whether the copy has caught up.
+    /// Copies the next few log entries from `old` into the new database. Returns whether all entries are now copied.
+    ///
+    /// `first` is the first unpurged index. `written` is the number of bytes appended since the previous call.
     pub fn slice(&mut self, old: &Tree, first: u64, written: usize) -> io::Result<bool> {
         let mut next = self.next.max(first);
         let Some(files) = self.files()? else { return Ok(false) };
@@ -93,7 +98,8 @@ impl LogMove {
         Ok(all)
     }
 
-    /// Copies the metadata and marks the new store as the log. Returns it with the number of copied bytes.
+    /// Copies the log's metadata from `old`, and marks the new database as complete. Returns the new database and the
+    /// number of bytes copied.
     pub fn finish(self, old: &Tree) -> io::Result<(SledStore, u64)> {
         let TargetStore::Ready(files) = self.new else {
             return Err(io::Error::other("the new store is not there yet"));
@@ -110,8 +116,8 @@ impl LogMove {
     }
 }
 
-/// Closes and removes the old store on a separate thread. Removing a file waits for the journal, which must not block
-/// the log.
+/// Closes and removes the old sled database after a compaction. This runs on a separate thread, because removing a file
+/// waits for the file system's journal and would delay log writes.
 #[derive(Default)]
 pub struct StoreCleanup(Option<JoinHandle<()>>);
 
@@ -136,7 +142,7 @@ impl StoreCleanup {
 }
 
 impl Drop for StoreCleanup {
-    /// Waits for the thread, so that stores can safely be created, removed or locked afterwards.
+    /// Waits for the thread that removes the old database. Databases can then safely be created, removed or locked.
     fn drop(&mut self) {
         let _ = self.0.take().map(JoinHandle::join);
     }

@@ -28,7 +28,8 @@ fn place() -> tempfile::TempDir {
     made.expect("a temporary folder")
 }
 
-/// Records three short successive processes. Each opens its predecessor's store and kills itself.
+/// Records the system calls of three short-lived processes that write the same log store in turn. Each process ends by
+/// killing itself.
 fn short(engine: StoreChoice, seed: u64) -> Recording {
     let dir = tempfile::tempdir().expect("a temporary folder");
     record(engine, dir.path(), &[(seed * 3 + 1, 14), (seed * 3 + 2, 10), (seed * 3 + 3, 4)])

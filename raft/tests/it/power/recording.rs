@@ -154,7 +154,8 @@ impl Recording {
         &self.root
     }
 
-    /// Returns the lines at which something was acknowledged or became durable. Power cuts there reveal the most.
+    /// Returns the strace line numbers at which a write was acknowledged or a change became durable. Power cuts at
+    /// these points are the most likely to reveal a bug.
     pub fn moments(&self) -> Vec<usize> {
         let telling = self.steps.iter().filter(|step| !matches!(step.act, Act::Wrote { .. }));
         let mut lines: Vec<usize> = telling.flat_map(|step| [step.began, step.ended]).collect();
@@ -173,7 +174,7 @@ impl Recording {
         self.steps.iter().filter(marked).map(|step| step.began).collect()
     }
 
-    /// Returns the writer's output up to a trace line.
+    /// Returns the output that the recorded processes had printed by line `line` of the strace recording.
     pub fn said(&self, line: usize) -> impl Iterator<Item = &str> {
         let steps = self.steps.iter().take_while(move |step| step.began <= line);
         steps.filter_map(|step| if let Act::Said(said) = &step.act { Some(said.as_str()) } else { None })
@@ -261,7 +262,7 @@ fn put(content: &mut Vec<u8>, at: usize, bytes: &[u8]) {
     content[at..at + bytes.len()].copy_from_slice(bytes);
 }
 
-/// Writes a random subset of the sectors.
+/// Simulates a torn write of `bytes` at offset `at`. Each affected sector is written or skipped at random.
 fn torn(content: &mut Vec<u8>, at: usize, bytes: &[u8], dice: &mut Dice) {
     let mut done = 0;
     while done < bytes.len() {

@@ -62,7 +62,8 @@ impl Sessions {
         self.submit(&core, &lease, lease.number(), Command::Account(command)).await;
     }
 
-    /// Reports that the quota account's folder is empty. No quota can be reserved before such a report.
+    /// Submits a command that records the folder of `account` as empty. No quota can be reserved until the folder's
+    /// usage has been recorded.
     async fn inspect(&self, core: &Core, account: &Account) {
         let command = RootInspection { account: account.id, found: Amount::ZERO, uncounted: false };
         let command = Command::Account(AccountCommand::Inspected(command));

@@ -12,7 +12,8 @@ use crate::writer::Dice;
 /// The maximum number of disk images to generate for one point in time at which the power is cut.
 pub const PER_POINT: usize = 48;
 
-/// The kinds of sync to treat as no-ops, to test the enumerator itself.
+/// The kinds of sync call to treat as no-ops. Tests use this to prove that the simulated power cuts detect a missing
+/// sync.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ignored {
     pub fdatasync: bool,
@@ -54,14 +55,15 @@ struct Pending<'a> {
 #[derive(Default)]
 struct Point<'a> {
     contents: BTreeMap<usize, Arc<Vec<u8>>>,
-    /// A fingerprint of the changes in each file's content.
+    /// For each file, a hash that identifies the changes made durable so far.
     versions: BTreeMap<usize, u64>,
     pending: Vec<Pending<'a>>,
     names: BTreeMap<String, usize>,
     /// The file creations, renames and removals since the last sync of a folder, in order. A prefix of them survives a
     /// power cut.
     renames: Vec<(usize, &'a Act)>,
-    /// The changes that each running sync will make durable.
+    /// For each sync call in progress, the changes that it will make durable. Both are given as step numbers in the
+    /// recording.
     covers: BTreeMap<usize, BTreeSet<usize>>,
 }
 
@@ -199,7 +201,8 @@ impl<'a> Point<'a> {
         kept
     }
 
-    /// Returns a key that is equal for images with the same changes and the same acknowledged writes.
+    /// Returns a hash that identifies a disk image, so that duplicates can be skipped. `promises` counts the recorded
+    /// process's outputs, such as acknowledgements. `names` is the number of directory changes that survive.
     fn key(&self, promises: usize, names: usize, choice: &Choice) -> u64 {
         let applied: Vec<usize> = match choice {
             Choice::These(there) => {
