@@ -97,11 +97,15 @@ impl AppliedChange {
         }
     }
 
-    /// Returns the record that this change created, for the response. `there` is the record that now has that name,
-    /// with the log index of its creation.
+    /// Returns the record that this change created, so that the response can include it.
     ///
-    /// If the created record has since been deleted or hidden from the caller, `as_made` rebuilds it from the request.
-    /// A retried request gets an error instead, because the original request may have created something else.
+    /// - `there` is the record now stored under the requested name, with the Raft log index of its creation.
+    /// - `as_made` rebuilds the created record from the request, if it has since been deleted or hidden from the
+    ///   caller.
+    /// - `called` names the record in an error message.
+    ///
+    /// A retried request gets an error instead of a rebuilt record, because the original request may have created
+    /// something else.
     pub(crate) fn record<T>(
         &self,
         there: Option<(LogIndex, T)>,
@@ -115,12 +119,14 @@ impl AppliedChange {
         }
     }
 
-    /// Fails if the change was made by an earlier request with the same id, rather than by this request.
+    /// Checks that the current request made this change itself. Fails if the request is a retry of one that already
+    /// made the change. `called` names the record in the error message.
     pub(crate) fn ensure_first(&self, called: &str) -> Result<(), ApiError> {
         if self.made_at().is_some() && !self.is_repeated { Ok(()) } else { Err(self.used_before(called)) }
     }
 
-    /// Returns the error for a retried creation whose record is gone or has been replaced. `called` names the record.
+    /// Builds the error for a retried create request, when the record that the first attempt created has been deleted
+    /// or replaced. `called` names that record in the message.
     fn used_before(&self, called: &str) -> ApiError {
         let text = format!(
             "this request id was used before, and {called} no longer exists as created: check its state, and use a \
@@ -197,12 +203,14 @@ impl Service {
         self.cluster.state().applied_index()
     }
 
-    /// Returns the local state without a read barrier. It includes changes just made through this node.
+    /// Returns this node's copy of the replicated state without contacting a quorum. The copy may be stale, but it
+    /// includes the changes just made through this node.
     pub(crate) fn local_state(&self) -> Arc<State> {
         self.cluster.state()
     }
 
-    /// Returns the state after a read barrier, or at once if `stale` is set.
+    /// Returns the replicated state for a linearizable read. If `stale` is set, returns this node's possibly outdated
+    /// copy without waiting for a quorum.
     pub async fn state(&self, stale: bool) -> Result<Arc<State>, ApiError> {
         if !stale {
             self.barrier(DEADLINE).await?;
@@ -249,8 +257,8 @@ impl Service {
         self.finish_change(request_id, cuts::user_changed(&command), submitted).await
     }
 
-    /// Builds a command from the state after a read barrier, and proposes it. A retry gets the original reply, even if
-    /// the record has changed since.
+    /// Calls `command` on the up-to-date replicated state, and proposes the resulting command to Raft. A retry with the
+    /// same request id gets the original reply, even if the state has changed since.
     pub(crate) async fn change_on(
         &self,
         caller: &Caller,
@@ -312,7 +320,8 @@ impl Service {
         known.collect::<Vec<_>>().join(", ")
     }
 
-    /// Returns the parent folder of default homes, which is the first storage's path.
+    /// Returns the folder under which a user's home is placed if the request names no home. This is the path of the
+    /// first configured storage.
     pub(crate) fn default_parent(&self) -> Result<&Path, ApiError> {
         let first = self.storages.first().ok_or_else(|| ApiError::new(Code::Internal, "no storage is configured"))?;
         Ok(&first.1)

@@ -73,11 +73,12 @@ impl DigestFilter {
     }
 }
 
-/// Maps a field's number and value to the bytes to keep, or to `None` to drop it.
+/// A function that selects the bytes to hash for one protobuf field. It takes the field's number and encoded value, and
+/// returns `None` to drop the field.
 type FieldMapper<'a> = dyn Fn(u32, &[u8]) -> Option<Vec<u8>> + 'a;
 
-/// Returns the fields that `keep` retains, each prefixed with its number and length. A malformed message is returned
-/// unchanged.
+/// Passes each field of an encoded protobuf message through `keep`, and concatenates the results for hashing. Each
+/// result is prefixed with its field number and length. A malformed message is returned unchanged.
 fn filter_fields(message: &[u8], keep: &FieldMapper<'_>) -> Vec<u8> {
     let (mut rest, mut kept) = (message, Vec::with_capacity(message.len()));
     while !rest.is_empty() {

@@ -169,7 +169,8 @@ impl GrpcAdapter {
         admin_input(admin, request.password.clone())
     }
 
-    /// Returns the input of an admin update, and the new password's hash if the mask names `password`.
+    /// Extracts the admin's new field values from an `UpdateAdmin` request. If the update mask names `password`, also
+    /// returns the hash of the new password.
     async fn admin_changed(
         &self,
         request: &v1::UpdateAdminRequest,

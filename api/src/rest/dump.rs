@@ -179,7 +179,8 @@ fn left_out(state: &flotilla_model::State) -> Vec<String> {
     some.map(|(count, what)| format!("{count} {what}")).chain(always).collect()
 }
 
-/// Encodes the chunk of users after `after` as JSON array items. Also returns the last name if more may follow.
+/// Encodes the next chunk of a dump's users as JSON array items, starting after the username `after`. If more users may
+/// follow, also returns the chunk's last username.
 fn users(
     service: &Service,
     state: &flotilla_model::State,

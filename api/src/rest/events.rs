@@ -92,7 +92,8 @@ struct ChangeShown {
     after: String,
 }
 
-/// A page, or a stream if the client accepts `text/event-stream`.
+/// The response of `/events`. It is one page of events, or a stream of events if the client accepts
+/// `text/event-stream`.
 pub(super) enum EventsResponse {
     Page(Box<JsonResponse<PageShown>>),
     Stream(Box<Response>),

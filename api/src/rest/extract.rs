@@ -24,7 +24,8 @@ use crate::service::users::MAX_PAGE;
 /// The query parameters that a route accepts.
 pub(super) struct RouteParameters {
     pub parameters: Vec<String>,
-    /// An undocumented parameter that is accepted and ignored.
+    /// A query parameter that the route accepts and ignores, because SFTPGo's clients may send it. The OpenAPI document
+    /// omits it.
     pub ignored: Option<&'static str>,
 }
 

@@ -17,7 +17,7 @@ use super::extract::QueryParams;
 use crate::error::{ApiError, Code};
 use crate::service::{AppliedChange, request_context};
 
-/// A JSON response with the log index at which it is valid.
+/// A JSON response. One of its headers gives the Raft log index at which the data was read or written.
 pub(crate) struct JsonResponse<T, const STATUS: u16 = 200> {
     body: T,
     headers: HeaderMap,

@@ -38,11 +38,12 @@ pub(super) trait JsonRecord: RecordPolicy {
     fn omits_fields(_body: &Self::Body) -> bool {
         false
     }
-    /// Copies the omitted fields from the stored record.
+    /// Fills in the fields that the request body omitted, by copying them from the stored record.
     fn fill_omitted(&mut self, _stored: &Self) {}
 }
 
-/// Replaces a record. If `has_omissions` is set, the omitted fields are copied from the current record.
+/// Replaces an admin, group, folder or role. `has_omissions` means that the request body left out fields that must keep
+/// their stored values.
 pub(super) async fn replace<S: JsonRecord>(
     service: &Service,
     caller: &Caller,
@@ -63,11 +64,12 @@ pub(super) async fn replace<S: JsonRecord>(
     service.edit_record(caller, id, &name, expected, edit).await
 }
 
-/// The output-only fields. They are accepted and dropped, so that a client can send back a record that it read.
+/// The record fields that only the server sets. They are ignored in requests, so that a client can send back a record
+/// that it read.
 const OUTPUT_ONLY: [&str; 9] =
     ["id", "created_at", "updated_at", "last_login", "revision", "has_password", "users", "admins", "used_quota"];
 
-/// The additional output-only fields of folders.
+/// The folder fields that only the server sets, in addition to those in [`OUTPUT_ONLY`].
 const FOLDER_OUTPUT_ONLY: [&str; 5] =
     ["filesystem", "groups", "used_quota_size", "used_quota_files", "last_quota_update"];
 

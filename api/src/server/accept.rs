@@ -34,7 +34,7 @@ pub(super) struct Timeouts {
 }
 
 impl Timeouts {
-    /// The timeouts for remote users and programs.
+    /// The timeouts for ordinary API clients, which may be on a distant network.
     pub(super) const DEFAULT: Timeouts =
         Timeouts { first_bytes: Duration::from_secs(10), head: Duration::from_secs(30) };
     /// The timeouts for nearby load balancers and probes, which send a single request.

@@ -14,7 +14,7 @@ use crate::peer::network;
 
 /// The maximum number of connections. If all have a request in flight, new ones wait in the kernel's backlog.
 pub(super) const MAX_CONNECTIONS: usize = 1024;
-/// The maximum number of connections with a request in flight, per source.
+/// The maximum number of connections from one client address that have a request in flight.
 const MAX_BUSY_PER_SOURCE: usize = MAX_CONNECTIONS / 4 * 3;
 
 #[derive(Default)]
@@ -79,7 +79,7 @@ impl ConnectionLimiter {
         AdmitOutcome::Taken(ConnectionPermit { limiter: Arc::clone(self), id, evicted })
     }
 
-    /// Waits until all permits are released.
+    /// Waits until every connection has closed or been evicted.
     pub(super) async fn wait_empty(&self) {
         loop {
             let mut changed = std::pin::pin!(self.changed.notified());

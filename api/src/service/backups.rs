@@ -9,7 +9,7 @@ use crate::access::Verb;
 use crate::error::ApiError;
 
 impl Service {
-    /// Returns an immutable state that includes every change acknowledged before the call.
+    /// Returns a snapshot of the replicated state to back up. It includes every change acknowledged before this call.
     pub async fn backup(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.authorize(Verb::SaveBackup)?;
         let state = self.state(false).await?;

@@ -189,7 +189,8 @@ pub(crate) fn future_expiry(expires_at: u64) -> Result<(), ApiError> {
     Err(ApiError::field("expires_at", format_args!("{at} is in the past: use milliseconds since 1970, or 0 for never")))
 }
 
-/// Checks the length of the SHA-256 hash of a caller's secret.
+/// Parses a request's `hash` field, which holds the SHA-256 hash of a secret such as a token. Fails unless it has 32
+/// bytes.
 pub(crate) fn hash(bytes: &[u8]) -> Result<[u8; 32], ApiError> {
     bytes.try_into().map_err(|_| ApiError::field("hash", "not 32 bytes: the SHA-256 of the secret"))
 }

@@ -17,7 +17,7 @@ pub struct ClusterView {
     pub log_index: LogIndex,
     /// The log index of the state that this view was taken from.
     pub applied_index: LogIndex,
-    /// The state's rolling hash at `applied_index`: equal on all nodes.
+    /// The rolling hash of the replicated state at `applied_index`. All nodes have the same hash at the same index.
     pub state_hash: [u8; 32],
     pub caught_up: bool,
     /// Whether this node reached a quorum while it handled the status request.
@@ -76,7 +76,8 @@ impl Service {
     }
 }
 
-/// The time without a quorum's acknowledgement after which a leader warns that its status may be outdated.
+/// If no quorum has acknowledged the leader for this many milliseconds, the leader warns that the cluster status it
+/// reports may be outdated.
 const STALE_MS: u64 = 1_000;
 
 /// Returns whether this node reaches a quorum: it knows a leader, and a read barrier succeeded when `caller` was

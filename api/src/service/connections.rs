@@ -75,10 +75,10 @@ impl Service {
         activities
     }
 
-    /// Ends all sessions of the given users. Returns `None` if there were none.
+    /// Ends all sessions of the given users. Returns `None` if they had no sessions.
     ///
-    /// It runs as part of updating users, so it requires only the permission to edit users. Sessions are ended
-    /// concurrently, because each may wait for its node's confirmation.
+    /// This is part of updating users, so the caller needs only the permission to edit users. The sessions are ended
+    /// concurrently, because ending one may wait for a confirmation from the node that serves it.
     pub(crate) async fn disconnect_users(
         &self,
         caller: &Caller,

@@ -23,7 +23,7 @@ pub use search::EventFilter;
 /// The maximum number of events that a stream reads from the state at once.
 const BATCH: usize = 256;
 
-/// The part of the history to read.
+/// Selects which events of the cluster's event history to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventScope {
     /// All retained events, without gaps.
@@ -33,7 +33,7 @@ pub enum EventScope {
 }
 
 impl EventScope {
-    /// Returns up to `max_events` retained events after `number`.
+    /// Returns up to `max_events` events in this scope whose sequence numbers are greater than `number`.
     fn after(self, state: &State, number: u64, max_events: usize) -> Result<Vec<Arc<Event>>, EventsError> {
         self.matching(state, number, &EventFilter::default(), max_events)
     }
@@ -101,7 +101,7 @@ impl ResumeToken {
         Ok(ResumeToken { scope, cluster: cluster.to_owned(), number, hash })
     }
 
-    /// Returns the token of a reader that has seen all events through `number`.
+    /// Builds the resume token for a client that has read all events up to and including the sequence number `number`.
     fn at(state: &State, scope: EventScope, number: u64) -> Option<ResumeToken> {
         let (number, hash) = match scope {
             EventScope::All => (number, state.event_hash(number)?),
@@ -110,8 +110,8 @@ impl ResumeToken {
         Some(ResumeToken { scope, cluster: cluster_id(state), number, hash })
     }
 
-    /// Returns the token's event number, after checking that its cluster id and event hash match the history in
-    /// `state`.
+    /// Returns the sequence number of the event after which this token resumes. Fails if the token's cluster id or
+    /// event hash does not match the event history in `state`.
     fn number_in(&self, state: &State) -> Result<u64, ApiError> {
         if self.cluster != cluster_id(state) {
             let text = format!("the resume token is from cluster {}, this is {}", self.cluster, cluster_id(state));
@@ -144,14 +144,14 @@ fn cluster_id(state: &State) -> String {
     state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default()
 }
 
-/// The starting point of a read of the history.
+/// The position at which a client starts reading the cluster's event history.
 #[derive(Clone, Debug)]
 pub enum EventCursor {
     /// Starts after the event with this sequence number.
     Number(u64),
-    /// All retained events.
+    /// Starts at the oldest retained event.
     Beginning,
-    /// Only future events.
+    /// Starts after the newest event, so only future events are read.
     Now,
     /// Reads only administrative changes, starting after this event number. 0 starts at the oldest retained change.
     Changes(u64),
@@ -159,8 +159,8 @@ pub enum EventCursor {
 }
 
 impl EventCursor {
-    /// Converts a request's resume token to a starting point, or returns `otherwise` if the token is empty. The special
-    /// token `changes` selects the administrative changes after event `number`.
+    /// Parses a request's resume token into a cursor. An empty `token` gives the cursor `otherwise`. The literal token
+    /// `changes` selects only the administrative changes whose sequence numbers are greater than `number`.
     pub(crate) fn of(token: &str, number: Option<u64>, otherwise: EventCursor) -> Result<EventCursor, ApiError> {
         match token {
             "" => Ok(otherwise),
@@ -178,7 +178,7 @@ impl EventCursor {
     }
 }
 
-/// A page of the history.
+/// A page of the cluster's event history.
 pub struct EventPage {
     pub events: Vec<EventView>,
     /// The token for the next page.
@@ -284,7 +284,7 @@ impl EventFollower {
         }
     }
 
-    /// Buffers the next matching events, and returns whether there were any.
+    /// Fills the stream's buffer with the next events that match its filter. Returns whether any were found.
     fn read(&mut self) -> Result<bool, ApiError> {
         self.caller = self.service.reauthorize(&self.caller, Verb::ReadEvents)?;
         let state = self.service.local_state();

@@ -19,8 +19,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// `field: reason`.
 #[tonic::async_trait]
 pub trait Filesystems: Send + Sync + 'static {
-    /// Validates and encrypts a user's store settings. Returns the home folder that they describe, with the ciphertext
-    /// if they changed. Secrets that `settings` omits are taken from the previous settings, `before`.
+    /// Validates and encrypts the settings of a user's object store. Credentials that `settings` omits are copied from
+    /// the previous settings, `before`.
+    ///
+    /// Returns the location of the user's home in that store. If the settings changed, the result also holds them in
+    /// encrypted form.
     fn seal(
         &self,
         name: &str,
@@ -30,9 +33,9 @@ pub trait Filesystems: Send + Sync + 'static {
     /// Tests access to the object store described by `secret`. Fails if the encryption passphrase does not match the
     /// stored files. Any other problem is returned as `Ok(Some(description))`.
     async fn probe(&self, secret: &SealedSecret) -> Result<Option<String>, FilesystemError>;
-    /// Returns the settings without their secrets.
+    /// Decrypts a user's object store settings, and returns them for display without their secret values.
     fn show(&self, secret: &SealedSecret) -> Result<Value, FilesystemError>;
-    /// Re-encrypts the settings with the current cluster key.
+    /// Re-encrypts a user's object store settings with the current cluster key.
     fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, FilesystemError>;
 }
 

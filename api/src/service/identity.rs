@@ -75,7 +75,7 @@ impl Caller {
         Caller { in_bulk: true, ..self }
     }
 
-    /// Formats the caller's name and address for the history.
+    /// Formats the caller's name and address as they appear in the cluster's event history.
     pub(crate) fn actor(&self) -> String {
         match self.source {
             Some(source) => format!("{} from {source}", self.name),
@@ -154,8 +154,9 @@ impl Service {
         }
     }
 
-    /// Rechecks a caller that was authenticated without a quorum, before the response is sent. The response may come
-    /// from a newer state in which the caller is revoked.
+    /// Checks the caller's access again before the response is sent, if the caller was authenticated without a quorum.
+    /// This node may have caught up meanwhile, so the response could hold data from after the caller's access was
+    /// revoked.
     pub(crate) fn recheck_caller(&self, caller: &Caller, verb: Verb) -> Result<(), ApiError> {
         let is_same = || self.reauthorize(caller, verb).is_ok_and(|now| now.role == caller.role);
         if !caller.without_quorum || is_same() {
@@ -200,10 +201,10 @@ impl Service {
         Ok(AuthState { state: self.cluster.state(), barrier_error })
     }
 
-    /// Waits until the cluster's initial tokens or secrets are in the local state, and returns that state.
+    /// Waits until this node's copy of the replicated state holds a token or a secret, and returns that state.
     ///
-    /// Requests can arrive earlier: on the first node before it has proposed the records from `init`, and on a joining
-    /// node before it has applied any entry.
+    /// A request can arrive while the state is still empty. The first node may not yet have proposed the records that
+    /// `flotilla init` prepared, and a joining node may not yet have applied any Raft log entry.
     async fn founded_state(&self) -> Result<Arc<State>, ApiError> {
         let mut applied = self.cluster.applied();
         let founded = async {
@@ -277,18 +278,21 @@ impl Service {
     }
 }
 
-/// A state to authenticate against, which may be stale.
+/// The copy of the replicated state against which a caller's credential is checked. It may be stale if no quorum
+/// responded.
 struct AuthState {
     state: Arc<State>,
-    /// If the read barrier failed, the requested operation and the barrier's error.
+    /// Set if no quorum confirmed that `state` is up to date. Holds the operation that the caller requested, and the
+    /// error of the failed read barrier.
     barrier_error: Option<(Verb, ApiError)>,
 }
 
 impl Service {
-    /// Returns the authentication result `found`, with two exceptions if this node reached no quorum.
+    /// Applies the rules for a node without a quorum to the authentication result `found`. With a quorum, returns
+    /// `found` unchanged.
     ///
-    /// A refusal becomes a retryable error, because this node may not know the credential yet. Reading records is
-    /// refused once the quorum has been missing for [`MAX_STALE_AUTH_AGE`].
+    /// - A rejected caller gets a retryable error, because this node may not know the credential yet.
+    /// - Requests to read records are refused once the quorum has been missing for [`MAX_STALE_AUTH_AGE`].
     fn finish_authentication(&self, auth: &AuthState, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
         let Some((verb, why)) = &auth.barrier_error else { return found };
         if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > MAX_STALE_AUTH_AGE) {
@@ -367,7 +371,8 @@ fn by_api_key(state: &State, text: &str, source: Option<SocketAddr>) -> Result<C
     caller_of_token(state, &row, admin.as_ref(), source)
 }
 
-/// Returns the caller that a token represents. `named` is the admin given in the API key header.
+/// Returns the caller that a stored token or API key authenticates. `named` is the admin that the client asks to act
+/// as, from the `ADMIN` part of an API key `ID.KEY.ADMIN`.
 fn caller_of_token(
     state: &State,
     row: &Arc<Token>,

@@ -19,8 +19,8 @@ use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// Identifies the situation in which an import plan was made: the cluster, the import source, and the previous import
-/// from that source. The plan is valid only while they match.
+/// The preconditions of a plan for importing users. The plan is valid only for this cluster and this import source, and
+/// only while `follows` identifies the latest import from that source.
 pub(crate) struct PlanBase {
     pub cluster_id: String,
     pub source: Name,

@@ -41,7 +41,8 @@ pub struct UserInput {
 }
 
 impl Service {
-    /// Validates the input and builds the spec. The password is hashed last, because that is expensive.
+    /// Validates a request's user fields and converts them to the settings to store. The password is hashed last,
+    /// because hashing is expensive.
     pub async fn spec(&self, username: &Username, input: UserInput) -> Result<WithSecret<UserSpec>, ApiError> {
         let WithSecret { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
         let mut spec = UserSpec {
@@ -71,7 +72,8 @@ impl Service {
         Ok(WithSecret { record: spec, sealed })
     }
 
-    /// Builds a patch from the fields named in `mask`. Refuses unknown names and an empty mask.
+    /// Builds a partial update of a user from the fields of `input` that `mask` names. Fails if `mask` is empty or
+    /// names an unknown field.
     pub async fn patch(
         &self,
         username: &Username,

@@ -32,7 +32,7 @@ pub struct NodeRows<T> {
 pub struct LoginFilter {
     /// Only logins of this user, if not empty.
     pub username: String,
-    /// Only from this address or range, if not empty.
+    /// If not empty, selects only logins from this IP address or CIDR range.
     pub address: String,
     /// Only logins at or after this time, in ms since 1970.
     pub since: u64,
@@ -67,7 +67,8 @@ impl Service {
         Ok(report)
     }
 
-    /// Lifts any ban on an address or range on all nodes, and records the caller in the history.
+    /// Makes all nodes lift their bans on an IP address or CIDR range. The action and its caller are recorded in the
+    /// cluster's event history.
     pub async fn release_address(
         &self,
         caller: &Caller,

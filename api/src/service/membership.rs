@@ -16,13 +16,14 @@ use crate::error::{ApiError, Code};
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long to wait for a removed node's lease to expire. It covers the TTL (6 s), its margins and an election.
+/// How long to wait for a removed node's lease to expire. This allows for the lease duration (6 s), its safety margins
+/// and one Raft election.
 const LEASE_END_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of attempts to re-encrypt the stored secrets with a new cluster key. An attempt fails if a secret changes
 /// concurrently.
 const RESEAL_TRIES: usize = 3;
 
-/// The contents of a join token, apart from its secret.
+/// The non-secret contents of a token that lets a new node join the cluster.
 #[derive(Clone, Debug)]
 pub struct JoinTokenInfo {
     pub changed: AppliedChange,
@@ -65,7 +66,8 @@ impl Service {
         }
     }
 
-    /// Refuses the feature named by `what` unless the cluster has reached `level`.
+    /// Fails if the cluster's feature level is below `level`, as it is until all nodes have been upgraded. `what` names
+    /// the requested feature in the error message.
     pub(super) fn require_feature_level(&self, level: u32, what: &str) -> Result<(), ApiError> {
         if self.local_state().feature_level() >= level {
             return Ok(());
@@ -114,8 +116,8 @@ impl Service {
         Ok(self.cluster.transfer(to, TRANSFER_TIMEOUT).await?)
     }
 
-    /// Records an admin action in the event history. A failure only logs a warning, because the action, such as a
-    /// leadership transfer, may be needed precisely when Raft cannot commit.
+    /// Records an admin action in the cluster's event history. If recording fails, only logs a warning. An action such
+    /// as a leadership transfer must still work when Raft cannot commit.
     pub(super) async fn note(&self, caller: &Caller, note: Note) {
         if let Err(error) = self.change(caller, None, Command::Note(note.clone())).await {
             tracing::warn!(sender = "api", ?note, error = error.message, "what is asked for is not in the history");
@@ -137,7 +139,8 @@ impl Service {
         }
     }
 
-    /// Moves leadership off a node, removes it, rotates the cluster key, and waits for its last lease to expire.
+    /// Removes a node from the cluster, after transferring leadership away from it if necessary. Then rotates the
+    /// cluster key, and waits for the removed node's lease to expire.
     pub async fn remove_node(
         &self,
         caller: &Caller,
@@ -171,8 +174,8 @@ impl Service {
         Ok(RemovalOutcome { changed, gone, notes })
     }
 
-    /// Checks that the live voters other than `node` form a majority of all current voters. The total includes `node`,
-    /// which remains a voter until its removal commits.
+    /// Checks that the cluster keeps a quorum if `node` is removed. The other live voters must be a majority of all
+    /// voters including `node`, because `node` remains a voter until its removal commits.
     ///
     /// The state machine cannot make this check, because it does not know which members are learners. It checks only
     /// for a majority of all members.

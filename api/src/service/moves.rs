@@ -58,8 +58,9 @@ impl Service {
         self.change_on(caller, id, begin).await
     }
 
-    /// Checks that the node can access the user's current home without the user. This fails for a user who logs in with
-    /// Swift credentials, because nodes hold those only while the user is logged in.
+    /// Checks that this node can access the user's current home folder while the user is logged out. This fails for a
+    /// user who logs in with OpenStack Swift credentials, because nodes hold those credentials only while the user is
+    /// logged in.
     fn check_home_reachable(&self, state: &State, username: &Username) -> Result<(), ApiError> {
         let configured = state.user(username).filter(|_| state.filesystem(username).is_none());
         match configured.filter(|user| self.storages.iter().all(|(name, _)| *name != user.home.storage)) {

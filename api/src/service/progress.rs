@@ -1,4 +1,4 @@
-//! Progress streams for long operations, derived from the state and this node's cluster status.
+//! Streams the progress of long operations: usage scans, file moves, dump loads, and nodes joining or leaving.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub struct Progress {
     pub ended: bool,
 }
 
-/// The node state to wait for.
+/// The condition that ends a stream of a node's progress: the node is ready, or the node is gone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
     Ready,
@@ -82,7 +82,8 @@ impl Service {
         Ok(stream(self, caller, Verb::GetMove, WatchTarget::Move(flotilla_auth::name::username(username)?)))
     }
 
-    /// Streams a node's progress toward `goal`. It reads the local state, so it works without a quorum.
+    /// Streams the progress of `node` until it is ready or gone, as `goal` selects. This reads only local state, so it
+    /// works without a quorum.
     pub fn watch_node(
         self: Arc<Self>,
         caller: Caller,
@@ -257,9 +258,10 @@ fn final_id(load: RequestId) -> RequestId {
 }
 
 impl Service {
-    /// Returns the earlier result if a dump was already fully loaded under this request id.
+    /// Detects a retry of a completed `/loaddata` request by its request id, and returns the original result.
     ///
-    /// That load may have ended sessions on unknown nodes, so this waits for every live node to confirm closing them.
+    /// The original request may have revoked sessions, and it is not known on which nodes. So this waits for every live
+    /// node to confirm that revoked sessions are closed.
     pub(crate) async fn loaded_before(&self, id: RequestId) -> Result<Option<AppliedChange>, ApiError> {
         let state = self.state(false).await?;
         let Some(Ok(CommandOutput::Revision(index))) = state.answer_of(final_id(id)) else { return Ok(None) };
@@ -348,10 +350,11 @@ impl LoadGuard {
         self.0.checked.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Returns two request ids for the dump's next record: one to create it, and one to replace it if it exists.
+    /// Returns two request ids for writing the dump's next record. The first is for creating the record, and the second
+    /// for replacing it if it exists.
     ///
-    /// The ids increase, and are the same when the load is retried. The upper 96 bits, including the timestamp, come
-    /// from the load's request id. The lower 32 are a counter.
+    /// Each id is the upper 96 bits of the `/loaddata` request's id, which include its timestamp, followed by a 32-bit
+    /// counter. So the ids increase, and a retried request derives the same ids.
     pub(crate) fn next_ids(&self) -> (RequestId, RequestId) {
         let at = u128::from(self.0.numbered.fetch_add(2, Ordering::AcqRel));
         (part_id(self.0.id, at), part_id(self.0.id, at + 1))

@@ -1,4 +1,5 @@
-//! Waits for a quorum until the caller's deadline, or until the node is clearly isolated.
+//! Waits for a quorum before a linearizable read. The wait fails at the request's deadline, or earlier if this node is
+//! cut off from the cluster.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::error::{ApiError, Code};
 const LEASE_GRACE: Duration = Duration::from_millis(500);
 
 impl Service {
-    /// Waits for a read barrier. The local state then includes every change acknowledged before the call.
+    /// Waits until this node's state includes every change that the cluster acknowledged before this call (a read
+    /// barrier). Fails if that takes more than `longest`.
     pub(super) async fn barrier(&self, longest: Duration) -> Result<(), ApiError> {
         tokio::select! {
             biased;

@@ -51,7 +51,8 @@ pub struct MountInput {
 }
 
 impl Service {
-    /// Validates the input and builds the spec. The password is hashed last, because that is expensive.
+    /// Validates a request's admin fields and converts them to the settings to store. The password is hashed last,
+    /// because hashing is expensive.
     pub async fn admin_spec(&self, input: AdminInput) -> Result<AdminSpec, ApiError> {
         let input = AdminInput { status: input.status.or(Some(1)), ..input };
         let mut spec = EMPTY.clone();

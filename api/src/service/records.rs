@@ -1,4 +1,5 @@
-//! Admins, groups, folders and roles: list, read, create, replace, change, delete. One implementation for all kinds.
+//! Lists, reads, creates, replaces, updates and deletes admins, groups, folders and roles. The code is generic over
+//! these four types of record.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ const TRIES: u128 = 5;
 
 /// The checks and warnings that the API applies to one type of record, in addition to the state machine's validation.
 pub trait RecordPolicy: Spec {
-    /// Checks that the caller may make this change. `after` is `None` for a deletion.
+    /// Checks that the caller may change a record from `before` to `after`. `after` is `None` for a deletion.
     fn guard(_caller: &Caller, _name: &Name, _before: &Self, _after: Option<&Self>) -> Result<(), ApiError> {
         Ok(())
     }
@@ -31,7 +32,8 @@ pub trait RecordPolicy: Spec {
         Vec::new()
     }
 
-    /// Logs a warning if a change does less than an operator might expect.
+    /// Logs a warning if an update of a record does less than an operator might expect. For example, changing an
+    /// admin's password does not revoke the admin's API keys.
     fn warn(_state: &State, _name: &Name, _before: &Self, _after: &Self) {}
 }
 
@@ -81,8 +83,8 @@ impl RecordPolicy for AdminSpec {
     }
 }
 
-/// Refuses settings that this version would store but not enforce. Values from a dump and unchanged stored values are
-/// accepted, so that a client can write back a record that it read.
+/// Refuses a record with settings that this version would store but not enforce. Records loaded from a dump are exempt.
+/// Settings that are unchanged from `before` are accepted too, so that a client can write back a record that it read.
 fn refuse_without_effect<S: RecordPolicy>(caller: &Caller, before: Option<&S>, after: &S) -> Result<(), ApiError> {
     if caller.in_bulk {
         return Ok(());
@@ -132,7 +134,7 @@ impl Service {
         Ok((state, rows))
     }
 
-    /// Returns up to `limit` records after `after`, in name order.
+    /// Returns up to `limit` records in name order, starting after the name `after`.
     pub async fn records_after<S: RecordPolicy>(
         &self,
         caller: &Caller,
@@ -253,10 +255,12 @@ fn is_mismatch(done: &Result<AppliedChange, ApiError>) -> bool {
     done.as_ref().is_err_and(|error| error.code == Code::RevisionMismatch)
 }
 
-/// Derives the request id for attempt `at` of an update that met a concurrent change. It is deterministic, so a
-/// client's retry gets the same reply for each attempt.
+/// Derives the request id for attempt number `at` of a record update. The server repeats an update when the record
+/// changes concurrently. The ids are deterministic, so if the client retries its request, each attempt gets its
+/// original reply.
 ///
-/// The id's low bits are preserved, because a client's ids from one millisecond may differ only there.
+/// The low bits of `request` are preserved, because ids that a client generates within one millisecond may differ only
+/// in those bits.
 fn attempt_id(request: RequestId, at: u128) -> RequestId {
     RequestId(request.0 ^ at << 40)
 }

@@ -1,8 +1,8 @@
 //! The task-local context of the current request: its hash, deadline and warnings.
 //!
-//! The hash is stored with the request id, to distinguish a retry from a different request that reuses the id. It
-//! covers the request as received. The resulting Raft command is unsuitable, because its salts, generated keys and
-//! copied fields differ between retries.
+//! The hash is stored with the request id, to distinguish a retry from a different request that reuses the id. The
+//! request is hashed as it was received. Hashing the resulting Raft command would not work, because its salts,
+//! generated keys and fields copied from stored records differ between retries.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -67,10 +67,11 @@ fn add(hash: &mut Sha256, part: &[u8]) {
     hash.update(part);
 }
 
-/// Adds a JSON body to the hash that identifies the current request across retries.
+/// Adds a JSON body to the hash that identifies the current request across retries. The order of the fields does not
+/// matter.
 ///
-/// Field order is ignored. So are the top-level server-set fields named in `made`, which may change if the client reads
-/// the record again before it retries.
+/// `made` names the top-level fields that only the server sets. They are not hashed, because they may change if the
+/// client reads the record again before it retries.
 pub(crate) fn with_json(body: &Value, made: &[&str]) {
     let mut hash = Sha256::new();
     match body {
@@ -141,8 +142,10 @@ fn plain_digest() -> Option<Hash> {
     CONTEXT.try_with(of).ok()
 }
 
-/// Combines a request's hash with `subject` into the 16-byte digest that is stored with its request id. `subject` names
-/// the admin or token concerned when only the credentials identify it, as in a login or logout.
+/// Combines a request's hash with `subject` into the 16-byte digest that is stored with the request id.
+///
+/// `subject` is the name of the admin who logs in or of the token to delete, and is otherwise empty. A login or logout
+/// has that name only in its credentials, which `hash` does not cover.
 fn mark(hash: Hash, subject: &str) -> RequestDigest {
     let whole: Hash = Sha256::new_with_prefix(hash).chain_update(subject).finalize().into();
     let mut mark = [0; 16];
@@ -151,10 +154,11 @@ fn mark(hash: Hash, subject: &str) -> RequestDigest {
 }
 
 impl Service {
-    /// Returns the digest of the current request, which is stored with its id to detect reuse of that id.
+    /// Returns the digest of the current request. The digest is stored with the request id, to detect a different
+    /// request that reuses the id.
     ///
-    /// A request with a password needs a slow hash. That cost is paid only if the client chose the id (`is_given`).
-    /// Otherwise such a request gets `None`.
+    /// A request that contains a password needs a slow hash to resist brute force. To save that cost, this returns
+    /// `None` for such a request unless the client supplied the id (`is_given`).
     pub(super) async fn mark(
         &self,
         id: RequestId,
@@ -184,8 +188,11 @@ impl Service {
         Err(ApiError { request_id: Some(id), ..ApiError::from(Refusal::RequestReused).at_state(state) })
     }
 
-    /// Runs the request's hash through a slow password hash, on a blocking thread and only once per request. The salt
-    /// is the upper 96 bits of `id`, so all ids derived for one dump's records give the same result.
+    /// Applies a slow password hash to the request hash `plain`, so that a password in the request is hard to
+    /// brute-force. This runs on a blocking thread, at most once per request.
+    ///
+    /// The salt is the upper 96 bits of `id`. All writes of one `/loaddata` request share those bits, so they get the
+    /// same result.
     async fn hardened(&self, id: RequestId, plain: Hash) -> Result<Hash, ApiError> {
         let cell = CONTEXT.try_with(|context| Arc::clone(&context.hardened)).unwrap_or_default();
         let salt = (id.0 >> 32).to_be_bytes();

@@ -3,9 +3,9 @@
 /// Selects one page of a list that is sorted by name.
 #[derive(Clone, Debug, Default)]
 pub struct PageRequest {
-    /// Only rows after this name, in list order. Empty starts at the beginning.
+    /// The name after which the page starts, in list order. If empty, the page starts at the beginning of the list.
     pub after: String,
-    /// Rows to skip.
+    /// The number of rows to skip before the page starts.
     pub offset: usize,
     pub limit: usize,
     /// Whether to list in reverse name order.
@@ -13,7 +13,10 @@ pub struct PageRequest {
 }
 
 impl PageRequest {
-    /// Returns the page. `after` is the parsed cursor, and `all` yields the rows after a name in ascending order.
+    /// Returns the rows of the requested page.
+    ///
+    /// `after` is `self.after` parsed as a name, and `name` returns a row's name. `all` yields the rows that follow a
+    /// given name in ascending order, or every row if given `None`.
     pub(crate) fn take<N: Ord, T, I: Iterator<Item = T>>(
         &self,
         after: Option<&N>,

@@ -58,7 +58,8 @@ impl Service {
         }
     }
 
-    /// Creates a token. It never replaces an existing one, so that a name in the history identifies one token.
+    /// Creates an admin token. It never replaces an existing token of the same name, so that a name in the cluster's
+    /// event history identifies one token.
     pub async fn create_token(
         &self,
         caller: &Caller,

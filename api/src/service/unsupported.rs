@@ -34,8 +34,8 @@ pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), Api
     check_groups(state, change.username(), groups, |_| None)
 }
 
-/// Refuses a group membership through which the user would be expected to inherit settings, because inheritance is not
-/// supported. `new_group` looks up groups that the same request is about to store.
+/// Refuses to give a user a primary or secondary group that has settings. The user would be expected to inherit those
+/// settings, which this version does not support. `new_group` looks up groups that the same request is about to store.
 pub(crate) fn check_groups<'a>(
     state: &'a State,
     username: &Username,

@@ -67,7 +67,7 @@ impl Service {
         Ok((state, users))
     }
 
-    /// Returns up to `limit` users after `after`, in name order.
+    /// Returns up to `limit` users in name order, starting after the username `after`.
     pub async fn users_after(
         &self,
         caller: &Caller,

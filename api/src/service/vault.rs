@@ -40,8 +40,10 @@ pub trait Vault: Send + Sync + 'static {
     /// Encrypts the given host keys, or newly generated ones, and returns the Raft command that installs them.
     fn new_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError>;
 
-    /// Returns the key with which an import computes password digests, encrypted with the current cluster key as the
-    /// secret `name`. It re-encrypts the key in `before` if there is one, and otherwise generates a key.
+    /// Returns the encrypted key that a user import needs to compute password digests.
+    ///
+    /// `before` holds the existing key, if any. Otherwise a new key is generated. The result is encrypted with the
+    /// current cluster key, for storage as the secret called `name`.
     fn sealed_key(&self, name: &str, before: Option<&[u8]>) -> Result<Vec<u8>, VaultError>;
 
     fn marker(&self, name: &str, sealed_key: &[u8]) -> Result<PasswordMarker, VaultError>;

@@ -135,8 +135,8 @@ async fn alike() -> (Server, String) {
     (server, session)
 }
 
-/// Returns the user name for a test of file moves. `THERE`, the name of the existing records, becomes a user whose
-/// files are being moved. Other names are unchanged.
+/// Maps a test case's record name to the username for an operation on file moves. `THERE` stands for an existing
+/// record, so it maps to a user whose files are being moved. Other names are returned unchanged.
 fn moving(name: &str) -> &str {
     if name == THERE { MOVING } else { name }
 }
@@ -145,8 +145,8 @@ fn new_home(name: &str) -> String {
     format!("/srv/files/cold/{name}")
 }
 
-/// Returns the address for a test of lifting bans. `THERE`, the name of the existing records, becomes a valid IP
-/// address. Other names are unchanged.
+/// Maps a test case's record name to the address to unban. `THERE` stands for an existing record, so it maps to a valid
+/// IP address. Other names are returned unchanged.
 fn address(name: &str) -> &str {
     if name == THERE { "192.0.2.1" } else { name }
 }
@@ -224,7 +224,8 @@ fn like(shown: &Value, model: &Value) -> Value {
     }
 }
 
-/// Returns the events of a change, without the fields that differ between runs.
+/// Returns the server's events with sequence numbers greater than `after`. Fields that differ between test runs, such
+/// as expiry times, are removed.
 async fn history(server: &Server, after: u64, verb: Verb) -> Vec<Value> {
     let request = v1::ListEventsRequest { since: after, ..Default::default() };
     let page = server.events().list_events(request).await.expect("a page").into_inner();

@@ -54,8 +54,8 @@ pub struct Switched {
     pub members: Mutex<Option<(Vec<NodeId>, Vec<NodeId>)>>,
     /// The number of read barriers requested so far.
     pub barriers: watch::Sender<u64>,
-    /// Simulates a concurrent write. With `(n, command)`, `n` reads of the state pass, and the command is applied right
-    /// after the next one.
+    /// Simulates a write that races with a request. If set to `(n, command)`, the cluster applies `command` right after
+    /// the state has been read `n + 1` more times.
     pub behind_look: Mutex<Option<(u32, Command)>>,
 }
 

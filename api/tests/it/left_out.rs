@@ -1,4 +1,5 @@
-//! Tests that omitting a field never grants access.
+//! Tests that omitting a field from a request never grants access. For example, replacing a disabled user without
+//! giving a status must not enable the user.
 
 use axum::http::{Method, StatusCode};
 use flotilla_proto::admin::v1;

@@ -7,7 +7,7 @@ use flotilla_proto::admin::v1;
 use crate::fixture::{ROOT, Server};
 use crate::lines::Lines;
 
-/// Waits for a line that contains `text`, and returns the last access log line.
+/// Waits until the server logs a line that contains `text`. Then returns the newest line of the access log.
 async fn line(lines: &mut Lines, text: &str) -> String {
     lines.reach(text).await;
     lines.of("request").last().copied().expect("a line of a request").to_owned()

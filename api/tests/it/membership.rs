@@ -1,4 +1,4 @@
-//! Tests node removals that would lose the quorum.
+//! Tests requests to remove a node that the cluster needs for its quorum.
 
 use flotilla_cluster::Cluster;
 use flotilla_model::command::{Expire, PutNode, RegisterNode};

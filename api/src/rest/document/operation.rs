@@ -164,7 +164,8 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// Like `subschema_for`, but also applies the generator's transforms to an inlined schema.
+/// Returns the JSON schema of `T`, with the generator's transforms applied. `SchemaGenerator::subschema_for` alone does
+/// not transform a schema that it inlines.
 fn schema<T: JsonSchema>(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = generator.subschema_for::<T>();
     generator.transforms_mut().for_each(|transform| transform.transform(&mut schema));

@@ -221,7 +221,8 @@ impl ValidatedDump {
         })
     }
 
-    /// Lists the records whose settings have no effect. They are still loaded.
+    /// Lists the dump's groups and folders that have settings which this version does not enforce. These records are
+    /// still loaded.
     fn without_effect(&self) -> Vec<String> {
         fn named<S: RecordPolicy>((name, (spec, _)): &Row<S>) -> Option<String> {
             let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();

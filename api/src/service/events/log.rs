@@ -45,7 +45,8 @@ impl Service {
     }
 }
 
-/// Logs a change with its actor, source, record, and old and new values. The history has already redacted secrets.
+/// Logs an administrative change with its author, the author's address, the affected record, and the old and new
+/// values. Secrets in `event` are already redacted.
 fn log_change(event: &Event) {
     let (actor, source) = split_actor(&event.actor);
     let EventText { kind, object_type, object_name, changes, details } = EventText::of(&event.fact);

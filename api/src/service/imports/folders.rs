@@ -46,7 +46,8 @@ impl Service {
     }
 }
 
-/// Checks access to the home, or to its nearest existing ancestor.
+/// Checks that this process can read, write and enter the folder `home` below `storage`. If that folder does not exist
+/// yet, checks its nearest existing ancestor.
 fn try_home(storage: &Path, home: &str) -> io::Result<()> {
     // The path of an object store is only a name.
     let Ok(top) = storage.metadata() else { return Ok(()) };

@@ -19,10 +19,11 @@ pub(crate) enum Verdict {
 }
 
 impl Service {
-    /// Returns the cluster id, previous import and password digest key that a new import plan is based on.
+    /// Collects the data that a new plan for importing users from `source` depends on. These are the cluster id, the
+    /// previous import from `source`, and the key for computing password digests.
     ///
-    /// For a new source, the key is generated. The plan carries it encrypted, and it is stored in the cluster only when
-    /// the import starts.
+    /// The first import from a source generates that key. The plan carries the key in encrypted form, and the cluster
+    /// stores it only when the import starts.
     pub(crate) fn plan_base(&self, state: &State, source: Name) -> Result<PlanBase, ApiError> {
         let last = state.source(&source);
         if last.is_some_and(|last| last.is_open()) {
@@ -43,8 +44,8 @@ impl Service {
     }
 }
 
-/// Decides how importing `user` would change the state. With `overwrite`, the imported data replaces manual edits
-/// instead of conflicting with them.
+/// Decides whether importing `user` would create a user, change one, do nothing, or cause a conflict. Manual edits to
+/// the existing user are a conflict, unless `overwrite` is set.
 pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwrite: bool) -> Result<Verdict, ApiError> {
     let standing = state.import_state(source, &user.username);
     let wins = overwrite && !matches!(standing, ImportState::OfSource(_));
@@ -59,8 +60,10 @@ pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwri
     })
 }
 
-/// Returns a conflict message if `username` differs from an existing user's name only by case. If that user came from
-/// the same import source and was not edited since, it counts as renamed in the source, which is no conflict.
+/// Returns a conflict message if `username` differs from an existing user's name only by case.
+///
+/// An existing user who was imported from `source` and not edited since causes no conflict. That user is assumed to
+/// have been renamed in the source.
 pub(super) fn case_conflict(state: &State, source: &Name, username: &Username) -> Option<String> {
     let mut twins = name::case_variants(state, username).into_iter();
     let twin = twins.find(|twin| state.import_state(source, &twin.username) != ImportState::InStep)?;

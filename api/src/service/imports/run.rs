@@ -17,7 +17,7 @@ use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, reques
 
 #[derive(Default)]
 pub(crate) struct StepsOutcome {
-    /// Maps each user whose planned import can no longer be applied to the reason.
+    /// The users that can no longer be imported as planned. Maps each username to the reason.
     pub misfits: BTreeMap<String, String>,
     pub unconfirmed: Vec<NodeId>,
 }
@@ -55,8 +55,8 @@ impl Service {
         users.chunks(MAX_STAGED_USERS).map(|users| RunStep::Stage(users.to_vec())).collect()
     }
 
-    /// Proposes the steps of an import concurrently. If they end sessions, also waits for the nodes to confirm closing
-    /// them.
+    /// Proposes the steps of a user import to Raft concurrently. If a step revokes sessions, also waits for the nodes
+    /// to confirm that those sessions are closed.
     pub(crate) async fn advance_run(
         &self,
         caller: &Caller,
@@ -120,7 +120,8 @@ fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
     }
 }
 
-/// Returns the user name and the reason if a planned change would now be refused.
+/// Checks whether a planned import step can still be applied to the existing user that it changes. If not, returns the
+/// username and the reason.
 pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
     let (username, revision) = changed_by(step)?;
     let why = match step {
