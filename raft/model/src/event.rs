@@ -129,7 +129,7 @@ pub enum EventKind {
         account: AccountId,
         root: String,
     },
-    /// An administrator's action outside the log.
+    /// An administrator's action that has no Raft command of its own, such as draining a node.
     Noted(Note),
     /// An administrator requested a scan.
     ScanAsked {
@@ -144,7 +144,7 @@ pub enum EventKind {
         counts: RunCounts,
     },
     File(Box<crate::FileEvent>),
-    /// A node dropped file events, because it had more than it may log.
+    /// A node dropped `count` file events, because it had more than it may write to the Raft log.
     FileEventsLost {
         count: u64,
     },

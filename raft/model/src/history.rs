@@ -138,7 +138,8 @@ impl State {
         self.history.changes.as_ref().map_or(self.history.before.number, |changes| changes.before.number)
     }
 
-    /// Returns the retained change events after `number`, in order. Gaps in their numbers are events of other kinds.
+    /// Returns the retained administrative events after the event `number`, in order. Their numbers have gaps where
+    /// events of other kinds are skipped.
     pub fn changes_after(&self, number: u64) -> Result<impl Iterator<Item = &Arc<Event>>, EventsError> {
         let (before, last) = (self.changes_compacted_through(), self.last_event_number());
         if number < before {

@@ -217,7 +217,7 @@ name!(Username, "username", check_name);
 name!(StorageName, "storage name", check_plain_name);
 name!(Name, "name", check_name);
 
-/// A folder on a storage, used as the root of an account.
+/// A folder on a storage that serves as a user's home. Each quota account covers one such folder.
 ///
 /// `path` is relative to the storage's path, with components joined by `/`. It has no `.`, `..`, empty component or
 /// NUL. The empty path is the storage's own folder.

@@ -25,7 +25,8 @@ pub struct AccountUsers {
     pub writing: u32,
 }
 
-/// A key that orders a user's sessions by age within an epoch: user, node, epoch, index of the open, and number.
+/// A key that orders a user's sessions under one node lease by age. It holds the user, the node, the lease id, the log
+/// index at which the session opened, and the session's number.
 pub(crate) type SessionByAge = (Username, NodeId, Epoch, LogIndex, u64);
 
 /// A record that references another one.

@@ -59,7 +59,7 @@ pub fn plant(name: &str) -> bool {
     NAMES.contains(&name) && PLANTED.set(name.to_owned()).is_ok()
 }
 
-/// Returns whether this bug is planted.
+/// Returns whether the deliberate bug `name` is enabled in this process.
 pub fn is(name: &str) -> bool {
     PLANTED.get().is_some_and(|planted| planted == name)
 }

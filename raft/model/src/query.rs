@@ -66,7 +66,7 @@ impl State {
             .range((from, Bound::Unbounded))
             .filter(move |user| all_are_shown || self.hidden_by(&user.username).is_none())
     }
-    /// Returns the password hash of every user, including staged ones.
+    /// Returns the password hash of every user, including users that a running import still hides.
     pub fn hashes_of_users(&self) -> impl ExactSizeIterator<Item = &Option<String>> {
         self.users.rows().map(|row| &row.password_hash)
     }
@@ -77,7 +77,7 @@ impl State {
     pub fn session(&self, session: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&session)
     }
-    /// Returns a session if its epoch is alive.
+    /// Returns a session, unless the node lease under which it was opened has ended.
     pub fn live_session(&self, session: SessionId) -> Option<&Arc<Session>> {
         self.sessions.get(&session).filter(|_| self.epoch_alive(session.node, session.epoch))
     }
@@ -109,7 +109,7 @@ impl State {
     pub fn secrets(&self) -> impl Iterator<Item = &Arc<SealedSecret>> {
         self.secrets.rows().take_while(|secret| !secret.name.starts_with(SealedSecret::OF_USERS))
     }
-    /// Returns the sealed settings and secrets of a user's own storage.
+    /// Returns the encrypted settings and credentials of a storage that is configured for this user alone.
     pub fn filesystem(&self, username: &Username) -> Option<&Arc<SealedSecret>> {
         self.secrets.get(&SealedSecret::name_for(username))
     }
@@ -168,7 +168,7 @@ impl State {
         self.dead_epochs.rows()
     }
 
-    /// Returns whether the epoch is its node's current one and has not ended.
+    /// Returns whether `epoch` identifies the node's latest lease, and that lease has not ended.
     pub fn epoch_alive(&self, node: NodeId, epoch: Epoch) -> bool {
         self.nodes.get(&node).is_some_and(|row| row.alive && row.last_epoch == epoch)
     }
@@ -184,7 +184,8 @@ impl State {
         self.session_mark(session)
     }
 
-    /// Like [`State::session_cut`], for a session whose epoch is known to be alive.
+    /// Returns the reason why a session must end, like [`State::session_cut`], but does not check the lease of the
+    /// session's node.
     pub(crate) fn session_mark(&self, session: &Session) -> Option<CutReason> {
         if session.cut.is_some() {
             return session.cut;
@@ -195,7 +196,8 @@ impl State {
         }
     }
 
-    /// Returns the live sessions under a user name, grouped by node. Cut sessions are included until they close.
+    /// Returns the live sessions under a user name, grouped by node. Terminated sessions are included until their node
+    /// closes them.
     pub fn user_sessions<'a>(&'a self, username: &Username) -> impl Iterator<Item = &'a Arc<Session>> + use<'a> {
         let name = username.clone();
         self.user_slots(username).flat_map(move |(node, epoch, _)| self.by_age(&name, node, epoch))
@@ -211,7 +213,7 @@ impl State {
         sessions
     }
 
-    /// Returns a user's oldest live sessions, for listing in a refusal.
+    /// Returns a user's oldest live sessions. They are listed when a login is refused at the user's session limit.
     pub fn slot_holders(&self, username: &Username) -> Vec<SlotHolder> {
         let epochs = self.user_slots(username);
         let found = epochs.flat_map(|(node, epoch, _)| self.by_age(username, node, epoch).take(MAX_HOLDERS));
@@ -250,7 +252,7 @@ impl State {
         self.sessions.range(id(0)..=id(u64::MAX))
     }
 
-    /// Returns the sessions of all live epochs.
+    /// Returns all sessions, except those whose node lease has ended.
     pub fn live_sessions(&self) -> impl Iterator<Item = &Arc<Session>> {
         self.nodes.rows().flat_map(|node| self.sessions_of_node(node.id))
     }

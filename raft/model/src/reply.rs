@@ -17,7 +17,8 @@ pub enum CommandOutput {
     Opened {
         session: SessionId,
     },
-    /// The command revoked access. `nodes` have affected sessions, and must confirm.
+    /// The command revoked access. `nodes` lists the nodes with affected sessions, which must confirm that they enforce
+    /// the change.
     Revoked {
         revision: LogIndex,
         nodes: Vec<NodeId>,

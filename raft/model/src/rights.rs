@@ -17,16 +17,16 @@ use crate::Permission;
 /// Permissions by absolute, canonical path.
 pub type Permissions = BTreeMap<String, Vec<Permission>>;
 
-/// Returns whether any entry allows more than listing and downloading.
+/// Returns whether `permissions` allows more than listing and downloading at any path.
 pub fn allow_changes(permissions: &Permissions) -> bool {
     permissions.values().flatten().any(|held| !matches!(held, Permission::List | Permission::Download))
 }
 
-/// The way in which an entry matches a path.
+/// The way in which a key of a [`Permissions`] map matches a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PathMatch {
     Exact,
-    /// The entry is a pattern, which may match other paths too.
+    /// The permission's path is a wildcard pattern, which may match other paths too.
     Pattern,
 }
 
@@ -42,7 +42,8 @@ pub fn rights_in<'a>(permissions: &'a Permissions, folder: &[u8]) -> &'a [Permis
     deciding.map_or(&[], |(_, rights)| rights)
 }
 
-/// Returns the best match among the entries for `path` or its descendants, or `None` if there is no such entry.
+/// Searches `permissions` for a key that names `path` or a path below it, and returns how that key matches. An exact
+/// match is preferred to a pattern. Returns `None` if there is no such key.
 pub fn entry_from(permissions: &Permissions, path: &[u8]) -> Option<PathMatch> {
     let below =
         |entry: &&String| names(entry.as_bytes()).count() >= names(path).count() && components_match(entry, path);
@@ -53,7 +54,8 @@ pub fn entry_from(permissions: &Permissions, path: &[u8]) -> Option<PathMatch> {
     named.min_by_key(|named| *named == PathMatch::Pattern)
 }
 
-/// An entry's precedence: its depth, whether it matches exactly, and its number of literal characters.
+/// The precedence of a [`Permissions`] key that matches a folder: the key's depth, whether it matches exactly, and its
+/// number of literal characters. The highest rank wins.
 type Rank = (usize, bool, usize);
 
 fn rank(entry: &str, folder: &[u8]) -> Option<Rank> {
@@ -77,7 +79,7 @@ fn components_match(entry: &str, path: &[u8]) -> bool {
         .all(|(pattern, name)| pattern.as_bytes() == name || (is_pattern(pattern) && fits(pattern, name)))
 }
 
-/// Returns whether any entry is a pattern.
+/// Returns whether any path in `permissions` is a wildcard pattern.
 pub(crate) fn has_patterns(permissions: &Permissions) -> bool {
     permissions.keys().any(|path| is_pattern(path))
 }

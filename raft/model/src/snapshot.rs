@@ -22,7 +22,8 @@ const V1: u8 = 1;
 const CHUNK: usize = 512 * 1024;
 const HEADER: u8 = 0;
 const EVENTS: u8 = 12;
-/// The section with the last evicted change event. It exists from the feature level that retains changes.
+/// The number of the snapshot section that identifies the last evicted administrative event. The section exists only
+/// once the cluster's feature level retains such events separately.
 const CHANGES_BEFORE: u8 = 17;
 /// The number of the section with the administrative events that are retained beyond the window of recent events.
 const CHANGES: u8 = 18;

@@ -45,7 +45,8 @@ pub(crate) struct Meta {
     pub time: LogTime,
     /// Rolling hash of all rows ever written.
     pub hash: [u8; 32],
-    /// Index of the last accepted registration. An epoch is a log index, so each entry accepts at most one.
+    /// The log index at which a node last registered for a lease. That index becomes the lease's id, so each log entry
+    /// accepts at most one registration.
     pub last_registration: LogIndex,
     pub last_account: AccountId,
     /// Replies to request ids at or below this one are not retained.
@@ -60,7 +61,8 @@ pub struct ApplyOutput {
     pub replies: Vec<Reply>,
     pub events: Vec<Event>,
     pub effects: Vec<Effect>,
-    /// The number of rows written, or read for a write, including the sweep. At most 20,000 for up to 256 commands.
+    /// The number of rows that the log entry wrote, or read for a write. It includes the cleanup of ended node leases,
+    /// and is at most 20,000 for up to 256 commands.
     pub rows_touched: u64,
     /// The largest number of rows that one of the commands touched. At most 2,000.
     pub most_rows_by_a_command: u64,

@@ -47,7 +47,7 @@ fn few_uncut(scope: &mut Scope<'_>, username: &Username) -> Option<Vec<Arc<Sessi
     Some(sessions)
 }
 
-/// The sessions that a lowered limit ends.
+/// The sessions that must end because their user's `max_sessions` was lowered.
 pub(super) enum Surplus {
     None,
     /// These sessions, newest first.
@@ -99,7 +99,8 @@ pub(super) fn mark_all(scope: &mut Scope<'_>, rows: &[Arc<Session>], reason: Cut
     rows.iter().map(|row| row.id.node).collect()
 }
 
-/// Returns the sessions opened with the revoked credentials, or `None` if there are too many to examine.
+/// Returns the user's sessions that logged in with one of the revoked credentials in `taken`. Returns `None` if the
+/// user has too many sessions to examine.
 pub(super) fn opened_by(
     scope: &mut Scope<'_>,
     username: &Username,

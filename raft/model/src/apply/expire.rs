@@ -1,4 +1,5 @@
-//! Ends an epoch whose lease has expired, unless it was renewed in the meantime (protocol rule 1.3).
+//! Ends a node's lease after the leader found it expired, unless the node renewed it in the meantime (protocol rule
+//! 1.3).
 
 use super::{Scope, remove_node};
 use crate::command::Expire;

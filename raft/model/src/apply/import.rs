@@ -51,7 +51,8 @@ pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
     store_and_report(scope, source, RunTransition::Begun)
 }
 
-/// Removes a source without users if the limit of sources is reached.
+/// Makes room for a new import source. If there are already [`MAX_SOURCES`], removes a source that has no users and no
+/// running import, or fails if there is none.
 fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     if scope.state.sources.len() < MAX_SOURCES {
         return Ok(());
@@ -87,7 +88,8 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     }
 }
 
-/// Stores the source, and emits one event for the whole run. An event per user would flood the history.
+/// Stores the import source's record, and emits one event for the whole import. An event per user would flood the
+/// history.
 fn store_and_report(scope: &mut Scope<'_>, source: Source, moment: RunTransition) -> Reply {
     scope.event(EventKind::Import { source: source.name.clone(), moment, counts: source.counts });
     scope.put(source);

@@ -1,4 +1,4 @@
-//! Records that a storage's marker has been written.
+//! Records that a node has written the marker file that ties a storage to this cluster.
 
 use super::Scope;
 use crate::command::MarkerWritten;

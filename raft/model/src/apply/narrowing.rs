@@ -1,4 +1,4 @@
-//! Decides whether a change reduces a user's access, and so cuts sessions (protocol rule 3.1).
+//! Decides whether a change to a user reduces the user's access, and so must terminate sessions (protocol rule 3.1).
 
 use crate::level::PRECISE_CUTS;
 use crate::record::session::key_text;
@@ -43,7 +43,8 @@ pub(super) fn credentials_alone<'a>(
     })
 }
 
-/// Returns the reason why the change cuts the user's sessions, if it does.
+/// Returns the reason why changing a user from `before` to `after` terminates the user's sessions, or `None` if they
+/// may continue.
 pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level: u32) -> Option<CutReason> {
     if before.status == Status::Enabled && after.status == Status::Disabled {
         return Some(CutReason::UserDisabled);
@@ -94,8 +95,8 @@ fn narrows_filters(before: &User, after: &User) -> bool {
         || lowers(before.max_upload_file_size, after.max_upload_file_size)
 }
 
-/// Returns whether any path loses a permission. Only the paths in either map need checking, because all others inherit
-/// from them.
+/// Returns whether any path has a permission in `before` that it lacks in `after`. Only the paths listed in the two
+/// maps need checking, because all other paths inherit from them.
 fn narrows_permissions(before: &Permissions, after: &Permissions, feature_level: u32) -> bool {
     if feature_level >= PRECISE_CUTS && [before, after].into_iter().any(has_patterns) {
         return may_narrow(before, after);

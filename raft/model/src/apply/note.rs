@@ -1,4 +1,5 @@
-//! Records in the history an administrator's action that took place outside the log.
+//! Adds an event to the history for an administrator's action that has no Raft command of its own, such as draining a
+//! node.
 
 use super::Scope;
 use crate::command::Note;

@@ -71,7 +71,7 @@ fn evict_requests(scope: &mut Scope<'_>) {
     }
 }
 
-/// Returns whether the oldest reply must still be retained.
+/// Returns whether the oldest stored reply, that of the request `oldest`, must still be retained for deduplication.
 fn is_retained(state: &State, oldest: RequestId, wall: WallTime) -> bool {
     let kept = state.answered_requests.len() as u64;
     let window = state.settings.as_ref().map_or(1, |settings| settings.request_window.max(1));
@@ -112,7 +112,8 @@ fn apply_numbered(
     reply
 }
 
-/// Removes an epoch's replies up to the number `through`, lowest first. Returns how many it removed.
+/// Removes the stored replies to a node's commands under the lease `epoch`, from the lowest sequence number up to
+/// `through`. Stops after `at_most` replies, and returns how many it removed.
 pub(super) fn clear_answered(scope: &mut Scope<'_>, epoch: Epoch, through: u64, at_most: usize) -> usize {
     let rows = scope.state.answered_numbers.range((epoch, 0)..=(epoch, through));
     let numbers: Vec<u64> = rows.take(at_most).map(|row| row.number).collect();

@@ -1,4 +1,4 @@
-//! Stores a secret that was sealed before it entered the log.
+//! Stores a secret that was encrypted before it entered the Raft log.
 
 use super::{Scope, validate};
 use crate::command::PutSecret;

@@ -1,4 +1,5 @@
-//! Removes a node. Its row remains until its epoch ends, because it may serve sessions while its lease lasts.
+//! Removes a node from the cluster. The node's record remains until its lease ends, because the node may serve sessions
+//! until then.
 
 use super::{Scope, expire};
 use crate::command::RemoveNode;

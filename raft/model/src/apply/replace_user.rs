@@ -1,4 +1,5 @@
-//! Replaces all of a user's caller-supplied fields. The user's identity and earlier cuts remain.
+//! Replaces all of a user's caller-supplied fields. The user keeps its identity, and sessions that were already
+//! terminated stay terminated.
 
 use super::{Scope, change_user};
 use crate::Reply;

@@ -125,7 +125,8 @@ pub(super) fn check_own(
 pub(super) enum HomeInspection {
     /// The folder was not inspected.
     None,
-    /// A node inspected the folder. If it was missing or empty, `free_at` is the index that the node had applied.
+    /// A node inspected the folder. If the folder was missing or empty, `free_at` is the last log index that the node
+    /// had applied before the inspection.
     Inspected { free_at: Option<LogIndex> },
 }
 

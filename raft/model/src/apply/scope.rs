@@ -18,7 +18,7 @@ pub(super) struct Scope<'a> {
     pub wall: WallTime,
     /// The actor of the current command.
     pub actor: String,
-    /// Suppresses events, when one summary event stands for many.
+    /// Whether new events are discarded. This is set during bulk changes that emit one summary event instead.
     is_quiet: bool,
     events: Vec<Event>,
     effects: Vec<Effect>,
@@ -55,7 +55,8 @@ impl<'a> Scope<'a> {
         self.meter.write(11, &(), Some(&settings));
         self.state.settings = Some(Arc::new(settings));
     }
-    /// Returns whether a command may still touch many rows in this entry.
+    /// Returns whether this log entry has touched fewer than [`HEAVY_ROWS`] rows so far, so that a command may still
+    /// update many rows.
     pub fn heavy_allowed(&self) -> bool {
         self.meter.rows() < HEAVY_ROWS
     }

@@ -6,9 +6,10 @@ use super::{Scope, account, once};
 use crate::event::EventKind;
 use crate::{DeadEpoch, Session, SessionId};
 
-/// The maximum number of sessions swept after one entry. Each touches up to eight rows.
+/// The maximum number of sessions of ended node leases that are deleted after one log entry. Each deletion touches up
+/// to eight rows.
 const SLICE: usize = 256;
-/// An entry that touched more rows than this leaves the sweep to a later entry.
+/// If a log entry has touched more rows than this, the cleanup of ended node leases waits for a later entry.
 const BUSY_ROWS: u64 = 16_000;
 
 pub(super) fn sweep(scope: &mut Scope<'_>) {

@@ -1,6 +1,6 @@
-//! Replaces a password's hash with a stronger one.
+//! Replaces a password's hash with a stronger hash.
 //!
-//! The password is the same, so no revision changes, no event is emitted and no session is cut.
+//! The password is the same, so no revision changes, no event is emitted and no session is terminated.
 
 use super::{Scope, validate};
 use crate::command::{PasswordOwner, UpgradePassword};

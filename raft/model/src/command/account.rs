@@ -8,8 +8,9 @@ use crate::{
 
 /// A command on a quota account.
 ///
-/// `Grant`, `Settle`, `Answer`, `WaiterUpdate`, `Confirm`, `ScanConfirm`, `ScanReport` and `Upload` need a
-/// `CommandId::Node`, and act for that node's epoch. The others are conditional or idempotent by themselves.
+/// `Grant`, `Settle`, `Answer`, `WaitOver`, `Confirm`, `ScanConfirm`, `ScanReport` and `Upload` must be sent with a
+/// `CommandId::Node`, which names the node and lease that they act for. The other commands are conditional or
+/// idempotent, and so are safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AccountCommand {
     Grant(Grant),
@@ -33,7 +34,8 @@ pub enum AccountCommand {
         /// during the scan are not counted.
         force: bool,
     },
-    /// A command about an upload. `session` is the session's number in the sender's epoch.
+    /// A command about an upload. `session` is the number in the `SessionId` of the uploading session, which runs on
+    /// the sending node.
     Upload {
         session: u64,
         command: super::UploadCommand,
@@ -68,7 +70,8 @@ pub struct Grant {
     /// The log index at which the user was created. It identifies the user whose current limits apply.
     pub incarnation: LogIndex,
     pub need: Amount,
-    /// The quota wanted beyond `need`. Apply grants less when quota is short, and none while an upload waits.
+    /// Extra quota to reserve for future writes, beyond `need`. The node gets less when quota is short, and none while
+    /// an upload is waiting for quota.
     pub ahead: Amount,
     /// The quota that the upload already holds.
     pub holds: Amount,
@@ -86,9 +89,9 @@ pub struct AccountSettlement {
     pub since: LogIndex,
     /// Reserved quota that stored files now use, grouped by the limits under which it was reserved.
     pub spent: Vec<(Limits, Amount)>,
-    /// Unspent grants that return to the account.
+    /// Reserved quota that the node returns unused, grouped by the limits under which it was reserved.
     pub returned: Vec<(Limits, Amount)>,
-    /// Usage stored without a grant, in an account without a limit.
+    /// The usage that the node added without reserving quota, because the account had no limit.
     pub reported: Amount,
     pub credits: Vec<CreditItem>,
     /// With this report, the node has reported every removed file whose size it read before it applied this log index.
@@ -114,7 +117,7 @@ pub struct CreditItem {
     pub measured: LogIndex,
 }
 
-/// One node's settlements for up to [`MAX_SETTLED_ACCOUNTS`] accounts.
+/// One node's usage reports for up to [`MAX_SETTLED_ACCOUNTS`] quota accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Settle {
     pub accounts: Vec<AccountSettlement>,
@@ -131,7 +134,7 @@ pub const MAX_LISTED_UPLOADS: usize = 512;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RecallAnswer {
     pub settlement: AccountSettlement,
-    /// The node's applied index when it began the answer.
+    /// The last log index that the node had applied when it began to prepare this answer.
     pub begun: LogIndex,
     pub uploads: Vec<OpenUpload>,
 }
@@ -143,11 +146,11 @@ pub struct WaiterUpdate {
     pub account: AccountId,
     /// The number of the `Grant` command.
     pub number: u64,
-    /// The 10 s wait has expired.
+    /// Whether the upload's wait for quota has reached its timeout of 10 s.
     pub time_over: bool,
     /// The session's buffer is full, so from now on the upload has the lowest priority for quota.
     pub buffer_full: bool,
-    /// The request is abandoned, so the waiter is removed.
+    /// Whether the node has abandoned the quota request. If so, the request is removed from the account's queue.
     pub gone: bool,
 }
 
@@ -195,7 +198,7 @@ pub struct RootInspection {
     pub uncounted: bool,
 }
 
-/// Begins a scan, which `node` runs in `epoch`.
+/// Begins a scan, which recounts the files of a quota account. `node` runs the scan under its lease `epoch`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanBegin {
     pub account: AccountId,
@@ -212,7 +215,7 @@ pub struct ScanBegin {
 /// and another after the directory walk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanSettlement {
-    /// Index of the `ScanBegin`.
+    /// The log index of the [`ScanBegin`] command that started this scan.
     pub begun: LogIndex,
     pub settlement: AccountSettlement,
 }
@@ -222,7 +225,7 @@ pub struct ScanSettlement {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanWalked {
     pub account: AccountId,
-    /// Index of the `ScanBegin`.
+    /// The log index of the [`ScanBegin`] command that started this scan.
     pub begun: LogIndex,
     pub walked: WalkTotals,
 }
@@ -231,7 +234,7 @@ pub struct ScanWalked {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanGiveUp {
     pub account: AccountId,
-    /// Index of the last `ScanBegin`.
+    /// The log index of the account's latest [`ScanBegin`] command.
     pub begun: LogIndex,
     /// A human-readable reason of at most [`MAX_REASON`] bytes.
     pub reason: String,
@@ -243,7 +246,7 @@ pub const MAX_REASON: usize = 512;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ScanCommit {
     pub account: AccountId,
-    /// Index of the `ScanBegin`.
+    /// The log index of the [`ScanBegin`] command that started this scan.
     pub begun: LogIndex,
     pub found: Amount,
 }

@@ -16,7 +16,8 @@ pub enum FilesCommand {
         events: Vec<FileEvent>,
         lost: u64,
     },
-    /// Appends an event to the history, and creates a pending action that the session's node must run.
+    /// Appends a file event to the history, and records a pending hook call for it. The node that served the file
+    /// operation must make the call.
     Owe(Box<FileEvent>),
     /// Reassigns a pending hook call to another node, after the node responsible for it has lost its lease.
     Adopt {

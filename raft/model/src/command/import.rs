@@ -16,7 +16,7 @@ pub struct BeginRun {
     /// changed.
     pub follows: LogIndex,
     pub to_create: u64,
-    /// The key with which the plan's password digests were computed, in encrypted form.
+    /// The encrypted key with which the digests of the imported passwords were computed.
     pub sealed_key: Vec<u8>,
 }
 
@@ -32,9 +32,9 @@ pub struct AdvanceRun {
 pub enum RunStep {
     /// Creates hidden users.
     Stage(Vec<ImportedUser>),
-    /// Makes all staged users visible at one index.
+    /// Makes all hidden users that [`RunStep::Stage`] created visible at once.
     Show,
-    /// Changes a user, if it is still at the revision that the plan saw.
+    /// Changes an existing user, if the user is still at the `revision` that it had when the import was planned.
     Change {
         user: Box<ImportedUser>,
         revision: LogIndex,
@@ -45,7 +45,7 @@ pub enum RunStep {
         revision: LogIndex,
     },
     Finish,
-    /// Undoes the next batch of the run. With `all`, it covers every run of the source.
+    /// Undoes this import for the next batch of users. With `all`, earlier imports from the same source are undone too.
     Undo {
         all: bool,
     },

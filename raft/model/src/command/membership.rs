@@ -12,7 +12,8 @@ pub struct MakeJoinToken {
     pub life_ms: u64,
 }
 
-/// Admits a node that presented a join token's secret, and assigns it an id. Raft membership follows the node's row.
+/// Admits a node that presented a join token's secret, and assigns the node an id. This only creates the node's record.
+/// The Raft membership is updated to match afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdmitNode {
     pub token_hash: [u8; 32],
@@ -24,17 +25,19 @@ pub struct AdmitNode {
     pub sftp_address: String,
 }
 
-/// Removes a node. Its peers refuse it from now on, and its slots are freed when its lease ends.
+/// Removes a node. Its peers refuse it from now on. Its sessions stop counting against users' limits when its lease
+/// ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveNode {
     pub node: NodeId,
-    /// The node is known to be permanently lost (`cluster recover`), so its epoch ends immediately.
+    /// Whether the node is known to be permanently lost, as in the `cluster recover` command. If so, its lease ends
+    /// immediately.
     pub lost: bool,
 }
 
 /// Replaces secrets with resealed ones, atomically. It is refused if any of them changed since it was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResealSecrets {
-    /// Each secret's name, the revision that was read, and the resealed bytes.
+    /// For each secret: its name, the revision that it must still have, and its re-encrypted bytes.
     pub secrets: Vec<(String, LogIndex, Vec<u8>)>,
 }

@@ -38,11 +38,12 @@ pub enum RunnerStep {
     Report(MoveProgress),
     /// Records that the new home was empty and is not part of the old one.
     Claim,
-    /// Cuts the user's sessions, and refuses new ones.
+    /// Terminates the user's sessions, and refuses new logins.
     Lock,
-    /// Switches to the new home, which now holds all files. The amount is their total.
+    /// Switches the user to the new home folder, which now holds all of the user's files. The value is the total size
+    /// and number of those files.
     Switch(Amount),
-    /// Ends the move, after the abandoned home was cleaned up.
+    /// Ends a move of a user's files, after the cleanup of the home folder that the user no longer needs.
     Finish,
     /// The sending node stops working on the move, and reports its failure if there was one.
     Release(Option<MoveFailure>),

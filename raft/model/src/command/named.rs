@@ -36,11 +36,11 @@ pub struct Delete {
     pub expected_revision: Option<LogIndex>,
 }
 
-/// An administrator's action that took place outside the log. The command adds it to the history, and stores a reply
-/// under its request id.
+/// An administrator's action that has no Raft command of its own, such as draining a node. Applying a note adds an
+/// event to the history, and stores a reply under the administrator's request id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Note {
-    /// A dump was loaded completely.
+    /// An administrator finished loading a backup dump with this many `records`.
     DumpLoaded {
         records: u64,
     },
@@ -55,7 +55,8 @@ pub enum Note {
     AddressReleased {
         range: String,
     },
-    /// An operator restored a storage's marker. Requires feature level [`NOTES_MARKERS`].
+    /// An operator restored the marker file that ties a storage to this cluster. Requires feature level
+    /// [`NOTES_MARKERS`].
     MarkerRestored {
         storage: String,
     },

@@ -25,10 +25,12 @@ pub struct RegisterNode {
     pub node: NodeId,
     /// The random id of the node's store. After the first registration, any other id is refused.
     pub store: u128,
-    /// The store's count of process starts. `nonce` is a random number for this start.
+    /// How often the node's process has started, as counted in the node's local store. `nonce` is a random number for
+    /// the current start.
     pub start: u64,
     pub nonce: u128,
-    /// The epoch that the node last saw as its own in the state, `Epoch(0)` if none.
+    /// The id of the node's previous lease, as the node last read it from the replicated state. It is `Epoch(0)` if
+    /// there was none.
     pub replaces: Epoch,
     pub version: String,
 }
@@ -44,7 +46,8 @@ pub struct Renew {
     pub renewals: Vec<(NodeId, Epoch, u64)>,
 }
 
-/// Ends an epoch whose lease has expired. Apply ignores it if a renewal later than `last_renewal` came first.
+/// Ends a node's expired lease. The command has no effect if a renewal with a higher number than `last_renewal` was
+/// applied first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expire {
     pub node: NodeId,

@@ -1,4 +1,5 @@
-//! Commands for sessions and slots (protocol section 2).
+//! Commands that open, close and terminate sessions, and count them against a user's `max_sessions` (protocol section
+//! 2).
 
 use serde::{Deserialize, Serialize};
 
@@ -33,13 +34,13 @@ pub struct AddSlot {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CloseSession {
     pub session: SessionId,
-    /// Why the session ended. This and the byte counts go into the event.
+    /// Why the session ended. The event history records this reason together with the session's byte counts.
     pub reason: String,
     pub bytes_uploaded: u64,
     pub bytes_downloaded: u64,
 }
 
-/// Cuts a session at an administrator's request.
+/// Terminates a session at an administrator's request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KillSession {
     pub session: SessionId,

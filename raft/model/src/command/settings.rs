@@ -35,7 +35,8 @@ pub struct DeleteToken {
     pub expected_revision: Option<LogIndex>,
 }
 
-/// Registers an unknown storage on which a node found no marker. The first node to propose it writes the marker.
+/// Registers an unknown storage that has no marker file yet. A marker file ties a storage to its cluster. The first
+/// node to propose this command writes that file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdoptStorage {
     pub name: StorageName,

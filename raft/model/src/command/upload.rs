@@ -37,11 +37,14 @@ pub enum NoteStep {
 /// A step in borrowing the quota of the file that an upload replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LoanStep {
-    /// Announces that the upload wants the file's quota. All nodes stop renaming the file, and confirm with a
-    /// `RecallAnswer`.
+    /// Announces that an upload wants to borrow the quota of the file that it replaces. All nodes stop renaming that
+    /// file, and confirm this with a `RecallAnswer`.
     Claim,
-    /// Borrows the file's quota, after all nodes have confirmed the claim and the file was found still at its path. The
-    /// upload gets the file's `size`, minus the quota that it already `holds`.
+    /// Borrows the quota of the file that the upload replaces. The upload gets the file's `size`, minus the quota that
+    /// it already `holds`.
+    ///
+    /// A node sends this after all nodes have confirmed [`LoanStep::Claim`] and it has checked that the file is still
+    /// at its path.
     Borrow {
         size: Amount,
         holds: Amount,

@@ -78,11 +78,12 @@ pub struct TenantChange {
     pub change: UserChange,
 }
 
-/// A [`TenantChange`] with the proposing node's inspection of the new home. Apply cannot read the folder itself.
+/// A [`TenantChange`] that also reports whether the user's new home folder is empty. The proposing node checks the
+/// folder, because the state machine cannot read files.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InspectedTenantChange {
     pub change: TenantChange,
-    /// The node's applied index before it found the folder missing or empty. `None` if the folder has content or could
-    /// not be inspected.
+    /// The last log index that the proposing node had applied before it found the new home folder missing or empty.
+    /// `None` if the folder has content or could not be inspected.
     pub free_at: Option<LogIndex>,
 }

@@ -1,4 +1,5 @@
-//! Retains administrative changes beyond the event window. They expire by age, however many logins follow them.
+//! Retains administrative events after they leave the history's window of recent events. They expire by age, so a flood
+//! of login events cannot evict them.
 
 use std::sync::Arc;
 
@@ -8,13 +9,13 @@ use super::EventsBefore;
 use crate::event::EventKind;
 use crate::{CutReason, Event, RecordKind, Token, WallTime};
 
-/// The maximum number of changes retained beyond the window. It is large, so that loading many users does not evict all
-/// other changes.
+/// The maximum number of administrative events retained beyond the window of recent events. It is large, so that the
+/// events from loading many users do not evict all others.
 const MAX_CHANGES: usize = 50_000;
 /// How long an administrative event is retained, by the leaders' wall clocks: a year, plus a margin.
 const RETENTION_MS: u64 = 400 * 24 * 60 * 60 * 1_000;
 
-/// The change events that have left the window, by number.
+/// The administrative events that have left the history's window of recent events, by event number.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Changes {
     /// The newest administrative event that is no longer retained. Initially, it is the last event of any kind that was
@@ -24,7 +25,8 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// Retains an event that leaves the window, if it is a change.
+    /// Receives an event that is leaving the window of recent events, and retains it if it records an administrative
+    /// change.
     pub fn take(&mut self, event: &Arc<Event>) {
         if event.fact.is_change() {
             self.rows.insert(event.number, Arc::clone(event));

@@ -12,9 +12,9 @@ const MAX_FORMER_HOMES: usize = 100_000;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FormerHome {
     pub root: Root,
-    /// The role of its last user.
+    /// The role of the last user that had this home folder.
     pub role: Option<Name>,
-    /// The index at which that user left.
+    /// The log index at which the folder's last user was deleted or given another home.
     pub index: LogIndex,
 }
 

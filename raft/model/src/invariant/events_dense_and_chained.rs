@@ -1,4 +1,5 @@
-//! Events are numbered without gaps, and each hash covers all earlier events (protocol promise P6).
+//! Checks that events are numbered without gaps, and that each event's hash covers all earlier events (protocol promise
+//! P6).
 
 use super::{Violation, holds};
 use crate::State;

@@ -1,4 +1,5 @@
-//! An account's count of limited users is correct. Nodes use it to decide whether they need grants.
+//! Checks that `Account::limited_users` equals the number of the account's users that have a quota. Nodes use that
+//! count to decide whether they must reserve quota before writing.
 
 use super::{Violation, holds};
 use crate::State;

@@ -15,7 +15,7 @@ impl State {
     pub fn origin(&self, username: &Username) -> Option<&Arc<Origin>> {
         self.origins.get(username)
     }
-    /// Returns the origins of all sources in order of user name, starting after `after` if given.
+    /// Returns the [`Origin`] record of every imported user in order of user name, starting after `after` if given.
     pub fn origins_after<'a>(&'a self, after: Option<&Username>) -> impl Iterator<Item = &'a Arc<Origin>> + use<'a> {
         self.origins.range((after.cloned().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
     }

@@ -1,4 +1,4 @@
-//! Quota accounts, each of which tracks the usage of one root (protocol sections 4 to 7).
+//! Quota accounts, each of which tracks the usage of one home folder (protocol sections 4 to 7).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Add, AddAssign, Neg, Sub, SubAssign};
@@ -22,7 +22,8 @@ impl Amount {
     pub fn new(bytes: i64, files: i64) -> Self {
         Amount { bytes, files }
     }
-    /// Converts the sizes in a client's request. Huge values saturate, and so never fit a limit.
+    /// Creates an amount from unsigned values, such as sizes that a client sent. Huge values saturate, and so exceed
+    /// every quota limit.
     pub fn of(bytes: u64, files: u64) -> Self {
         Amount { bytes: clamp(bytes), files: clamp(files) }
     }
@@ -91,7 +92,8 @@ impl std::iter::Sum for Amount {
     }
 }
 
-/// A user's quota limits, where `i64::MAX` means unlimited. Each grant is tagged with the limits it was issued under.
+/// A user's quota limits, where `i64::MAX` means unlimited. Each quota reservation records the limits under which it
+/// was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Limits {
     pub bytes: i64,
@@ -153,7 +155,7 @@ pub struct OpenUpload {
 /// A node's latest answer to a request to return unused quota. It lists the node's unfinished uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answer {
-    /// The node's applied index when it began the answer.
+    /// The last log index that the node had applied when it began to prepare this answer.
     pub begun: LogIndex,
     pub uploads: Vec<OpenUpload>,
 }
@@ -211,7 +213,7 @@ pub struct WaiterId {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WaiterState {
     Waiting,
-    /// The need was granted at this index, under these limits.
+    /// The requested quota was reserved at log index `index`, under the user's `limits`.
     Granted {
         index: LogIndex,
         limits: Limits,
@@ -231,7 +233,7 @@ pub struct Waiter {
     /// The upload's age, which sets its priority. `None`, the lowest priority, if the upload holds no quota or its
     /// session's buffer is full.
     pub order: Option<UploadOrder>,
-    /// The 10 s wait has expired.
+    /// Whether the upload's wait for quota has reached its timeout of 10 s.
     pub time_over: bool,
     pub state: WaiterState,
 }
@@ -286,13 +288,13 @@ impl std::fmt::Display for Shortage {
     }
 }
 
-/// A running scan. An account has at most one.
+/// A running recount of the files in a quota account. An account has at most one scan at a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scan {
     pub begun: LogIndex,
     pub node: NodeId,
     pub epoch: Epoch,
-    /// The wall-clock time of the begin, for display.
+    /// The wall-clock time when the scan began, for display.
     pub begun_wall: WallTime,
     /// The progress of a scan that runs while the account is in use. `None` for the scan of an idle account, whose
     /// result is refused if any activity occurs.
@@ -319,7 +321,7 @@ pub struct LiveScan {
     /// The size of the files reported as removed after all nodes had confirmed the scan. The directory walk may have
     /// counted them.
     pub credited: Amount,
-    /// A file was renamed or shrunk in place, so the walk may have missed stored data.
+    /// Whether a file was renamed or truncated during the scan, so that the directory walk may have missed stored data.
     pub disturbed: bool,
     pub walked: Option<WalkTotals>,
 }
@@ -354,7 +356,7 @@ pub struct Account {
     pub inspected: bool,
     /// Whether the account needs a scan, because its real usage may be lower than `used`.
     pub marked: bool,
-    /// The wall-clock time when the account was marked, for display.
+    /// The wall-clock time when the account was flagged as needing a scan, for display.
     pub marked_wall: WallTime,
     /// Whether an administrator has forced the next scan. The scan then starts even if a node that lost its lease may
     /// still be writing.
@@ -366,12 +368,12 @@ pub struct Account {
     pub uncertain: bool,
     /// The number of users with a limit. The account is limited if there is one.
     pub limited_users: u32,
-    /// Index at which the account last became limited.
+    /// The log index at which the account last went from having no user with a quota to having one.
     pub limited_since: LogIndex,
     pub holders: BTreeMap<(NodeId, Epoch), Holder>,
     pub waiters: BTreeMap<WaiterId, Waiter>,
-    /// The log index at which nodes were last asked to return unused quota. Every node that uses the account must send
-    /// an answer that began at or after it.
+    /// The log index at which nodes were last asked to return unused quota. Every node that uses the account must
+    /// answer. An answer counts only if the node had applied this index before preparing it.
     pub recall: LogIndex,
     /// The removed files whose quota was refunded, each with the log index of the refund. This prevents a second
     /// refund. An entry is retained until every node has reported its removals up to that index.
@@ -382,7 +384,7 @@ pub struct Account {
     pub scan_committed: LogIndex,
     /// The number of consecutive scans whose result was discarded because files were renamed or truncated meanwhile.
     pub scan_tries: u8,
-    /// The reason why the last scan was abandoned. The next commit clears it.
+    /// The reason why the last scan was abandoned. It is cleared when a later scan stores its result.
     pub scan_given_up: Option<String>,
     pub granted: LastGrants,
     /// The log index of the last event that may legitimately have put the usage above all users' limits. Such events
@@ -392,7 +394,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// Creates the account of a root at its first use.
+    /// Creates the quota account of the home folder `root`, which is first used at log index `index`.
     pub fn new(id: AccountId, root: Root, index: LogIndex) -> Self {
         Account {
             id,

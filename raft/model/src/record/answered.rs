@@ -18,7 +18,7 @@ pub struct MarkedRequest {
     pub mark: RequestDigest,
 }
 
-/// The reply to a node's own command, by its number within the epoch.
+/// The stored reply to a node's own command. Its key is the node's lease id and the command's sequence number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnsweredNumber {
     pub epoch: Epoch,
@@ -26,7 +26,7 @@ pub struct AnsweredNumber {
     pub reply: Reply,
 }
 
-/// The reason why an epoch ended.
+/// The reason why a node's lease ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EpochEnd {
     LeaseExpired,

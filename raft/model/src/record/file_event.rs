@@ -70,7 +70,7 @@ pub struct FileEvent {
 /// A hook call that has not completed yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingAction {
-    /// The number of its event in the history.
+    /// The number in the event history of the file event that triggered this hook call.
     pub number: u64,
     pub runner: (NodeId, Epoch),
     pub event: FileEvent,

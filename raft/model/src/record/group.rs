@@ -1,4 +1,5 @@
-//! The records of groups, folders and roles. Their effect on sessions is up to the session core.
+//! The records of user groups, virtual folders and roles. The code that serves sessions decides how these records
+//! affect a session.
 
 use std::collections::BTreeMap;
 

@@ -19,13 +19,16 @@ pub struct Node {
     pub sftp_address: String,
     /// The id of the node's latest lease, which may have ended. It is `Epoch(0)` before the first registration.
     pub last_epoch: Epoch,
-    /// Whether `last_epoch` is alive: neither expired nor replaced.
+    /// Whether the node's latest lease (`last_epoch`) is still valid. It ends when it expires or the node registers
+    /// again.
     pub alive: bool,
-    /// The node was removed. Its peers refuse it, and its row is deleted when its epoch ends.
+    /// Whether the node was removed from the cluster. If so, its peers refuse it, and this record is deleted when the
+    /// node's lease ends.
     pub leaving: bool,
     /// The random id of the node's store, or 0 before the first registration.
     pub store: u128,
-    /// The process start counter of the last registration. `nonce` is that start's random number.
+    /// How often the node's process had started when it last registered. `nonce` is a random number that the process
+    /// chose at that start.
     pub start: u64,
     pub nonce: u128,
     /// Number of the last renewal applied in this epoch; the registration is renewal 0.

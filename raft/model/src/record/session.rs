@@ -1,10 +1,10 @@
-//! A session: one authenticated connection with the slots it holds.
+//! The replicated record of a session, which is one authenticated client connection.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{AccountId, Amount, Limits, LogIndex, LogTime, SessionId, Username, WallTime};
 
-/// The reason why a session was cut. It is shown to the client, in events and in logs.
+/// The reason why a session was forcibly ended. The reason is shown to the client, in events and in logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CutReason {
     UserDisabled,
@@ -14,7 +14,7 @@ pub enum CutReason {
     SessionLimitLowered,
     QuotaLowered,
     Killed,
-    /// Its node's lease ended, or the node registered again.
+    /// The session's node lost its lease, or registered for a new lease.
     EpochEnded,
     FilesMoving,
 }
@@ -26,7 +26,7 @@ pub struct Session {
     pub username: Username,
     pub incarnation: LogIndex,
     pub credential_revision: LogIndex,
-    /// The account of the user's home at the time of the open.
+    /// The quota account of the home folder that the user had when the session opened.
     pub account: AccountId,
     pub opened_index: LogIndex,
     pub opened_at: LogTime,
@@ -48,7 +48,7 @@ pub struct Session {
     pub first_grant: Option<FirstGrant>,
 }
 
-/// Quota granted with a session's open.
+/// The quota that is reserved for a session's first writes when the session opens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirstGrant {
     pub limits: Limits,
@@ -59,7 +59,8 @@ pub struct FirstGrant {
 const KEY_SUFFIX_LEN: usize = 43;
 
 impl Session {
-    /// Returns the login method, as filters name it.
+    /// Returns the login method, `password` or `publickey`, without the suffix that identifies the key.
+    /// `Filters::denied_login_methods` uses the same names.
     pub fn login_method(&self) -> &str {
         self.method.split_once(':').map_or(&self.method, |(method, _)| method)
     }

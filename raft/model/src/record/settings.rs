@@ -34,13 +34,14 @@ pub struct JoinToken {
     pub redeemed: Option<(NodeId, Vec<u8>)>,
 }
 
-/// A storage that the cluster has adopted at a node's request.
+/// A file storage that a node has registered with the cluster. A marker file on the storage ties it to this cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
     pub name: StorageName,
-    /// A random UUID as text. The storage's marker holds it together with the cluster id.
+    /// A random UUID as text. A marker file on the storage holds this id and the cluster id.
     pub storage_id: String,
-    /// The only node that may write the marker. It reports when it has done so.
+    /// The only node that may write the marker file that ties the storage to this cluster. The node reports when it has
+    /// written the file.
     pub marker_by: NodeId,
     pub marker_written: bool,
     pub revision: LogIndex,
@@ -111,7 +112,8 @@ pub enum TokenKind {
     Standing,
     /// A token from an admin's password login. Each call has the admin's current permissions.
     Login { admin: Name },
-    /// An API key as in SFTPGo. Each call has the current permissions of an admin that allows it.
+    /// An API key as in SFTPGo. Each API call acts for an admin, with that admin's current permissions. If `admin` is
+    /// `None`, the caller names an admin, which must allow API keys.
     ApiKey { id: Name, label: String, description: String, admin: Option<Name> },
 }
 

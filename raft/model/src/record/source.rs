@@ -10,7 +10,7 @@ pub struct Source {
     pub name: Name,
     /// Log index at which the last run began. The following fields describe that run.
     pub run: LogIndex,
-    /// The run whose result this one started from, or 0 if there is none.
+    /// The id of the earlier import run that was in effect when the last run began, or 0 if there was none.
     pub follows: LogIndex,
     /// SHA-256 of the run's plan.
     pub plan: [u8; 32],
@@ -29,7 +29,8 @@ pub enum Phase {
     /// The new users are visible, and existing users are being changed.
     Changing,
     Done,
-    /// The run is being undone, and with `all` the earlier runs too. Users up to `after` are finished.
+    /// The import is being undone, in order of user name, and the undo has reached the user `after`. With `all`,
+    /// earlier imports from the same source are undone too.
     Undoing {
         all: bool,
         after: Option<Username>,
@@ -73,12 +74,13 @@ impl Source {
 /// fast as the weak hash that it stands for.
 pub type PasswordDigest = [u8; 16];
 
-/// The record of a user's last import. It outlives a manual deletion, so that no run recreates the user.
+/// The record of a user's last import. The record remains if the user is deleted manually, so that no later import
+/// recreates the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     pub username: Username,
     pub source: Name,
-    /// The run that wrote this row, or 0 after an undo.
+    /// The id of the import run that wrote this record, or 0 after that import was undone.
     pub run: LogIndex,
     /// The log index at which the import created the user, or 0 if it overwrote a manually created user.
     pub created: LogIndex,
@@ -92,7 +94,7 @@ pub struct Origin {
 /// A user's state before an import run, which an undo restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndoRecord {
-    /// The former fields. The hash is omitted if the run did not change the password.
+    /// The user's fields before the import. The password hash is omitted if the import did not change the password.
     pub spec: UserSpec,
     pub kept_password: bool,
     pub password: Option<PasswordDigest>,
@@ -114,7 +116,7 @@ impl UndoRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ImportState {
     Free,
-    /// The user is unchanged since the source last wrote it.
+    /// The user is unchanged since it was last imported from this source.
     InStep,
     EditedByHand,
     DeletedByHand,

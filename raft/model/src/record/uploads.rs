@@ -102,7 +102,8 @@ impl Uploads {
 }
 
 impl Loan {
-    /// Returns whether the borrowing node still has its quota reservations in the account. The loan ends with them.
+    /// Returns whether the account `row` still tracks the quota reservations of the uploading node. The upload can
+    /// borrow the replaced file's quota only for that long.
     pub(crate) fn is_backed(&self, row: &Account) -> bool {
         row.holders.get(&(self.borrower.node, self.borrower.epoch)).is_some_and(|holder| !holder.settled)
     }
@@ -127,12 +128,13 @@ impl State {
         row.taken() - self.uploads.get(&row.id).map_or(Amount::ZERO, |uploads| uploads.lent(row))
     }
 
-    /// Returns the upload's writer, unless the writer's epoch has ended.
+    /// Returns the session that is writing the upload, unless the lease of that session's node has ended.
     pub fn living_writer(&self, noted: &NotedUpload) -> Option<SessionId> {
         noted.writer.filter(|writer| self.epoch_alive(writer.node, writer.epoch))
     }
 
-    /// Returns whether no thread can write to the upload any more, not even a frozen one.
+    /// Returns whether all writes to the upload have certainly stopped. A lost lease is not enough, because the writing
+    /// process may only be paused.
     pub fn is_at_rest(&self, account: AccountId, noted: &NotedUpload) -> bool {
         let Some(SessionId { node, epoch, .. }) = noted.writer else { return true };
         let holder = self.account(account).and_then(|row| row.holders.get(&(node, epoch)));

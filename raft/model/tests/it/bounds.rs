@@ -97,7 +97,8 @@ fn fill_the_window(world: &mut World) {
     }
 }
 
-/// Applies a command of maximum size in its own entry, and checks the touched rows against its estimate.
+/// Applies a command of maximum size in a log entry of its own. Asserts that the number of touched rows is between
+/// `least` and the command's `max_rows` estimate.
 fn widest(world: &mut World, id: CommandId, command: Command, least: u64) {
     let one = Envelope { id, actor: "test".into(), command };
     let judged = one.max_rows();

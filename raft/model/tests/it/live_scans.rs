@@ -73,7 +73,8 @@ impl Desk {
         let walked = WalkTotals { found: bytes(found), staged: bytes(staged) };
         self.say(AccountCommand::ScanWalked(ScanWalked { account: self.account, begun, walked }))
     }
-    /// Runs a whole scan: both confirmations, the walk and both reports.
+    /// Runs a whole scan. Nodes 1 and 2 confirm it, the directory walk finds `found` bytes, and both nodes report their
+    /// usage. With `disturbed`, node 1 reports that the walk may have missed data.
     fn scan(&mut self, found: i64, disturbed: bool) {
         let begun = self.begin(false).unwrap();
         self.confirm(1, begun);

@@ -37,7 +37,7 @@ pub struct RefSession {
     pub method: String,
     pub slots: u32,
     pub cut: bool,
-    /// The entry in which it was opened.
+    /// The log entry in which the session was opened.
     pub entry: u64,
 }
 

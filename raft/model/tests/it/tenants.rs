@@ -156,7 +156,8 @@ fn delete(world: &mut World, username: &str) {
     world.run(Command::DeleteUser(delete)).unwrap();
 }
 
-/// Creates a user as an admin of `east`, through a node that inspected the folder.
+/// Creates a user on behalf of an admin with the role `east`. `free_at` is the log index at which a node found the
+/// user's home folder missing or empty, if it did.
 fn create_seen(world: &mut World, username: &str, free_at: Option<LogIndex>) -> Reply {
     let create = CreateUser { username: name(username), spec: of(Some("east"), username) };
     let change = TenantChange { role: kept("east"), change: UserChange::Create(create) };

@@ -1,4 +1,4 @@
-//! Tests user commands: conditional changes, cuts, homes, accounts and validation.
+//! Tests user commands: conditional changes, termination of sessions, home folders, quota accounts and validation.
 
 use std::collections::BTreeMap;
 

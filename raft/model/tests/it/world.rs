@@ -110,8 +110,8 @@ impl World {
         self.register_as(node, self.epoch(node).0 + 1)
     }
 
-    /// Registers `node` for a new lease. A higher `start` counter simulates a restart, and the current one a process
-    /// that is still running.
+    /// Registers `node` for a new lease. `start` counts the starts of the node's process. Pass a higher value than
+    /// before to simulate a restart, or the same value for a process that kept running.
     pub fn register_as(&mut self, node: u64, start: u64) -> Epoch {
         let replaces = self.epoch(node);
         let command = RegisterNode { store: 1, nonce: 1, node: NodeId(node), start, replaces, version: "test".into() };

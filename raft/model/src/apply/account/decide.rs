@@ -85,7 +85,7 @@ impl AccountUpdate<'_> {
         waiting.into_iter().map(|(_, _, id)| id).collect()
     }
 
-    /// Grants quota to each waiter whose need fits, oldest first.
+    /// Reserves quota for each waiting request that fits into the free quota, oldest upload first.
     pub fn serve(&mut self) {
         if !self.takes_grants() {
             return;
@@ -108,7 +108,8 @@ impl AccountUpdate<'_> {
         }
     }
 
-    /// Refuses the youngest waiter that may be refused. Returns `false` if there is none.
+    /// Refuses one waiting quota request, trying the youngest upload first. Returns `false` if no request may be
+    /// refused yet.
     fn refuse_one(&mut self) -> bool {
         for id in self.waiting().into_iter().rev() {
             let Some(waiter) = self.row.waiters.get(&id) else { continue };

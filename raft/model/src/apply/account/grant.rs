@@ -13,7 +13,7 @@ use crate::{Amount, FirstGrant, Limits, Reply, Session, Waiter, WaiterId, Waiter
 const MIN_AHEAD: Amount = Amount { bytes: 1 << 20, files: 1 };
 /// The most quota that one request may reserve for future writes.
 const MAX_AHEAD: Amount = Amount { bytes: 256 << 20, files: 1024 };
-/// The maximum number of waiters in one account.
+/// The maximum number of quota requests that may be queued in one account.
 const MAX_WAITING: usize = 1024;
 
 pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Grant) -> Reply {

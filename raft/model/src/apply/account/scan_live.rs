@@ -20,7 +20,8 @@ use crate::{Account, Amount, Epoch, LiveScan, LogIndex, NodeId, Refusal, Reply, 
 /// of the old and new counts is accepted.
 const MAX_TRIES: u8 = 3;
 
-/// Applies a node's confirmation of the scan. From now on the node reports changes that the walk may miss.
+/// Applies a node's confirmation that a scan has begun. From now on the node reports file changes that the scan's
+/// directory walk may miss.
 pub(super) fn confirm(scope: &mut Scope<'_>, sender: Sender, command: &ScanSettlement) -> Reply {
     apply_scan_settlement(scope, sender, command, |live| live.barrier.is_none())
 }
@@ -201,7 +202,8 @@ fn commit(update: &mut AccountUpdate<'_>, mut live: LiveScan, walked: WalkTotals
 }
 
 impl Account {
-    /// Resets the scan bookkeeping when an idle or live scan commits.
+    /// Records that a scan's result was stored at log index `index`. Clears the account's scan requests, retry count
+    /// and last scan error.
     pub(super) fn finish_scan(&mut self, index: LogIndex) {
         (self.forced, self.asked) = (false, false);
         self.scan_tries = 0;

@@ -10,7 +10,7 @@ use crate::command::{AccountSettlement, MAX_CREDITS, MAX_SETTLED_ACCOUNTS, Settl
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{Amount, CommandOutput, Refusal, Reply, WaiterId, WaiterState};
 
-/// The maximum number of `spent`, `returned` and `seen` items in one settlement.
+/// The maximum number of `spent`, `returned` and `seen` items in one usage report ([`AccountSettlement`]).
 const MAX_PARTS: usize = 4096;
 
 pub(super) fn apply(scope: &mut Scope<'_>, sender: Sender, command: &Settle) -> Reply {

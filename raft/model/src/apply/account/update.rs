@@ -9,7 +9,7 @@ use crate::{
 
 use super::{Scope, scan_live};
 
-/// The node and epoch that sent a command, and the command's number.
+/// The node that sent a command, with the node's lease id and the command's sequence number.
 #[derive(Clone, Copy)]
 pub(super) struct Sender {
     pub node: NodeId,

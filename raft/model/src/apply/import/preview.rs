@@ -5,7 +5,7 @@ use crate::apply::{change_user, narrowing, validate};
 use crate::command::ImportedUser;
 use crate::{ImportState, Name, Refusal, State, User, UserSpec, Username, WallTime, change};
 
-/// The difference between a stored user and the source's version.
+/// The difference between a stored user and the same user in an import source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
     pub fields: Vec<String>,

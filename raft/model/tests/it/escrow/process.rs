@@ -75,7 +75,8 @@ pub struct Process {
     pub writing: Vec<Writing>,
     /// Unlinked files that this process still has open, and that are therefore still on the disk.
     pub held: Vec<Caught>,
-    /// Unfinished renames (`false`) and shrinks (`true`) that have reached the disk.
+    /// One item for each operation that has reached the disk but has not completed: `false` for a rename, `true` for a
+    /// truncation.
     pub moving: Vec<bool>,
     /// Whether an operation that can make a scan miscount has completed since the last usage report. `shrunk` is set if
     /// it was a truncation.

@@ -238,7 +238,8 @@ impl Driver {
         }
     }
 
-    /// Asserts that the state and the reference have the same sessions, users and slots.
+    /// Asserts that the real state and the reference model agree on the sessions, the users and the counts against
+    /// `max_sessions`.
     pub fn compare(&mut self) {
         let live: BTreeMap<SessionId, (u32, bool)> = self
             .state

@@ -207,7 +207,8 @@ impl Driver {
         Some(sent)
     }
 
-    /// Picks a login method. As on real nodes, it identifies the key only from `PRECISE_CUTS` on.
+    /// Picks a random value for `Session::method`. As on real nodes, the value for a public-key login identifies the
+    /// key only from feature level `PRECISE_CUTS` on.
     fn method(&mut self) -> String {
         if self.random.chance(50) {
             "password".into()

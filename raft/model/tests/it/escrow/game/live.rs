@@ -16,7 +16,7 @@ use super::{Game, NODES};
 pub enum Broken {
     /// The directory walk begins before all nodes have confirmed the scan.
     EarlyWalk,
-    /// Staging is not walked again at the end.
+    /// The scan skips its second visit to the staging folders, at the end of the directory walk.
     NoLastStaging,
     /// A node's report at the end of the scan omits the usage that the node has added.
     EmptyReport,
@@ -24,13 +24,13 @@ pub enum Broken {
     SilentShrink,
     /// A node does not report a write that began before it confirmed the scan.
     SilentOldWrite,
-    /// A report omits unfinished renames and shrinks.
+    /// A node's scan report omits renames and truncations that are still running.
     SilentMoving,
     /// A node's scan report omits writes that began before it confirmed the scan and are still running.
     SilentOldWriting,
     /// After a scan, a node does not re-read the size of its open files, and charges growth from the outdated size.
     KeepsCharged,
-    /// A report omits removed files that are still open.
+    /// A node's scan report omits removed files that are still open.
     SilentHeld,
     /// Removing an open file refunds the size that was charged before the scan, although it may be outdated.
     StaleCredit,
@@ -73,7 +73,7 @@ impl Game {
         self.rules.broken == Some(broken)
     }
 
-    /// Begins, advances or ends the walk.
+    /// Simulates one step of a scan of an account in use: begins the scan, advances its directory walk, or ends it.
     pub(super) fn live_step(&mut self) {
         let Some(mut walk) = self.walk.take() else { return self.begin_live() };
         let scan = self.row().scan.clone().filter(|scan| scan.begun == walk.begun);
@@ -162,7 +162,7 @@ impl Game {
         AccountCommand::ScanReport(word)
     }
 
-    /// Records the outcome of a scan whose walk is complete.
+    /// Counts the outcome of a scan in the simulation's statistics. Does nothing while the scan is still running.
     pub(super) fn note_scan(&mut self, sending: Option<[Amount; 3]>) {
         if self.row().scan.is_some() {
             return;
