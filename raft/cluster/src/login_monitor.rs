@@ -54,7 +54,7 @@ pub struct RefusedLogin {
 pub struct BannedAddress {
     /// An address, or the network of an IPv6 address.
     pub source: String,
-    /// The service that banned it: `sftp` or `admin`.
+    /// The service that banned the address: `sftp` or `admin`.
     pub door: String,
     /// The end of the ban, in Unix milliseconds by the node's clock.
     pub until: u64,
@@ -71,7 +71,7 @@ pub trait BanList: Send + Sync + 'static {
     fn release(&self, is_meant: &dyn Fn(IpAddr) -> bool);
 }
 
-/// Formats a source for display. An IPv6 address stands for its /64 network.
+/// Formats a client address for display. An IPv6 address stands for its /64 network.
 pub fn format_source(source: IpAddr) -> String {
     if source.is_ipv6() { format!("{source}/64") } else { source.to_string() }
 }

@@ -29,7 +29,7 @@ impl<'a> RetriedCommand<'a> {
 /// How long a command is retried.
 #[derive(Clone, Copy, Debug)]
 pub enum RetryPolicy {
-    /// Retries for as long as the epoch lasts.
+    /// Retries for as long as the node's lease lasts.
     Endless,
     /// Gives up after this time if no attempt can have reached the log. Otherwise retries until the outcome is known.
     UnlessSent(Duration),
@@ -42,7 +42,7 @@ pub enum RetryPolicy {
 pub enum RetryError {
     #[error(transparent)]
     Unavailable(#[from] SubmitError),
-    /// The epoch has ended, and the log accepts no more of its commands.
+    /// The node's lease has ended, so the cluster accepts no more commands sent under that lease.
     #[error("this node lost its lease in the cluster")]
     Over,
 }
