@@ -111,9 +111,11 @@ pub trait Storage: Send + Sync + 'static {
     fn max_lag(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
-    /// Returns the physical location of the root folder at `path`, for comparison with other roots. It omits the
-    /// server's address, which has many spellings, so roots that may be the same get the same location. The result may
+    /// Returns the physical location of the root folder at `path`, for comparison with other roots. The location may
     /// contain a secret.
+    ///
+    /// The location omits the server's address, because one server can have many addresses. Two roots that might be the
+    /// same folder therefore compare equal.
     async fn location_of(&self, path: &str) -> std::path::PathBuf {
         std::path::Path::new(self.name()).join(path)
     }
@@ -136,8 +138,8 @@ pub trait Storage: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Opens an account's root, and creates it durably with mode 0700 if it is missing. It must be on the storage's
-    /// mount.
+    /// Opens an account's root folder. A missing folder is created durably with mode 0700. The folder must be on the
+    /// same mount as the storage.
     async fn open_root(&self, path: &str, account: u64) -> VfsResult<Arc<dyn Root>> {
         self.open_root_as(path, account, Owner::default()).await
     }
@@ -159,7 +161,8 @@ pub trait Storage: Send + Sync + 'static {
     async fn sweep(&self, path: &str, account: u64, is_over: EpochEndedFn, guard: &GuardRef) -> VfsResult<Vec<u64>>;
     /// Removes all staging folders of a deleted account.
     async fn forget(&self, account: u64, guard: &GuardRef) -> VfsResult<()>;
-    /// Counts the usage of a root and the account's staging folders. Runs `syncfs`, then walks with bounded memory.
+    /// Counts the files and bytes in the root folder at `path` and in the account's staging folders. Runs `syncfs`
+    /// first, and uses bounded memory.
     async fn scan(&self, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage>;
     /// Counts usage like [`Self::scan`], while sessions may be changing files. Walks the staging folders both before
     /// and after the root, so that a file that moves between them counts once. A file renamed within the root may be
@@ -217,13 +220,14 @@ pub trait Root: Send + Sync + 'static {
     async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>>;
     /// Opens a regular file in place. An error after EXCL has created the file is [`VfsError::Made`].
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>>;
-    /// Begins an upload in `.flotilla/<account>/<epoch>/`, to be published at `path` (protocol rule 8.2).
+    /// Begins an upload to `path` (protocol rule 8.2). The data goes to a temporary file in
+    /// `.flotilla/<account>/<epoch>/`, where `epoch` identifies this node's lease.
     ///
-    /// Follows a symlink at `path` for at most 8 hops. Fails early if the target is a directory or its parent is
-    /// missing. Publishing copies the mode, owner and ACL of the replaced file.
+    /// Follows a symlink at `path` for at most 8 hops. Fails early if the destination is a directory or has no parent
+    /// folder. An upload that replaces a file inherits that file's mode, owner and ACL.
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>>;
-    /// Begins an upload with the given initial content. Requires [`Self::has_versions`]. Only object stores support
-    /// kinds other than [`UploadStart::Version`].
+    /// Begins an upload with the initial content that the [`UploadStart`] selects. Call this only if
+    /// [`Self::has_versions`] is `true`. A root on a file system supports only [`UploadStart::Version`].
     async fn stage_as(
         &self,
         _path: &[u8],
@@ -320,9 +324,9 @@ pub trait StagedUpload: File {
     /// Returns the name of the upload's temporary file. If the upload is interrupted, it has the same name in
     /// [`Parts`].
     fn name(&self) -> &str;
-    /// Stats the entry that is currently at the target, if any.
+    /// Stats the entry that is currently at the upload's destination, if any.
     async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
-    /// Changes the target of an unpublished upload, when its own session renames it.
+    /// Changes the destination of an unfinished upload to `path`. Called when the uploading session renames the file.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
     /// Declares that a hook will inspect the upload before it is published. Call it before the first write, because an
     /// object store must send the data to a hidden key from the start.
@@ -350,7 +354,8 @@ pub trait StagedUpload: File {
     async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         Ok(None)
     }
-    /// Returns the attributes that were set too late to be published with the file.
+    /// Returns the attributes that the client set too late to be stored with the upload. An object store accepts
+    /// attributes only at the start of an upload.
     async fn unstored_attributes(&self) -> Option<SetStat> {
         None
     }
@@ -364,7 +369,7 @@ pub trait StagedUpload: File {
 pub struct ReviewOutcome {
     /// The hook has moved, removed or replaced the file, so nothing is left to publish.
     pub is_taken: bool,
-    /// The hook has created files, which are now in the target's folder.
+    /// Whether the hook created extra files. They are now in the upload's destination folder.
     pub has_added: bool,
 }
 
@@ -372,8 +377,8 @@ pub struct ReviewOutcome {
 /// measured.
 #[async_trait]
 pub trait CapturedFile: Send + Sync {
-    /// Returns whether the removed file still exists in staging, where a quota scan would count it. An object store
-    /// deletes it at once.
+    /// Returns whether the removed file still exists in a hidden staging folder, where a quota scan would count it.
+    /// Returns `false` for an object store, which deletes files at once.
     fn is_stored(&self) -> bool {
         true
     }

@@ -29,8 +29,10 @@ pub trait Guard: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Authorizes the use of a name in a folder. The folder is already open, so a concurrent symlink change cannot
-    /// bypass the check. `real` returns the folder's path below the root, with symlinks resolved.
+    /// Checks the user's permission for an operation on the entry `name` of a folder. The callback `real` returns that
+    /// folder's path below the root, with symlinks resolved.
+    ///
+    /// The folder is already open, so a concurrent symlink change cannot bypass the check.
     fn may_use(&self, _name: &[u8], _how: NameUse, _real: RealPath<'_>) -> VfsResult<()> {
         Ok(())
     }

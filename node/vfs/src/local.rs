@@ -155,7 +155,8 @@ impl LocalStorage {
 }
 
 impl Shared {
-    /// Returns the mode for a new entry: `wanted` without special bits and the umask.
+    /// Returns the mode for a new file or folder. Applies the umask to `wanted`, and clears the setuid, setgid and
+    /// sticky bits.
     fn new_mode(&self, wanted: u32) -> u32 {
         wanted & system::MODE_BITS & !self.umask.unwrap_or(system::UMASK)
     }

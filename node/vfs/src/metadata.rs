@@ -62,7 +62,8 @@ pub struct Space {
     pub name_max: u64,
 }
 
-/// The owner of files and folders created under a root. `None` uses the process's id.
+/// The owner of files and folders created under a root folder. A field that is `None` means the process's own uid or
+/// gid.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Owner {
     pub uid: Option<u32>,
@@ -79,8 +80,8 @@ pub struct Usage {
 /// The result of a scan of an account that is in use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UsageInUse {
-    /// The total. Each inode counts once, with the largest size seen.
+    /// The account's total usage. A file that the scan saw several times counts once, with its largest size.
     pub all: Usage,
-    /// The part of the total that is in staging folders.
+    /// The portion of `all` that is in the staging folders, which hold unfinished uploads and removed files.
     pub staged: Usage,
 }

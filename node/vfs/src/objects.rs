@@ -10,7 +10,7 @@ pub trait ObjectOps: Send + Sync {
     fn folder_inode(&self, path: &[u8]) -> VfsResult<InodeName>;
     /// Lists all names in a folder with one request. Returns `None` if there are too many.
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>>;
-    /// Returns whether the store can retain any of the `wanted` attributes, apart from the size, by rewriting the file.
+    /// Returns whether `wanted` sets times or a mode that this store can save. Saving them requires rewriting the file.
     fn stores_attributes(&self, wanted: &SetStat) -> bool;
     /// Authorizes a rename and returns the source's metadata.
     async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;

@@ -19,7 +19,8 @@ static OPEN_STORAGES: AtomicUsize = AtomicUsize::new(0);
 
 type Job = Box<dyn FnOnce() + Send>;
 
-/// A storage's waiting jobs and thread count. It needs no bound, because sessions limit their requests in flight.
+/// A storage's waiting jobs and thread count. The job queue needs no bound, because sessions limit their requests in
+/// flight.
 #[derive(Default)]
 struct Queue {
     threads: usize,
@@ -35,7 +36,8 @@ impl BlockingPool {
         Self(Arc::default())
     }
 
-    /// Runs blocking work. Dropping the future does not cancel it, even before it starts. Only its guard stops it.
+    /// Runs `work` on a blocking thread. Dropping the future does not cancel `work`, even while it is still queued. To
+    /// be stoppable, `work` must check a `Guard`.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let (sender, receiver) = oneshot::channel();
         self.submit(Box::new(move || drop(sender.send(catch_unwind(AssertUnwindSafe(work))))));

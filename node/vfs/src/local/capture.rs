@@ -29,8 +29,8 @@ impl LocalCapture {
         Self { folder, name, unsynced, sync_failed: false }
     }
 
-    /// Takes the result of the folder sync that followed the removal. After a success under [`Durability::Close`], no
-    /// further sync is needed. A failure is returned as [`VfsError::Taken`].
+    /// Records `settled`, the result of syncing the folder from which this file was removed. After a success under
+    /// [`Durability::Close`], the folder is not synced again. A failure is returned as [`VfsError::Taken`].
     pub fn after_sync(mut self, settled: VfsResult<()>, durability: Durability) -> VfsResult<Self> {
         match settled {
             Ok(()) if durability == Durability::Close => self.unsynced.clear(),

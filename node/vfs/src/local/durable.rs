@@ -64,8 +64,8 @@ impl Shared {
         if self.unsynced.is_empty() { Ok(()) } else { self.sync_ancestors(folder, guard) }
     }
 
-    /// Syncs the parent of each folder on this folder's path that was created or moved without a sync. Checks all
-    /// levels up to the storage's top, because any ancestor may have been moved.
+    /// Makes the path to `folder` durable. If a folder on that path was created or moved without a sync, its parent is
+    /// synced now. Checks all levels up to the storage's top folder, because any ancestor may have been moved.
     fn sync_ancestors(&self, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let mut above: Option<OwnedFd> = None;
         for _ in 0..DEPTH_MAX {

@@ -11,7 +11,8 @@ use super::internal_dir::{KEPT, enter_or_make};
 use super::place::EntryRef;
 use super::system::{Identity, attempt, guarded, identity, kind, vfs_error};
 
-/// The maximum number of attempts. Each retry needs another session to change the name between two system calls.
+/// The maximum number of attempts to swap a user's directory back to its path. A retry happens only if another session
+/// changes that path between two system calls.
 const ROUNDS: usize = 8;
 
 /// The state of an upload after its accidental swap with a directory was undone.

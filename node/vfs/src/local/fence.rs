@@ -14,14 +14,15 @@ use super::exchange::keep_aside;
 use super::internal_dir::enter;
 use super::system::{attempt, guarded, kind, lstat_cached, vfs_error};
 
-/// The maximum number of attempts to empty and remove a staging folder.
+/// The maximum number of attempts to empty and remove the staging folder of a node that lost its lease.
 ///
-/// One may not be enough. On the node that lost its lease, each thread that froze inside a system call can still add
-/// one file. NFS also retains a name for each file that is still open on this machine.
+/// Files can still appear in the folder. Each of that node's threads that froze inside a system call can add one file.
+/// NFS also leaves a placeholder for each deleted file that is still open on this machine.
 const ROUNDS: u32 = 100;
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-/// Empties and removes the staging folder. It is idempotent, and may run on several nodes concurrently.
+/// Empties and removes the account's staging folder for the ended node lease `epoch`. The call is idempotent, and may
+/// run on several nodes concurrently.
 pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()> {
     shared.staging.end(account, epoch);
     super::review::clear(shared, account, epoch);

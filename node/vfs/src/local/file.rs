@@ -22,7 +22,7 @@ use super::system::{file_stat, guarded, vfs_error};
 /// The read-ahead to request from the kernel when a sequential reader misses the page cache.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
 
-/// A file that is read or written in place.
+/// An open file that is read or written directly, without a temporary copy.
 pub(super) struct LocalFile {
     shared: Arc<Shared>,
     descriptor: Arc<Descriptor>,
@@ -221,7 +221,8 @@ impl Reader {
     }
 }
 
-/// Advises the kernel to read ahead. Errors of `fadvise` are ignored.
+/// Advises the kernel to read ahead from the offset `from`. `advised` tracks the end of the last advised range. Errors
+/// of `fadvise` are ignored.
 fn read_ahead(file: &OwnedFd, from: u64, advised: &AtomicU64, guard: &GuardRef) -> VfsResult<()> {
     let until = from.saturating_add(READ_AHEAD);
     let known = advised.load(Ordering::Relaxed);

@@ -1,10 +1,11 @@
-//! Runs short system calls inline on local file systems, and everything else on the blocking pool.
+//! Runs each system call either directly on an async worker thread ("inline") or on tokio's blocking pool.
 //!
-//! A round trip to the pool costs more than most calls. Calls to a remote file system never run inline. Neither do
-//! calls that are known to wait for a disk: syncs, uncached reads, truncation and the first batch of a listing.
+//! Short calls to a local file system run inline, because a round trip to the pool costs more than most calls. Calls to
+//! a remote file system use the pool. So do calls that are known to wait for a disk: syncs, uncached reads, truncation
+//! and the first batch of a listing.
 //!
 //! An inline call can still block on an uncached name or inode, or while the kernel throttles writers. So at most half
-//! of the runtime's workers run inline calls, and the pool takes over for a while after a slow one.
+//! of the runtime's workers run inline calls. After a slow inline call, the storage uses only the pool for a while.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -60,12 +61,13 @@ impl InlineIo {
         }
     }
 
-    /// Runs a call that is expected to block, on the storage's share of the pool.
+    /// Runs `work` on one of this storage's blocking threads. Use this for system calls that are expected to block.
     pub async fn run_blocking<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         self.pool.run(work).await
     }
 
-    /// Drops a value that holds a descriptor. On a remote file system this runs on the pool, because closing may block.
+    /// Drops a value that holds a file descriptor. On a remote file system the drop runs on a blocking thread, because
+    /// closing the file may block.
     pub fn dispose(&self, last: impl Send + 'static) {
         if self.is_remote {
             self.pool.submit(Box::new(move || drop(last)));

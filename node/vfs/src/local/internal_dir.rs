@@ -85,7 +85,7 @@ pub(super) fn with_probe_folder<T>(
 }
 
 impl Shared {
-    /// Returns the open `.flotilla` folder. Fails if the storage has no marker.
+    /// Returns the open `.flotilla` folder. Fails if the marker file that identifies the storage is missing.
     pub(super) fn internal_dir(&self, guard: &GuardRef) -> VfsResult<Arc<OwnedFd>> {
         if let Some(known) = self.cached_internal_dir() {
             return Ok(known);

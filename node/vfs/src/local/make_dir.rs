@@ -27,8 +27,8 @@ impl OpenRoot {
     }
 }
 
-/// Returns how to open the parent folder for a change: so that it can be synced if `durability` requires that, or else
-/// only for lookups.
+/// Returns the access with which to open a folder whose entries will change. The access allows syncing the folder only
+/// if `durability` requires a sync.
 pub(super) fn access(durability: Durability) -> Access {
     match durability {
         Durability::Close => Access::Sync,

@@ -15,13 +15,16 @@ use super::system::{guarded, identity, stat_of, statx_mask, vfs_error};
 use super::{Shared, open_storage_folder, refused};
 
 pub(super) const MARKER: &str = "marker";
-/// The number of bytes to read at most. A valid marker has two short lines.
+/// The maximum number of bytes to read from the marker file that identifies a storage. A valid file has two short
+/// lines.
 const MARKER_MAX: usize = 4096;
 const TRIES: usize = 16;
-/// The age at which the marker's timestamps are renewed, so that cleanup jobs do not delete it.
+/// The age at which the timestamps of the storage's marker file are renewed, so that external jobs that delete old
+/// files spare it.
 const FRESH_SECONDS: i64 = 600;
 
-/// Reads the marker. Resolves the storage's path again, to detect an unmounted or replaced share.
+/// Reads the marker file that identifies the storage. Resolves the storage's path again, to detect an unmounted or
+/// replaced network share.
 pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
     let guard = NoGuard::shared();
     require_same_folder(shared, &guard)?;
@@ -71,7 +74,8 @@ fn read_text(shared: &Shared, guard: &GuardRef, internal_dir: impl AsFd) -> VfsR
     Ok(Some(text))
 }
 
-/// Renews the timestamps of an old marker. Ignores errors, because a read-only storage is still usable.
+/// Renews the timestamps of the storage's marker file if it is older than [`FRESH_SECONDS`]. Ignores errors, because a
+/// read-only storage is still usable.
 fn keep_fresh(marker: &OwnedFd) {
     let limit = clock_gettime(ClockId::Realtime).tv_sec - FRESH_SECONDS;
     if rustix::fs::fstat(marker).is_ok_and(|stat| stat.st_mtime < limit) {
@@ -80,7 +84,7 @@ fn keep_fresh(marker: &OwnedFd) {
     }
 }
 
-/// Writes the marker. Fails with [`VfsError::Exists`] if there is one.
+/// Creates the marker file that identifies the storage. Fails with [`VfsError::Exists`] if that file exists.
 pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
     let text = print(marker)?;
     let guard = NoGuard::shared();

@@ -15,7 +15,8 @@ const LOOSE: &str = "files and sizes that other nodes changed are not asked for 
 const SECOND: &str = "sizes that other nodes changed are remembered for a second: mount it with actimeo=0";
 const OWN_NUMBERS: &str = "files cannot be told apart by their numbers: mount it with serverino";
 
-/// Logs the findings for a mount. `mount` is the mount id from `statx`.
+/// Logs a warning for each mount option that a cluster needs and the storage's mount lacks. `mount` is the mount id
+/// from `statx`.
 pub(super) fn advise(storage: &str, mount: u64) {
     let lines = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return };

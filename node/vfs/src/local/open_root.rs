@@ -116,8 +116,8 @@ fn enter(shared: &Shared, parent: impl AsFd, name: &str, guard: &GuardRef) -> Vf
     }
 }
 
-/// Checks that the root and staging share a mount and a device. Subvolumes differ only in their device, and renames
-/// between them fail.
+/// Checks that the root folder `folder` is on the same mount and device as `.flotilla`, from which uploads are renamed
+/// into it. The device matters because renames fail between two subvolumes of one mount.
 fn require_same_mount(
     shared: &Shared,
     internal_dir: &OwnedFd,

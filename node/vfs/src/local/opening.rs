@@ -1,4 +1,5 @@
-//! Opens a storage once, in the background. If a share hangs at startup, operations on it wait until it responds.
+//! Opens a storage once, in the background. If a network share hangs at startup, the storage's operations wait until
+//! the share responds.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use crate::{VfsError, VfsResult};
 
 use super::{LocalOptions, Shared};
 
-/// How long startup waits for a storage. A healthy share needs far less.
+/// How long startup waits for a storage to open. A healthy network share opens much faster.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 
 type OpenResult = Result<Arc<Shared>, String>;

@@ -67,8 +67,10 @@ impl Ownership {
         }
     }
 
-    /// Sets the owner of a newly created folder or symlink by name. Another program may have replaced the entry
-    /// meanwhile, so it is skipped unless it has the file type `made` and this process's uid.
+    /// Sets the owner of the newly created folder or symlink at `place`. `made` is the file type that was created.
+    ///
+    /// Does nothing if the entry has another type or does not belong to this process's uid, because another program has
+    /// then replaced it.
     pub fn chown_at(&self, fs_kind: FsKind, place: EntryRef<'_>, made: FileKind, guard: &GuardRef) -> VfsResult<()> {
         if self.ids().is_none() {
             return Ok(());

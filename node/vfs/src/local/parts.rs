@@ -1,4 +1,4 @@
-//! Interrupted uploads in `.flotilla/<account>/parts/` (protocol section 11).
+//! Retains interrupted uploads in `.flotilla/<account>/parts/`, so that clients can resume them (protocol section 11).
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;

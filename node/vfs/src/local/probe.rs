@@ -83,7 +83,8 @@ fn are_links_seen(internal_dir: BorrowedFd<'_>, names: &Names) -> bool {
     matches!((stat(A), stat(LINK)), (Ok(a), Ok(link)) if a.st_ino == link.st_ino && link.st_nlink == 2)
 }
 
-/// Tests `RENAME_NOREPLACE` on a taken and a free name. Some file systems accept the flag and replace anyway.
+/// Returns whether a rename with `RENAME_NOREPLACE` fails if the target exists, and succeeds otherwise. Some file
+/// systems accept the flag and replace the target anyway.
 fn can_refuse_to_replace(internal_dir: BorrowedFd<'_>, names: &Names) -> bool {
     let (a, b, c) = (names.of(A), names.of(B), names.of(C));
     let refused = rustix::fs::renameat_with(internal_dir, &a, internal_dir, &b, RenameFlags::NOREPLACE);

@@ -16,12 +16,13 @@ use super::stage::Target;
 use super::staged::{Stage, StagedFile};
 use super::system::{attempt, guarded, identity, kind, lease_only, vfs_error};
 
-/// The maximum number of attempts. Each retry needs another session to change the name between two system calls.
+/// The maximum number of attempts to move an upload to its destination. A retry happens only if another session changes
+/// the destination between two system calls.
 const TRIES: usize = 64;
 
 /// The outcome of one attempt to publish.
 enum PublishOutcome {
-    /// The file is published. Holds the staging name of the replaced file, if any.
+    /// The upload is at its destination. If it replaced a file, holds that file's new name in the staging folder.
     Done(Option<String>),
     /// The upload is published, but any file that it replaced could not be retained for measuring, and frees no quota.
     NotCaptured,
@@ -250,7 +251,7 @@ impl StagedFile {
     }
 }
 
-/// Syncs the file unless an earlier attempt has done so.
+/// Syncs the file unless `is_synced` is already set, and then sets that flag.
 fn sync_once(file: &OwnedFd, is_synced: &mut bool, guard: &GuardRef) -> VfsResult<()> {
     if !*is_synced {
         guarded(guard, || rustix::fs::fsync(file))?;

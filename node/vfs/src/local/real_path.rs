@@ -30,8 +30,10 @@ impl OpenRoot {
         }
     }
 
-    /// Returns the canonical form of an existing path. If `anew` is set, components that seem missing on a network
-    /// share are checked again with the server. Later calls for the path's ancestors then need not set it.
+    /// Returns the canonical form of an existing path.
+    ///
+    /// If `anew` is set, components that seem missing on a network share are checked again with the server. That
+    /// refreshes the kernel's cache, so later calls for the path's ancestors can pass `false`.
     fn real_path_of(&self, path: &[u8], anew: bool, guard: &GuardRef) -> VfsResult<Vec<u8>> {
         if path.is_empty() {
             return Ok(Vec::new());

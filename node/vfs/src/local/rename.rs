@@ -21,9 +21,9 @@ impl OpenRoot {
     /// Checks the user's permission for a rename, and returns the source's file type. Uses the open parent folders, so
     /// no symlink is resolved again.
     ///
-    /// A folder may still replace the source file after this check, because no system call renames only files. The harm
-    /// is small: a user who may not move folders can only move one that was just created there. A path with permission
-    /// rules below it is refused for files and folders alike.
+    /// If a folder replaces the source file after this check, that folder is renamed, because no system call renames
+    /// only files. The harm is small. A user who may not rename folders can move only a folder that just appeared at
+    /// the source path. If permission rules exist below that path, the check refuses files and folders alike.
     pub(super) fn authorize_move(
         &self,
         from: &ResolvedPath,
@@ -61,7 +61,8 @@ impl OpenRoot {
         rename_plainly(from, to, guard)
     }
 
-    /// Syncs both parent folders, the target's first. Under durability `none`, only records a moved folder as unsynced.
+    /// Syncs the parent folder of `to`, then that of `from`. With [`Durability::None`], skips both syncs and, if the
+    /// renamed entry is a folder, records it for a later sync.
     pub(super) fn sync_rename(
         &self,
         from: &ResolvedPath,

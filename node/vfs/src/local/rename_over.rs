@@ -17,7 +17,8 @@ use super::root::OpenRoot;
 use super::staging::StagingFolder;
 use super::system::{attempt, kind, vfs_error};
 
-/// The maximum number of attempts. Each retry needs another session to change a name between two system calls.
+/// The maximum number of attempts at one rename. A retry happens only if another session changes the source or the
+/// target between two system calls.
 const TRIES: usize = 64;
 
 impl OpenRoot {

@@ -17,12 +17,14 @@ use super::system::{attempt, guarded, kind, vfs_error};
 
 /// The maximum number of symlinks that an upload follows at the final component.
 pub(super) const UPLOAD_HOPS: usize = 8;
-/// The maximum number of symlinks that other operations follow at the final component, as in the kernel.
+/// The maximum number of symlinks to follow at a path's final component, the same as the kernel's limit. Uploads use
+/// [`UPLOAD_HOPS`] instead.
 pub(super) const HOPS: usize = 40;
 /// The kernel's bound on a path, its NUL included.
 const PATH_MAX: usize = 4096;
 
-/// The access with which a folder is opened. `Names` needs no read permission, but its descriptor cannot be synced.
+/// The purpose for which a folder is opened. `Names` allows access to entries by name, and needs no read permission.
+/// `Sync` also allows syncing the folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Names,
@@ -219,7 +221,8 @@ impl OpenRoot {
         Err(VfsError::LinkLoop)
     }
 
-    /// Follows one symlink. Returns the same location if it is no longer a symlink.
+    /// Follows the symlink at `resolved` by one step. Returns a copy of `resolved` if that entry is no longer a
+    /// symlink.
     pub(super) fn hop(&self, resolved: &ResolvedPath, access: Access, guard: &GuardRef) -> VfsResult<ResolvedPath> {
         let target = match attempt(guard, || rustix::fs::readlinkat(&resolved.folder, &resolved.name[..], Vec::new()))?
         {

@@ -12,7 +12,8 @@ use super::place::EntryRef;
 use super::system::{guarded, identity, lease_only};
 
 impl FsKind {
-    /// Runs `call`, which must move `from` to `to`. Ignores its error if the move did happen on a share.
+    /// Runs `call`, which must rename `from` to `to`. On a network share, a retransmitted rename can report an error
+    /// although the entry was moved. Such an error is ignored.
     pub fn rename(
         self,
         guard: &GuardRef,

@@ -1,5 +1,5 @@
-//! Implements [`Root`] for a folder. Each operation has its own module, and this one dispatches it inline or to the
-//! blocking pool.
+//! Implements [`Root`] for a folder. Each operation is implemented in its own module. This module runs the operations,
+//! either on the calling thread or on the blocking pool.
 
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex};
@@ -27,7 +27,8 @@ pub(super) struct OpenRoot {
     /// The identity of `.flotilla`, if this root is the storage's top folder.
     pub hidden_dir: Option<Identity>,
     pub ownership: Ownership,
-    /// The most recently used staging folder, held open for as long as the root.
+    /// The most recently used staging folder, with its epoch (node lease). This reference holds the folder open between
+    /// operations.
     pub staging: Mutex<Option<(u64, Arc<StagingFolder>)>>,
 }
 

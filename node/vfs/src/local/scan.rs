@@ -13,7 +13,8 @@ use super::walk::{Counter, walk};
 /// counted twice.
 const MAX_TRACKED_INODES: usize = 1 << 18;
 
-/// Scans an idle account. Runs `syncfs` first, or a power cut could restore a removed file that was not counted.
+/// Counts the usage of an account that has no sessions. Runs `syncfs` first, because a power cut could otherwise
+/// restore a removed file that the scan did not count.
 pub(super) fn scan(shared: &Shared, path: &str, account: u64, guard: &GuardRef) -> VfsResult<Usage> {
     guarded(guard, || rustix::fs::syncfs(&shared.folder))?;
     let mut counter = Counter::new(shared.counted, 0);
@@ -50,7 +51,7 @@ fn walk_staging(shared: &Shared, account: u64, counter: &mut Counter, guard: &Gu
     }
 }
 
-/// Counts interrupted uploads like stored files.
+/// Adds the account's interrupted uploads to `counter`. They use quota as finished files do.
 fn walk_parts(shared: &Shared, account: u64, counter: &mut Counter, guard: &GuardRef) -> VfsResult<()> {
     parts::folder(shared, account, guard)?.map_or(Ok(()), |parts| walk(shared.fs_kind, parts, None, counter, guard))
 }

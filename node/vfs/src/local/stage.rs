@@ -23,7 +23,7 @@ pub(super) struct Target {
     pub folder: Arc<OwnedFd>,
     pub folder_inode: InodeName,
     pub name: Vec<u8>,
-    /// The canonical path below the root, at the time of resolution.
+    /// The destination's canonical path below the root. It is not updated if a parent folder is moved.
     pub path: Vec<u8>,
 }
 
@@ -51,7 +51,7 @@ impl OpenRoot {
         Ok(staged)
     }
 
-    /// Resolves an upload's target, following symlinks. Fails early if a file cannot replace the entry there.
+    /// Resolves an upload's destination, following symlinks. Fails if the destination exists and is not a regular file.
     pub(super) fn target(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
         if path.is_empty() {
             return Err(VfsError::IsDirectory);

@@ -1,8 +1,8 @@
 //! The staging folders, `.flotilla/<account>/<epoch>/`, which hold unfinished uploads and removed files. An epoch is
 //! one lease of a node.
 //!
-//! Each folder is opened once and used through that descriptor. When the lease ends and the folder is removed, the
-//! node's late system calls therefore fail.
+//! A node opens each folder once, and then uses only the open descriptor. The folder is removed when the node's lease
+//! ends, so the node's later system calls in that folder fail.
 
 use std::collections::{BTreeSet, HashMap};
 use std::os::fd::OwnedFd;
@@ -48,7 +48,8 @@ pub(super) fn is_upload_name(name: &[u8]) -> bool {
 }
 
 impl StagingFolder {
-    /// Returns a unique file name. `letter` is `u` for uploads and `c` for removed or replaced files.
+    /// Returns a unique file name that starts with `letter`. Pass `u` for an upload, and `c` for a removed or replaced
+    /// file.
     pub fn fresh_name(&self, letter: char) -> String {
         format!("{letter}-{:016x}-{}", self.token, self.next.fetch_add(1, Ordering::Relaxed))
     }
@@ -84,7 +85,8 @@ impl StagingFolder {
         }
     }
 
-    /// Returns the error for a missing name: `Fenced` if this folder was removed, or else `NotFound`.
+    /// Returns the error to report after a file was not found. The error is `Fenced` if this staging folder itself was
+    /// removed, as happens when the node's lease ends. Otherwise it is `NotFound`.
     pub fn missing_error(&self, guard: &GuardRef) -> VfsError {
         match fstat_fresh(guard, &self.folder) {
             Ok(stat) if stat.stx_nlink == 0 => VfsError::Fenced,

@@ -12,8 +12,9 @@ use crate::{FileKind, FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, V
 pub(super) const MODE_BITS: u32 = 0o777;
 /// The default umask for new files and folders.
 pub(super) const UMASK: u32 = 0o022;
-/// The number of retries for a system call that fails because of a concurrent rename. The kernel then returns EAGAIN,
-/// or EXDEV if the file left the root during the lookup, as when another session removes it.
+/// The number of retries for a system call that fails because of a concurrent rename. The kernel reports that race as
+/// EAGAIN. It reports EXDEV instead if the file was moved out of the root folder, as when another session removes the
+/// file.
 const RACE_RETRIES: usize = 16;
 
 /// Runs a system call and returns its raw result. Checks the guard before each attempt, and retries interrupts and
@@ -88,7 +89,8 @@ pub(super) fn statx_mask() -> StatxFlags {
 
 /// Runs `lstat` on a name in a folder. Returns `None` if the name does not exist.
 ///
-/// On a share the result may be a minute old, so counts and decisions must use `FsKind::lstat`.
+/// On a network share the result may be a minute old. Use `FsKind::lstat` if the result affects the quota or an
+/// operation's outcome.
 pub(super) fn lstat_cached(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
     match attempt(guard, || rustix::fs::statx(&folder, name, AtFlags::SYMLINK_NOFOLLOW, statx_mask()))? {
         Ok(stat) => Ok(Some(stat)),
@@ -97,8 +99,8 @@ pub(super) fn lstat_cached(guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> 
     }
 }
 
-/// Runs `fstat` with the birth time, for a file's identity, type and mode. Size and link count may be stale on a
-/// network share, so use `fstat_fresh` for those.
+/// Returns an open file's metadata, including its birth time. The identity, type and mode are reliable. Size and link
+/// count may be stale on a network share, so use `fstat_fresh` for those.
 pub(super) fn stat_of(guard: &GuardRef, file: impl AsFd) -> VfsResult<Statx> {
     guarded(guard, || rustix::fs::statx(&file, c"", AtFlags::EMPTY_PATH, statx_mask()))
 }

@@ -21,7 +21,8 @@ const OPEN_LEVELS: usize = 64;
 #[derive(Default)]
 pub(super) struct Counter {
     pub usage: Usage,
-    /// A separate subtotal of the files seen while [`Self::count_apart`] was on. A file seen twice counts twice here.
+    /// The subtotal of the files seen after `count_apart(true)`, which a scan calls for the staging folders. A file
+    /// seen twice counts twice in this subtotal.
     pub apart: Usage,
     is_apart: bool,
     /// The counted size of each inode that may be seen again.
@@ -31,7 +32,8 @@ pub(super) struct Counter {
 }
 
 impl Counter {
-    /// Creates a counter that deduplicates the first `remembered` inodes, even if they have only one link.
+    /// Creates a counter. To avoid counting a file twice, the counter remembers the first `remembered` inodes, and
+    /// every inode with several hard links.
     pub fn new(counted: CountedSize, remembered: usize) -> Self {
         Counter { remembered, counted, ..Counter::default() }
     }

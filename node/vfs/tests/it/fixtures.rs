@@ -61,7 +61,7 @@ pub fn names_in(folder: &Path) -> Vec<String> {
     names
 }
 
-/// Opens a storage, and writes its marker if there is none.
+/// Opens a storage, and creates its identifying marker file if that file is missing.
 pub async fn storage_at(path: &Path, options: LocalOptions) -> Arc<dyn Storage> {
     let storage = LocalStorage::open("files", path, options).await.unwrap();
     match storage.write_marker(&marker()).await {
