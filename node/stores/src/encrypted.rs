@@ -28,7 +28,8 @@ pub struct EncryptedStorage {
 }
 
 impl EncryptedStorage {
-    /// Calls `open`, and wraps the storage in the encryption layer if there is a passphrase.
+    /// Opens the inner storage with the callback `open`, and wraps that storage in the encryption layer if there is a
+    /// passphrase.
     pub fn open(
         passphrase: Option<Passphrase>,
         memory: &Arc<MemoryBudget>,

@@ -41,7 +41,8 @@ pub struct Http {
 }
 
 impl Http {
-    /// Creates a client that trusts the system's CA certificates.
+    /// Creates a client that trusts the system's CA certificates. `may_reach` decides which IP addresses the client may
+    /// connect to.
     pub fn new(may_reach: impl Fn(IpAddr) -> bool + Send + Sync + 'static) -> io::Result<Self> {
         let tls = ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
         let tls = tls.with_safe_default_protocol_versions().map_err(io::Error::other)?;

@@ -22,7 +22,8 @@ pub struct MemoryReservation {
     bytes: usize,
 }
 
-/// A permit to exceed the budget. The channel closes when the permit expires.
+/// A permit for one upload to exceed the node's memory budget. The permit is a channel sender, and the channel closes
+/// when the permit expires.
 pub type OverBudgetPermit = oneshot::Sender<()>;
 
 impl MemoryBudget {
@@ -40,10 +41,11 @@ impl MemoryBudget {
         reservation
     }
 
-    /// Waits for the single permit to exceed the memory budget. Returns `None` if the budget is no longer full.
+    /// Waits for permission to exceed the memory budget, which one upload gets at a time. Returns `None` if the budget
+    /// is no longer full.
     ///
-    /// An upload frees memory only by filling a part and sending it. Without the permit, uploads with half-filled parts
-    /// would wait for each other forever.
+    /// An upload frees memory only by filling a part and sending it. If none could exceed the budget, uploads with
+    /// half-filled parts would wait for each other forever.
     pub(crate) async fn acquire_permit(&self) -> Option<OverBudgetPermit> {
         let (alone, (turn, ended)) = (Arc::clone(&self.turn).lock_owned().await, oneshot::channel());
         self.is_full().then(|| {

@@ -70,7 +70,7 @@ impl Part {
         self.gaps.is_empty() && self.data.len() as u64 == length
     }
 
-    /// Copies the written ranges into `under`, and leaves its other bytes unchanged.
+    /// Copies this part's written bytes to the same offsets in the buffer `under`. The rest of `under` is unchanged.
     pub fn lay_over(&self, under: &mut [u8]) {
         let (end, mut from) = (self.data.len(), 0);
         for gap in self.gaps.iter().chain([&(end..end)]) {

@@ -31,8 +31,8 @@ pub struct Object {
     pub tag: String,
     /// The file's identifier, which is never reused (protocol rule 13.3). Listings may omit it.
     pub stamp: String,
-    /// Whether the content may remain stored under another name after this one is removed. Removing such a file frees
-    /// no quota, and an upload that replaces it cannot reuse its quota.
+    /// Whether the file's content may also be stored under another name. If so, removing or replacing the file frees no
+    /// quota, and the replacing upload is charged in full.
     pub is_shared: bool,
     /// Whether another program stored the file.
     pub is_foreign: bool,
@@ -76,10 +76,10 @@ impl Object {
     }
 }
 
-/// Derives a synthetic inode number by hashing a file's unique id or a folder's key.
+/// Derives a synthetic inode number by hashing `text`, which is a file's unique id or a folder's key.
 ///
-/// The birth time is left unknown. If the same file is reported as removed twice, the account is therefore flagged for
-/// a quota scan.
+/// The result has no birth time. If an inode without a birth time is reported as removed twice, the account's usage is
+/// recounted.
 pub fn name_of(text: &str) -> InodeName {
     InodeName { inode: u64::from_be_bytes(*Sha256::digest(text).first_chunk().expect("32 bytes")), birth_ns: 0 }
 }
@@ -98,7 +98,8 @@ pub fn split(key: &str) -> (&str, &str) {
 #[derive(Clone, Copy)]
 pub struct Listing<'a> {
     pub prefix: &'a str,
-    /// Whether to list recursively. A recursive listing returns only those folders that it does not descend into.
+    /// Whether to list the contents of subfolders too. If so, a subfolder appears as an entry only when the store did
+    /// not list its contents.
     pub is_recursive: bool,
     /// The previous page's `next`, or empty for the first page.
     pub after: &'a str,
@@ -212,7 +213,8 @@ pub trait Store: Send + Sync + 'static {
     async fn head_with(&self, _key: &str, _limit: u64, _guard: &GuardRef) -> VfsResult<Option<(Object, Bytes)>> {
         Ok(None)
     }
-    /// Adds the attributes that a copy must preserve and a HEAD does not return.
+    /// Adds to `object` the attributes that a HEAD request does not return, such as S3 tags. A copy of the object must
+    /// preserve them.
     async fn with_tags(&self, object: Object, _guard: &GuardRef) -> VfsResult<Object> {
         Ok(object)
     }
@@ -249,12 +251,12 @@ pub trait Store: Send + Sync + 'static {
         Ok(false)
     }
 
-    /// Stores a file at a free name, in one request.
+    /// Stores a whole file in one request, provided that its key does not exist yet.
     async fn create(&self, _draft: &Draft, _data: Bytes, _guard: &GuardRef) -> VfsResult<CreateOutcome> {
         Ok(CreateOutcome::No)
     }
     async fn begin(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<String>;
-    /// Uploads a part and returns its tag. Parts are numbered from 0.
+    /// Uploads one part of a multipart upload, and returns the part's ETag or equivalent. Parts are numbered from 0.
     async fn send_part(&self, draft: &Draft, number: usize, data: Bytes, guard: &GuardRef) -> VfsResult<String>;
     /// Copies a range of a stored file into a part. The source may have changed, so the caller checks it again before
     /// the commit.
@@ -277,8 +279,8 @@ pub trait Store: Send + Sync + 'static {
     async fn seal(&self, _draft: &Draft, _tags: &[String], _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
-    /// Makes the upload visible at its key, replacing `old`. Returns `false` if another writer has changed that key
-    /// meanwhile.
+    /// Makes the upload visible at its key, replacing the object `old`. `tags` holds the ETags of the upload's parts.
+    /// Returns `false` if another writer has changed that key meanwhile.
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool>;
     /// Aborts the upload, so that no later [`Self::commit`] succeeds. If it is already committed, the file stays
     /// intact.

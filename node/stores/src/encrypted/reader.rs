@@ -35,13 +35,13 @@ impl BlockRange {
         self.content.start / BLOCK..self.content.end.div_ceil(BLOCK)
     }
 
-    /// Returns the range relative to the start of its first block.
+    /// Returns this plaintext byte range as offsets from the start of the first block that it overlaps.
     pub fn within_blocks(&self) -> Range<usize> {
         let start = self.blocks().start * BLOCK;
         (self.content.start - start) as usize..(self.content.end - start) as usize
     }
 
-    /// Returns the offset and length of the blocks in the stored file.
+    /// Returns the offset and length, in the stored file, of the encrypted blocks that cover this plaintext range.
     fn stored(&self) -> (u64, usize) {
         let (start, end) = (start_of(self.blocks().start), start_of(self.blocks().end).min(stored_size(self.size)));
         (start, (end - start) as usize)

@@ -31,8 +31,8 @@ impl EncryptedRoot {
         Upload::new(inner, writer, is_version_in_folder)
     }
 
-    /// Opens the existing file that an upload will modify. Fails if its inode or size differs from `seen`, the metadata
-    /// by which the caller has charged the quota.
+    /// Opens the existing file that an upload will modify. `seen` is the metadata that the caller used to charge the
+    /// quota. Fails if the file's inode or size has changed since then.
     async fn base(&self, path: &[u8], seen: &FileStat, guard: &GuardRef) -> VfsResult<Reader> {
         let file = self.inner.open(path, OpenHow { read: true, ..OpenHow::default() }, guard).await?;
         let base = Reader::open(file, &self.passphrase, guard).await?;

@@ -16,8 +16,8 @@ use crate::store::{CHANGED, UPLOAD_ENDED};
 
 pub struct Upload {
     inner: Arc<dyn StagedUpload>,
-    /// Whether the upload is a modified copy of an existing file on a file system. If so, this layer must check that
-    /// the copy replaces only the original, because only object stores check that themselves.
+    /// Whether the upload modifies an existing file and the inner storage is a file system. If so, the encryption layer
+    /// must check that the upload replaces that same file. An object store makes this check itself.
     is_version_in_folder: bool,
     state: Mutex<State>,
     size: AtomicU64,
@@ -35,8 +35,10 @@ struct State {
     is_over: bool,
 }
 
-/// A guard that skips the permission checks when a modified copy of a file replaces the original. The change was
-/// authorized at OPEN, and a file that the OPEN itself created must be replaceable without the overwrite permission.
+/// A guard that skips permission checks. It is used when a modified copy of a file replaces the original.
+///
+/// The client's OPEN request already authorized the change. Also, a client whose OPEN created the file must not need
+/// the overwrite permission to write to it.
 struct ReplaceBaseGuard(GuardRef);
 
 impl Guard for ReplaceBaseGuard {

@@ -14,16 +14,20 @@ use crate::memory::MemoryBudget;
 use crate::part::{Part, TOO_MANY_GAPS};
 
 const ALREADY_SEALED: VfsError = VfsError::Unsupported("going back to what an upload has encrypted");
-/// The maximum number of partly written blocks (16 MiB). [`MAX_OPEN_BLOCKS_LOW_MEMORY`] (1 MiB) applies while the
-/// memory budget is full.
+/// The maximum number of partly written blocks that one upload buffers (16 MiB). While the node's memory budget is
+/// full, the limit is [`MAX_OPEN_BLOCKS_LOW_MEMORY`] (1 MiB).
 const MAX_OPEN_BLOCKS: usize = 256;
 const MAX_OPEN_BLOCKS_LOW_MEMORY: usize = 16;
 const MAX_RUNS: usize = 1024;
-/// When an upload modifies an existing file, how many blocks the WRITEs may advance past an unwritten block before its
-/// old content is encrypted and stored. These 8 MiB are within the reordering that an object store upload accepts.
+/// The tolerance for out-of-order WRITEs when an upload modifies an existing file, in blocks (8 MiB).
+///
+/// A skipped block is encrypted with its old content once the client has written further than this past it. The value
+/// is within the object store layer's own tolerance.
 const BASE_WINDOW: u64 = 128;
-/// In an object store, how many blocks the WRITEs may advance past an unwritten block before it is encrypted as zeros.
-/// With a larger distance, the layer below would fill the gap with unencrypted zeros.
+/// The tolerance for out-of-order WRITEs in an upload to an object store, in blocks.
+///
+/// A skipped block is encrypted as zeros once the client has written further than this past it. With a larger value,
+/// the object store layer would first fill the gap with unencrypted zeros.
 const STORE_WINDOW: u64 = 255;
 /// The number of encrypted bytes to collect for one write to the storage.
 const BATCH: usize = 1 << 20;

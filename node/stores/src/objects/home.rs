@@ -29,7 +29,8 @@ pub struct Options {
     pub counted: CountedSize,
     /// Whether the encryption layer wraps this storage.
     pub is_encrypted: bool,
-    /// Whether encrypted files are served as stored when there is no encryption layer. If not, they are refused.
+    /// Whether clients may download the raw ciphertext of encrypted files when the storage has no encryption layer. If
+    /// `false`, such downloads fail.
     pub serves_ciphertext: bool,
 }
 
@@ -37,8 +38,8 @@ pub struct Shared {
     pub store: Box<dyn Store>,
     pub options: Options,
     pub memory: Arc<MemoryBudget>,
-    /// For each account, the time of this node's first upload without conditional requests since it last requested a
-    /// quota scan. Such uploads can overwrite each other unnoticed, so they trigger a daily scan.
+    /// The start of each account's one-day wait for its next quota scan. An upload without conditional requests starts
+    /// the wait, because such uploads can overwrite each other unnoticed. Requesting the scan removes the entry.
     pub unconditional_since: Mutex<HashMap<u64, Instant>>,
 }
 

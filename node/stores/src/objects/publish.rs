@@ -25,8 +25,8 @@ pub enum ReplacePolicy {
     Nothing,
     AnyFile,
     Base,
-    /// The upload may replace only the file with this identity. Used when a client has modified that file, and the new
-    /// content is copied from the hidden object that a hook has inspected.
+    /// The upload may replace only the file with this identity. Used to publish a modified copy of that file after a
+    /// hook has inspected the copy.
     File(InodeName),
 }
 
@@ -149,10 +149,10 @@ impl Publisher<'_> {
 }
 
 impl ObjectRoot {
-    /// Returns whether to request a quota scan of the account, which is once a day.
+    /// Returns whether the account's daily quota scan is due.
     ///
-    /// On a store without conditional requests, two uploads may both find a key free and both be counted. Only a scan
-    /// notices that one replaced the other.
+    /// On a store without conditional requests, two concurrent uploads to one new key may both be charged as new files.
+    /// Only a scan notices that one upload replaced the other.
     fn is_scan_due(&self) -> bool {
         let mut all = self.unconditional_since.lock();
         all.entry(self.account).or_insert_with(Instant::now).elapsed() > DAY && all.remove(&self.account).is_some()

@@ -27,8 +27,8 @@ impl RemovedObject {
         RemovedObject::of(&Object { stamp: rand::random::<u128>().to_string(), size, ..Object::default() })
     }
 
-    /// Returns the result for a request that may or may not have removed a file. It frees no quota, and flags the
-    /// account for a quota scan.
+    /// Returns a placeholder for a file that a request may or may not have removed. The placeholder frees no quota, and
+    /// causes a recount of the account's usage.
     pub fn unknown() -> Box<dyn CapturedFile> {
         Box::new(RemovedObject { claim: None, is_foreign: false })
     }

@@ -178,8 +178,8 @@ impl ObjectOps for ObjectRoot {
 }
 
 impl ObjectRoot {
-    /// Returns the object at `key`. Fails if its identity or size differs from `seen`, the metadata by which the caller
-    /// has charged the quota.
+    /// Returns the object at `key`. `seen` is the metadata that the caller used to charge the quota. Fails if the
+    /// object's identity or size has changed since then.
     async fn require_unchanged(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {
         let found = Some(self.file(key, guard).await?)
             .filter(|now| (now.name(), now.size) == (seen.inode, seen.size))

@@ -11,8 +11,8 @@ use crate::call::StoreRequest;
 use crate::store::{Conditions, Draft, Store};
 
 const WRONG_TAG: &str = "\"00000000000000000000000000000000\"";
-/// How many times the probe races two conditional PUTs for one key, to check that only one succeeds. It uses only two,
-/// because SeaweedFS takes over 10 s for eight.
+/// The number of trials that test whether only one of two concurrent conditional PUTs to a key succeeds. A trial sends
+/// only two PUTs, because SeaweedFS takes over 10 s for eight.
 const RACES: usize = 4;
 
 impl S3 {

@@ -24,8 +24,11 @@ impl S3 {
         Ok(())
     }
 
-    /// Aborts old multipart uploads that have no parts or were left by a feature probe. Reads only one page of the
-    /// listing. Other uploads are cleaned up through their JSON record, or belong to another program.
+    /// Aborts old multipart uploads under the prefix `home` that have no parts or were left by a feature probe. Lists
+    /// only the first page of uploads.
+    ///
+    /// Any other upload either belongs to another program, or has a stored [`Draft`] record through which it is cleaned
+    /// up.
     pub(super) async fn sweep_uploads(&self, home: &str, guard: &GuardRef) -> VfsResult<()> {
         let listed =
             StoreRequest::new(Method::GET, "").query("uploads", "").query("prefix", home).send(self, guard).await?;

@@ -20,8 +20,8 @@ pub fn part_key(draft: &Draft, number: usize) -> String {
     if draft.is_single { draft.staged() } else { format!("{}{number:06}", segments_of(draft)) }
 }
 
-/// Reads from a HEAD response whether a file is a plain or a large object. The flag is `true` if the content may also
-/// count toward the quota under other keys, as with a symlink.
+/// Reads from a HEAD response whether a file is a plain object or a Swift large object. Also returns whether the file
+/// may share its content with other keys that count toward the quota, as a symlink does.
 pub fn layout(head: &StoreResponse) -> (Layout, bool) {
     let prefix = percent_encoding::percent_decode_str(head.header("x-object-manifest")).decode_utf8_lossy();
     if !head.header("content-location").is_empty() {
@@ -44,7 +44,8 @@ fn is_segment(key: &str) -> bool {
 }
 
 impl Swift {
-    /// Returns the keys of the segments to delete with the file.
+    /// Returns the keys of the segments that must be deleted together with `file`. Only a Swift large object has
+    /// segments.
     pub(super) async fn segments(&self, file: Option<&Object>, guard: &GuardRef) -> VfsResult<Vec<String>> {
         let mut keys: Vec<String> = match file.map(|file| (&file.layout, &file.key)) {
             Some((Layout::DynamicManifest(prefix), _)) => {

@@ -55,7 +55,8 @@ impl Tahoe {
         StoreRequest::new(method, &self.path(key))
     }
 
-    /// Returns the children of a folder whose keys pass `is_wanted`. The result is empty if `key` is not a folder.
+    /// Lists the folder at `key`, and returns each entry whose own key passes `is_wanted`. The result is empty if `key`
+    /// is not a folder.
     pub(super) async fn children(
         &self,
         key: &str,
