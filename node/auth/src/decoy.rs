@@ -21,7 +21,8 @@ const MAX_SAMPLE_SIZE: usize = 1024;
 /// How long the sample of decoy hashes is reused, unless the number of users or admins changes.
 const SAMPLE_TTL: Duration = Duration::from_secs(10);
 
-/// A cached sample of the password hashes of users or of admins. Logins with unknown names compute one of them.
+/// A cached sample of the password hashes of users or of admins. A login with an unknown name is checked against a
+/// sampled hash, so that it takes as long as a real login.
 #[derive(Default)]
 pub struct Decoys(Mutex<Option<Sample>>);
 

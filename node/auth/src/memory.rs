@@ -6,7 +6,8 @@
 use argon2::{Block, Params};
 use parking_lot::Mutex;
 
-/// The number of pooled arrays. A small machine computes this many hashes concurrently.
+/// The maximum number of Argon2 memory buffers retained for reuse. A small machine computes this many hashes
+/// concurrently.
 const MAX_POOLED: usize = 4;
 
 static BLOCKS: Mutex<Vec<Vec<Block>>> = Mutex::new(Vec::new());

@@ -105,7 +105,8 @@ const PREFIXES: [(&str, HashKind); 34] = [
 const MIN_DIGEST_LEN: usize = 22;
 /// The minimum length of a hash of unknown kind, with salt and digest.
 const MIN_HASH_LEN: usize = 28;
-/// The minimum length of a hash of a known kind that a short database column has truncated.
+/// The minimum length at which text with a known hash prefix counts as a hash. The minimum is low because a short
+/// database column may have truncated the hash.
 const MIN_TRUNCATED_LEN: usize = 16;
 /// The algorithm names that Werkzeug and custom schemes put before a colon.
 const NAMES: [&str; 9] = ["argon2", "bcrypt", "md5", "pbkdf2", "scrypt", "sha1", "sha256", "sha384", "sha512"];

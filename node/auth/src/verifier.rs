@@ -15,8 +15,8 @@ use crate::kind::bcrypt;
 use crate::password::{MAX_PASSWORD_BYTES, check_hash, hash_password, verify_password};
 use crate::secret::Secret;
 
-/// The memory threshold for large hashes. Only [`MAX_CONCURRENT_LARGE`] of them run concurrently, whatever the worker
-/// count.
+/// A password hash counts as large if computing it needs more memory than this. At most [`MAX_CONCURRENT_LARGE`] large
+/// hashes are computed concurrently, whatever the worker count.
 const LARGE_BYTES: u64 = 32 << 20;
 const MAX_CONCURRENT_LARGE: usize = 2;
 
@@ -191,7 +191,8 @@ struct HashPermit<'a> {
 }
 
 impl HashPermit<'_> {
-    /// Runs `compute` on a blocking thread. The permits are held until it ends, even if the login is cancelled.
+    /// Runs `compute` on a blocking thread. This permit stays taken until `compute` returns, even if the login is
+    /// cancelled.
     async fn run<T: Send + 'static>(&self, compute: impl FnOnce() -> T + Send + 'static) -> Option<T> {
         let permits = Arc::clone(&self.permits);
         let work = tokio::task::spawn_blocking(move || {

@@ -36,8 +36,8 @@ fn bounded([log_n, r, p]: [u32; 3], salt: Vec<u8>, expected: Vec<u8>) -> ParseRe
     })))
 }
 
-/// Returns the bytes needed for `n` blocks of size `r`, or `None` above 64 MiB. `r` is bounded too, because each lane
-/// holds one more block.
+/// Returns the bytes of memory that scrypt needs for the cost `n` and the block size `r`, or `None` above 64 MiB. Also
+/// returns `None` if `r` exceeds 1024, because each of scrypt's parallel lanes needs one extra block.
 pub(super) fn memory(n: u64, r: u32) -> Option<u64> {
     n.checked_mul(128 * u64::from(r)).filter(|bytes| *bytes <= 64 << 20 && r <= 1024)
 }
