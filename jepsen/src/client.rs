@@ -72,7 +72,7 @@ pub struct Sftp {
 #[derive(Debug)]
 pub enum Upload {
     Stored,
-    /// A status other than OK, with its text, at OPEN, WRITE or CLOSE.
+    /// The server answered an OPEN, WRITE or CLOSE request with an error status. Holds the error text.
     Refused(String),
     /// No answer: the connection broke.
     Lost(String),
@@ -156,7 +156,7 @@ impl PreAuthClient {
         connected.map_err(|error| SshLoginError::Disconnected(error.to_string()))
     }
 
-    /// Logs in by password and opens the subsystem. No time limit.
+    /// Logs in with a password and starts an SFTP session, without a timeout.
     pub async fn login(self, username: &str, password: &str) -> Result<Result<Sftp, SshLoginError>> {
         match self.authenticate(username, Credential::Password(password.to_owned())).await? {
             Ok(own) => Ok(own.sftp().await),
@@ -186,7 +186,7 @@ impl PreAuthClient {
 }
 
 impl Sftp {
-    /// Logs in with the password that `Lab::user` set, and opens the subsystem.
+    /// Logs in with the password that `Lab::user` set, and starts an SFTP session.
     pub async fn login(port: u16, username: &str) -> Result<Result<Sftp, SshLoginError>> {
         Sftp::login_with(port, username, &password_of(username)).await
     }
@@ -216,7 +216,8 @@ impl Sftp {
         }
     }
 
-    /// Uploads `size` bytes in writes of `chunk`, 16 at a time, and closes.
+    /// Uploads a file of `size` bytes and closes it. Each write carries `chunk` bytes, and up to 16 writes are in
+    /// flight.
     pub async fn upload(&self, path: &str, size: u64, chunk: usize) -> Upload {
         match self.try_upload(path, size, chunk).await {
             Ok(()) => Upload::Stored,

@@ -43,7 +43,8 @@ pub struct Options {
     pub folder: PathBuf,
     /// Added to every port in loopback mode.
     pub port_offset: u16,
-    /// The number of entries between snapshots. The log is purged too, so a lagging node needs a snapshot.
+    /// The number of Raft log entries between snapshots. Old entries are purged too, so a lagging node needs a snapshot
+    /// to catch up.
     pub snapshot_entries: Option<u64>,
     /// Puts the shared storage and the nodes' data folders on small tmpfs mounts that a test can fill. Folders that are
     /// on simulated disks stay there.
@@ -67,13 +68,13 @@ pub struct FaultCluster {
     pub recorder: Recorder,
     nodes: Vec<Mutex<Process>>,
     relays: Vec<tokio::process::Child>,
-    /// The peer relays, if [`Options::wires`] is set.
+    /// The TCP relays that can delay and corrupt traffic between nodes, if [`Options::wires`] is set.
     pub wires: Option<Wires>,
     token: String,
     binary: PathBuf,
     /// Each node's disk, if [`Options::fault_disks`] is set.
     disks: Vec<disk::FaultDisk>,
-    /// The storage's disk, if [`Options::fault_storage`] is set.
+    /// The simulated disk that holds the users' files, if [`Options::fault_storage`] is set.
     storage: Option<disk::FaultDisk>,
     /// The current node id at each position in the test network. Replacing a machine changes its id.
     ids: parking_lot::Mutex<Vec<u64>>,
@@ -135,7 +136,7 @@ impl FaultCluster {
     pub fn size(&self) -> usize {
         self.nodes.len()
     }
-    /// Returns the positions of all nodes, starting at 1.
+    /// Returns the numbers that identify the nodes in the test network, from 1 to the cluster's size.
     pub fn places(&self) -> std::ops::RangeInclusive<Place> {
         1..=self.size()
     }
@@ -174,7 +175,8 @@ impl FaultCluster {
     pub async fn stop(&self, node: Place, limit: Duration) -> Result<()> {
         self.nodes[node - 1].lock().await.stop(limit).await
     }
-    /// Waits for a clean exit that was requested by other means.
+    /// Waits at most `limit` for the node to exit cleanly. The caller must already have requested the shutdown, for
+    /// example with `cluster drain`.
     pub async fn await_end(&self, node: Place, limit: Duration) -> Result<()> {
         self.nodes[node - 1].lock().await.await_end(limit).await
     }
@@ -198,8 +200,10 @@ impl FaultCluster {
         (process.life(), process.starts)
     }
 
-    /// Returns whether the node accepts connections from other nodes. On loopback a relay accepts them even while the
-    /// node is down, so a reply from the node's admin API counts instead.
+    /// Returns whether the node accepts connections from other nodes.
+    ///
+    /// In loopback mode this queries the node's admin API instead. Peer connections then go through a TCP relay, which
+    /// accepts them even while the node is down.
     pub async fn hears_peers(&self, node: Place) -> bool {
         match &self.network {
             Network::Bridge(_) => {

@@ -46,7 +46,8 @@ impl Fleet {
         Fleet::cluster_in(machines, machines, &[]).await
     }
 
-    /// Creates `all` machines, and starts a cluster of the first `machines` with the given environment.
+    /// Sets up `all` machines, of which numbers 1 to `machines` form a running cluster. `environment` holds extra
+    /// environment variables for the nodes.
     pub async fn cluster_in(machines: usize, all: usize, environment: &[(&str, &str)]) -> Result<Fleet> {
         let mut fleet = Fleet::new(all).await?;
         environment.iter().for_each(|(name, value)| fleet.set(name, value));
@@ -138,7 +139,7 @@ impl Fleet {
         self.join_with(machine, token, &[]).await
     }
 
-    /// Like [`Fleet::join`], with extra options before the machine's own.
+    /// Like [`Fleet::join`], but passes extra `options` to `flotilla join`. They precede the machine-specific options.
     pub async fn join_with(&self, machine: usize, token: &str, options: &[&str]) -> Result<Output> {
         self.join_in(&[], machine, token, options).await
     }

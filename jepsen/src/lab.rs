@@ -39,7 +39,7 @@ impl Lab {
         Plan::new(nodes)
     }
 
-    /// Starts `nodes` nodes and waits for `ready`.
+    /// Starts a test cluster of `nodes` nodes, and waits until it is ready.
     pub async fn start(nodes: usize) -> Result<Lab> {
         Lab::plan(nodes).start().await
     }

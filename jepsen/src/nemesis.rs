@@ -89,7 +89,7 @@ pub enum Fault {
     ClockRates,
 }
 
-/// A group of faults that run one at a time. Different lanes run concurrently.
+/// A category of faults. Faults in the same category run one at a time, and different categories run concurrently.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Lane {
     Process,
@@ -121,8 +121,10 @@ impl Fault {
         }
     }
 
-    /// Returns the number of log entries between snapshots that this fault needs, or `None` for the default.
-    /// `Snapshots` needs one every few seconds, and `Behind` needs one before a lease can expire.
+    /// Returns the snapshot interval that this fault requires, in Raft log entries, or `None` for the default.
+    ///
+    /// [`Fault::Snapshots`] needs a snapshot every few seconds. [`Fault::Behind`] needs a snapshot before the isolated
+    /// node's lease can expire.
     pub fn snapshot_entries(self) -> Option<u64> {
         match self {
             Fault::Behind => Some(20),

@@ -72,7 +72,8 @@ impl Network {
         }
     }
 
-    /// Resets a node's peer connections, and its client connections unless `peers_only`. Returns the number of sockets.
+    /// Resets a node's TCP connections to its peers. Also resets its client connections, unless `peers_only` is set.
+    /// Returns the number of sockets that were reset.
     pub async fn reset(&self, node: Place, peers_only: bool) -> Result<usize> {
         match self {
             Network::Bridge(bridge) => bridge.reset(node, peers_only).await,

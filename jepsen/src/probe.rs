@@ -9,9 +9,9 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Capability {
     pub name: &'static str,
-    /// The faults or setups that it enables.
+    /// A description of the faults or test setups that this capability enables.
     pub gives: &'static str,
-    /// `Ok`, or the reason why it is missing.
+    /// `Ok` if the machine has this capability, or else the reason why it does not.
     pub found: Result<(), String>,
 }
 

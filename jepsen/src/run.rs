@@ -20,7 +20,8 @@ use crate::probe::Machine;
 use crate::stall::{Meter, STALL};
 use crate::workload::{FinalViolation, Phase, Workload, World};
 
-/// How long clients may take to finish after the stop: the longest operation timeout plus a margin.
+/// How long clients may take to finish their last operations at the end of a run. This is the longest operation timeout
+/// plus a margin.
 const LAST_OPERATIONS: Duration = Duration::from_secs(60);
 
 /// How long clients run before the first fault. No fault can explain a refused login or upload in this period, so each
@@ -73,7 +74,7 @@ pub struct RunMetadata {
 pub enum Verdict {
     Valid,
     Violated,
-    /// A check was undecided or vacuous. This fails the run, as a violation does.
+    /// A checker could not reach a decision, or the run tested too little. This fails the run, as a violation does.
     Unknown,
 }
 
@@ -87,7 +88,7 @@ impl Verdict {
             Verdict::Valid
         }
     }
-    /// 0 valid, 1 violated, 2 unknown.
+    /// Returns the process exit code for this verdict: 0 if valid, 1 if violated, and 2 if unknown.
     pub fn exit_code(self) -> i32 {
         match self {
             Verdict::Valid => 0,

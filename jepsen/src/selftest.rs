@@ -58,7 +58,7 @@ const PLANTED: [BugScenario; 12] = [
 /// The maximum median time to catch a bug.
 const WITHIN_S: f64 = 120.0;
 
-/// The results for one bug.
+/// How often and how quickly the test suite caught one deliberately planted bug.
 #[derive(Clone, Debug, Serialize)]
 pub struct Score {
     pub bug: String,
@@ -82,13 +82,15 @@ impl Score {
     }
 }
 
-/// The workload, faults and seed of a control run, which has no bug.
+/// The workload, faults and seed of a control run, which repeats a test run with the planted bug switched off.
 type Control = (&'static str, &'static str, u64);
 
-/// Runs each bug and its control under each seed, and prints the score. Returns 0 if every bug was caught and every
-/// control was valid.
+/// Runs the fault tests against each deliberately planted bug, and prints which bugs were caught.
 ///
-/// `binary` must be built with the feature `planted-bugs`. It enables only the bug that the environment names.
+/// Each seed is run both with and without the bug. Returns 0 if every bug was caught and every run without a bug was
+/// valid.
+///
+/// `binary` must be built with the feature `planted-bugs`. An environment variable then selects its one active bug.
 pub fn run(binary: &Path, out: &Path, only: &[String], seeds: u64, seconds: u64, more: &[String]) -> Result<i32> {
     ensure!(seeds > 0, "--seeds: at least one");
     let unknown = only.iter().find(|name| !PLANTED.iter().any(|planted| planted.bug == name.as_str()));
@@ -170,7 +172,8 @@ fn one(
     Ok(serde_json::from_str(&text)?)
 }
 
-/// Returns the first violation of the bug's rules, as the seconds after `began_ns` and the rule.
+/// Finds the first violation in `results` of a rule that the planted bug should break. Returns the violation's time in
+/// seconds after `began_ns`, and the rule's name.
 fn caught(planted: &BugScenario, results: &Value, began_ns: u64) -> Option<(f64, String)> {
     let violations = results["findings"].as_array().into_iter().flatten();
     let violations = violations.flat_map(|one| one["violations"].as_array().into_iter().flatten());

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::check::judge::{ALL_TAKEN, HOLDER};
 use crate::figures::{Figures, percentile};
 
-/// The settings of a soak.
+/// The settings of a soak test, which repeats fault-injection runs with new seeds for a given time.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub time: Duration,
@@ -28,8 +28,10 @@ pub struct Plan {
     pub results: Option<PathBuf>,
 }
 
-/// How often a valid soak test must freeze a node until its lease has expired and other sessions have replaced its
-/// session. Each such freeze is long, so a single run has only about four.
+/// The minimum number of long node freezes in a valid soak test.
+///
+/// A freeze counts if the node's lease expired and sessions on other nodes replaced the frozen session. That takes so
+/// long that a single run has only about four such freezes.
 const MIN_PAUSES: u64 = 50;
 
 /// The sums over all runs.
@@ -97,7 +99,8 @@ pub fn run(plan: &Plan) -> Result<i32> {
 }
 
 impl Plan {
-    /// Returns the extra fault for `seed`. It depends only on the seed, so the run can be repeated.
+    /// Returns the fault from the `in_turn` list, if any, to add to the run with this seed. The choice depends only on
+    /// the seed, so the run can be repeated.
     fn in_turn(&self, seed: u64) -> Option<&str> {
         self.in_turn.get(seed as usize % (self.in_turn.len() + 1)).map(String::as_str)
     }
@@ -232,7 +235,8 @@ fn list(lines: impl Iterator<Item = impl std::fmt::Display>) -> String {
     lines.map(|line| format!("- {line}\n")).collect()
 }
 
-/// The known limits that no run tests. `docs/limits.md` describes them for operators.
+/// The Markdown section of the summary that lists Flotilla's known limitations, which no run tests. `docs/limits.md`
+/// describes them for operators.
 const LIMITS: &str = "\n## Expected limits\n\
 - A node that is frozen on shared storage finishes, when it is thawed, the one system call that each of its threads had begun or was about to begin: a write of up to 255 KiB into a file that \
 was there already, a truncation, a rename, a new or removed folder. It may land on what others wrote meanwhile. Its client gets no answer, and nothing more follows. An upload that it was publishing appears whole, and only if \

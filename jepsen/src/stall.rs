@@ -14,7 +14,7 @@ use anyhow::{Context, Result};
 use crate::disk::Disk;
 use crate::disk::mount::mount;
 
-/// The name of stall records.
+/// The name of the history records that report a [`Stall`] of the test machine.
 pub const STALL: &str = "machine.stall";
 
 const EVERY: Duration = Duration::from_millis(20);
@@ -34,7 +34,8 @@ pub struct Stall {
 pub struct Meter {
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
-    /// The meter's FUSE disk, which is unmounted after the threads have ended.
+    /// The FUSE mount on which disk stalls are measured, if any. It is unmounted after the measuring threads have
+    /// ended.
     _ours: Option<fuser::BackgroundSession>,
 }
 

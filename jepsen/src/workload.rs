@@ -39,7 +39,7 @@ pub enum Phase {
     Over,
 }
 
-/// A violation that the final operations found after the recovery.
+/// A rule violation that a workload found in its final checks, after all faults were undone.
 #[derive(Debug)]
 pub struct FinalViolation {
     pub rule: &'static str,
@@ -63,10 +63,12 @@ pub struct World {
     pub filesystem: Option<String>,
     pub balancer: Balancer,
     phase: watch::Sender<Phase>,
-    /// The active sessions of users with a session limit. The nemesis picks its victims from them.
+    /// The active sessions of users with a session limit. The fault injector uses them to pick a node to freeze.
     pub serving: Mutex<BTreeMap<u64, ServedSession>>,
-    /// A lock that is held during each network fault. The fault that freezes a node until its session is replaced holds
-    /// it too, because the other nodes then need a quorum for longer than a lease.
+    /// A lock that is held during each network fault.
+    ///
+    /// `Nemesis::pause_holder` takes the lock too, to keep the network intact. It freezes one node until that node's
+    /// lease expires, and the other nodes need a quorum for all that time.
     pub network_fault: tokio::sync::Mutex<()>,
 }
 
@@ -118,7 +120,7 @@ impl World {
     pub async fn pause(&self, time: Duration) {
         self.wait(time, Phase::Over).await;
     }
-    /// Waits for a while, or until faults are to be undone.
+    /// Sleeps for `time`, but returns early once the run's fault-injection phase ends.
     pub async fn pause_fault(&self, time: Duration) {
         self.wait(time, Phase::CalmAfter).await;
     }
@@ -148,7 +150,8 @@ impl World {
         self.table().values().cloned().collect()
     }
 
-    /// Creates a user with the given limits. This must succeed before the faults and after the recovery.
+    /// Creates a user with the given session limit and quota. The call is expected to succeed before the first fault,
+    /// and after the cluster has recovered from the last.
     pub async fn make_user(&self, name: &str, max_sessions: u64, quota_size: u64, quota_files: u64) -> Result<()> {
         let limits = json!({"max_sessions": max_sessions, "quota_size": quota_size, "quota_files": quota_files});
         self.make(name, limits).await
@@ -220,7 +223,8 @@ impl Workload {
         }
     }
 
-    /// Runs the operations that must succeed after the recovery, and records the idle state.
+    /// Runs this workload's final operations, which must succeed once all faults are undone. Also records the idle
+    /// cluster's state for the checkers.
     pub async fn settle(self, world: &World) -> Result<()> {
         match self {
             Workload::W1 => users::settle(world).await,
@@ -234,7 +238,7 @@ impl Workload {
     }
 }
 
-/// Logs in after the recovery, retrying while the node is unavailable.
+/// Logs in once all faults are undone. Retries for up to [`AFTER_RECOVERY`] while the node is unavailable.
 pub async fn login_after_recovery(world: &World, node: Place, user: &str) -> Result<crate::client::Sftp> {
     let end = tokio::time::Instant::now() + AFTER_RECOVERY;
     loop {

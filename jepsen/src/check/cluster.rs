@@ -37,7 +37,7 @@ pub struct Exit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
     pub node: u64,
-    /// Counts the starts of this node in this run.
+    /// How many times this node's process has been started in this run.
     pub start: u64,
     pub term: u64,
     pub leader: Option<u64>,
@@ -49,16 +49,18 @@ pub struct View {
     pub asked_ns: u64,
 }
 
-/// The running maximum of a value that one node reports.
+/// The highest Raft term or applied index that one node has reported over time. It detects a value that goes backwards.
 #[derive(Default)]
 struct RunningMax {
-    /// Pairs of a reply's time and the maximum until then. Both increase.
+    /// One `(time, value)` pair for each reply that raised the maximum, in increasing order.
     steps: Vec<(u64, u64)>,
 }
 
 impl RunningMax {
-    /// Records a value that a node reported. If the value is below the maximum that the node had reported before the
-    /// time `asked`, returns that maximum.
+    /// Records `value`, which was requested from a node at time `asked` and received at time `answered`.
+    ///
+    /// If the node had reported a higher value before `asked`, the value went backwards. Returns that earlier maximum
+    /// in this case.
     fn take(&mut self, asked: u64, answered: u64, value: u64) -> Option<u64> {
         let before = self.steps.partition_point(|(at, _)| *at < asked);
         let max = before.checked_sub(1).map(|at| self.steps[at].1);
@@ -118,7 +120,7 @@ pub fn check(records: &[Record]) -> Findings {
     findings
 }
 
-/// Checks that an exit was either requested and clean, or followed a disk fault.
+/// Checks the exit of a node's process. The node must have exited cleanly on request, or after an injected disk fault.
 fn check_exit(at: u64, exit: &Exit, findings: &mut Findings) {
     let Exit { node, start, status, .. } = exit;
     match exit.excuse.as_deref() {

@@ -23,7 +23,7 @@ pub struct Subscription {
     pub name: String,
     pub after: u64,
     pub events: Vec<Event>,
-    /// The first retained event number, if the server reported a compaction.
+    /// The number of the oldest available event, if the server replied that it had already discarded earlier events.
     pub compacted_to: Option<u64>,
 }
 
@@ -75,7 +75,7 @@ pub fn check(
     check_real_time(changes, &events, findings);
 }
 
-/// Checks that the events of one log entry are adjacent.
+/// Checks that the events caused by one Raft log entry are adjacent in the event stream.
 fn check_adjacent(known: &EventsByNumber<'_>, findings: &mut Findings) {
     let events: Vec<&Event> = known.values().map(|(event, _)| *event).filter(|event| event.index != 0).collect();
     let mut highest = 0;
@@ -89,7 +89,10 @@ fn check_adjacent(known: &EventsByNumber<'_>, findings: &mut Findings) {
     }
 }
 
-/// Checks that event numbers are consecutive, from the requested start or the reported compaction up to `last`.
+/// Checks that a subscriber received consecutive event numbers up to `last`.
+///
+/// The numbers must start where the subscriber requested. If the server had already discarded those events, they must
+/// start at its oldest retained event.
 fn gapless(subscription: &Subscription, last: u64, findings: &mut Findings) {
     let mut expected = subscription.compacted_to.unwrap_or(subscription.after + 1);
     for event in &subscription.events {
@@ -110,12 +113,14 @@ fn gapless(subscription: &Subscription, last: u64, findings: &mut Findings) {
 struct ChangeCounts {
     acknowledged: usize,
     uncertain: usize,
-    /// The time of the last request.
+    /// When a client last requested a change with this event id.
     at: u64,
 }
 
-/// Checks that an acknowledged change has one event, a failed one none, and an uncertain one at most one. Every event
-/// must have a change.
+/// Checks that each requested change caused the right number of events.
+///
+/// An acknowledged change must cause exactly one event, and a failed change none. A change with an unknown outcome may
+/// cause at most one. Every event whose id satisfies `ours` must come from a requested change.
 fn check_changes(
     changes: &[Change],
     events: &BTreeMap<&str, Vec<&Event>>,

@@ -30,7 +30,8 @@ pub struct Call<Op> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
-    /// Not linearizable. The contradiction is among the calls missing from `longest`, the longest legal order found.
+    /// The calls are not linearizable. `longest` holds the call indices of the longest legal sequence found. The
+    /// contradiction is among the remaining calls.
     Not {
         longest: Vec<usize>,
     },
@@ -42,7 +43,8 @@ pub enum Verdict {
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub time: Duration,
-    /// The maximum number of memoized pairs.
+    /// The maximum number of visited search states to remember. Each is a pair of the linearized calls and the model's
+    /// state.
     pub pairs: usize,
 }
 
@@ -118,13 +120,14 @@ enum Event {
     Return,
 }
 
-/// A doubly linked list of calls and returns in time order. Linearized calls are lifted out. Slot 0 is the head.
+/// A doubly linked list of the start and return events of calls, in time order. The search unlinks a call's events when
+/// it linearizes the call. Links are vector indices, and index 0 is the head.
 struct List {
     events: Vec<Option<Event>>,
     next: Vec<usize>,
     previous: Vec<usize>,
     call_at: Vec<usize>,
-    /// The slot of each call's return, or 0 if it never returns.
+    /// For each call, the index of its return in `events`, or 0 if the call never returns.
     return_at: Vec<usize>,
 }
 

@@ -34,7 +34,7 @@ pub struct Refusal {
     pub at_ns: u64,
     /// The upload's size in the limit's unit, bytes or files.
     pub size: u64,
-    /// An upper bound on the amount that was used or reserved at any instant of the attempt.
+    /// An upper bound on the user's used and reserved quota at any instant of the refused upload.
     pub possibly_used: u64,
     /// Whether `possibly_used` includes uploads with an unknown outcome.
     pub excused: bool,
@@ -49,15 +49,16 @@ pub struct Quota {
     pub files: u64,
 }
 
-/// An upload that may have replaced a file. It gives the period in which the old and the new file may both exist, and
-/// an upper bound on the size of the smaller one.
+/// A period in which an upload and the file that it replaces may both be on the storage. `bytes` is an upper bound on
+/// the size of the smaller file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Overlap {
     pub during: std::ops::RangeInclusive<u64>,
     pub bytes: u64,
 }
 
-/// Checks `Q-bytes`: stored data never exceeds the quota. A file and its replacement count as the larger of the two.
+/// Checks the rule `Q-bytes`: a user's stored data never exceeds the quota. While an upload replaces a file, only the
+/// larger of the two files counts.
 pub fn samples(user: &str, quota: Quota, samples: &[Sample], overlaps: &[Overlap], findings: &mut Findings) {
     findings.checked += samples.len() as u64;
     findings.count("samples", samples.len() as u64);
@@ -123,7 +124,8 @@ pub fn at_rest(user: &str, quota: Quota, rest: &IdleUsage, findings: &mut Findin
     }
 }
 
-/// Checks `Q-refuse`: an upload is refused only if it may have exceeded the limit on bytes or files.
+/// Checks the rule `Q-refuse`: the server must not refuse an upload that certainly fits in the quota. `unit` states
+/// whether `limit` counts bytes or files.
 pub fn refusals(user: &str, (limit, unit): (u64, &str), refusals: &[Refusal], findings: &mut Findings) {
     findings.count("refusals", refusals.len() as u64);
     for refusal in refusals {

@@ -24,7 +24,7 @@ pub struct Revocation {
     pub disturbed: bool,
     /// The one session that is affected, or `None` for all.
     pub only: Option<u64>,
-    /// The number of sessions that may continue.
+    /// How many of the user's sessions may stay open after the revocation.
     pub keeps: u64,
     /// Whether new logins with the sessions' credential must fail.
     pub bars: bool,
@@ -56,7 +56,9 @@ pub struct LateBytes {
     pub bytes: u64,
 }
 
-/// Checks `R-bytes`: a revoked session sends nothing. Returns whether a confirmed revocation applied to the session.
+/// Checks the rule `R-bytes`: a client receives no more bytes once its session is revoked.
+///
+/// Returns `false` if there was nothing to check, because the session's node confirmed no revocation of that session.
 pub fn received(revocations: &[Revocation], one: &LateBytes, findings: &mut Findings) -> bool {
     let ends_it = |revocation: &&Revocation| {
         revocation.user == one.user && revocation.concerns(one.session) && revocation.keeps == 0

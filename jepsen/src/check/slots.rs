@@ -5,7 +5,7 @@
 
 use super::{Findings, JUDGED_AT_REST};
 
-/// A session as its client saw it, in nanoseconds since the run began.
+/// The timeline of one SFTP session, as its client saw it. Times are in nanoseconds since the run began.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     pub name: String,
@@ -13,7 +13,8 @@ pub struct Session {
     pub asked: u64,
     /// When the login succeeded, if it did.
     pub served: Option<u64>,
-    /// When the last acknowledged request was sent. A dead session never serves again, so it was alive until then.
+    /// When the client sent its last successful request. The session was alive at least until then, because a dead
+    /// session never serves again.
     pub last_asked: u64,
     /// The latest time at which the session would count against the limit, given a clean disconnect and no fault.
     pub left_by: u64,
@@ -47,14 +48,18 @@ pub struct Refusal {
     pub at_rest: bool,
 }
 
-/// Turns intervals into sorted steps of +1 and -1. At equal times, ends come first.
+/// Returns `(start, 1)` and `(end, -1)` for each interval, sorted by time. Their running sum is the number of open
+/// intervals. At equal times, ends sort before starts.
 fn sweep(intervals: impl Iterator<Item = (u64, u64)>) -> Vec<(u64, i64)> {
     let mut changes: Vec<(u64, i64)> = intervals.flat_map(|(from, to)| [(from, 1), (to, -1)]).collect();
     changes.sort_unstable();
     changes
 }
 
-/// Checks `S-safe`: sessions that certainly work never exceed the highest limit that may have been in force.
+/// Checks the rule `S-safe`: a user never has more concurrent sessions than the limit allows.
+///
+/// A session counts only while it certainly worked. While the limit is being changed, the highest possible value
+/// applies.
 pub fn safe(user: &str, sessions: &[Session], limits: &[Limit], findings: &mut Findings) {
     findings.checked += sessions.len() as u64;
     let mut now = 0;

@@ -1,4 +1,5 @@
-//! Checks W1: each user record, with its logins, is a linearizable register with revisions.
+//! Checks that the changes, reads and logins of the users workload (W1) are linearizable. Each user record is modelled
+//! as a register with a revision number.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -70,7 +71,8 @@ pub enum UserReply {
     Denied,
 }
 
-/// The state of an existing user. `revision` is `None` if the last change lost its reply and was never read.
+/// The modelled state of an existing user. `revision` is `None` if no client learned it, either from the reply to the
+/// last change or from a later read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RegisterState {
     value: u64,
@@ -81,8 +83,10 @@ pub struct RegisterState {
 /// A request with its reply, if that is known.
 pub type Step = (UserOp, Option<UserReply>);
 
-/// The sequential model of one user record, for the linearizability checks. If a change got no reply, the model takes
-/// its revision from a later read of the written value.
+/// The sequential model of one user record, for the linearizability checks.
+///
+/// A change that got no reply has an unknown revision number. The model learns that number from a later read that
+/// returned the change's value.
 #[derive(Default)]
 pub struct Users {
     revisions: HashMap<u64, u64>,
@@ -147,13 +151,16 @@ impl Users {
     }
 }
 
-/// Returns whether the expected revision matches. An unknown revision never does, because no client has seen it.
+/// Returns whether the user record has the revision `expect`, if the request requires a revision. A record with an
+/// unknown revision never matches, because no client has seen that revision.
 fn fits(now: &RegisterState, expect: Option<u64>) -> bool {
     expect.is_none_or(|expect| now.revision == Some(expect))
 }
 
-/// Returns the unchanged state if an update or delete may have had no effect, because it was rightly refused or got no
-/// reply. Returns `None` otherwise.
+/// Models an update or delete that has no effect. Returns `state` if the request got no reply, or if `state` justifies
+/// the refusal in `reply`. Returns `None` otherwise.
+///
+/// `expect` is the revision that the request required.
 fn unchanged(
     state: &Option<RegisterState>,
     expect: Option<u64>,
@@ -220,8 +227,8 @@ pub fn check(operations: &[Operation], budget: Budget) -> Findings {
     findings
 }
 
-/// Finds the changes that certainly failed. Maps the value that each tried to write to the change's index in the
-/// history.
+/// Returns the values that certainly failed to be written to a user record. Each value maps to the history index of the
+/// failed request.
 fn failed_values(operations: &[Operation]) -> BTreeMap<u64, u64> {
     let failed =
         operations.iter().filter(|operation| operation.outcome == Kind::Fail && operation.f.starts_with("W1."));
@@ -233,7 +240,8 @@ fn failed_values(operations: &[Operation]) -> BTreeMap<u64, u64> {
         .collect()
 }
 
-/// Checks that the value of a failed change is never read or accepted at a login.
+/// Checks that failed changes to a user had no effect. No read may return their values, and no login may succeed with
+/// their passwords.
 fn aborted(user: &str, calls: &[TimedStep], failed: &BTreeMap<u64, u64>, findings: &mut Findings) {
     for call in calls {
         let seen = match &call.step {

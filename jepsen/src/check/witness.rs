@@ -12,7 +12,7 @@ use super::{Findings, Violation};
 #[derive(Clone, Debug)]
 pub struct IndexedCall<Op> {
     pub op: Op,
-    /// The index of the entry that made the change, or of the state that was read.
+    /// The Raft log index at which a change was applied, or at which a read saw the state.
     pub at: u64,
     pub writes: bool,
     pub invoked: u64,
@@ -21,7 +21,8 @@ pub struct IndexedCall<Op> {
     pub returned: u64,
 }
 
-/// The maximum number of changes to one key in one log entry. Their order is unknown, so all orders are tried.
+/// The maximum number of changes to one key that the checker can handle in one Raft log entry. The order within an
+/// entry is unknown, so the checker tries every permutation.
 const MAX_CHANGES_PER_ENTRY: usize = 6;
 
 /// Checks that the calls on one key are linearizable in the order of their log indices. `key` and `show` are used to
@@ -61,7 +62,8 @@ pub fn check<M: Model>(
     }
 }
 
-/// Collects the states that result from each legal order of `group`.
+/// Applies the calls in `group` to `state` in every order that the model allows, and adds the resulting states to
+/// `found`.
 fn every_order<M: Model>(model: &M, state: &M::State, group: &[&IndexedCall<M::Op>], found: &mut HashSet<M::State>) {
     if group.is_empty() {
         found.insert(state.clone());

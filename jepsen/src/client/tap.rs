@@ -31,7 +31,7 @@ struct Shared {
     stream: TcpStream,
     closed: Mutex<ValveState>,
     received: AtomicU64,
-    /// Set when the connection ends. The inner `None` means a clean end.
+    /// How the connection ended: `None` while it is open, `Some(None)` after a clean close, and otherwise the error.
     ended: watch::Sender<Option<Option<io::ErrorKind>>>,
 }
 

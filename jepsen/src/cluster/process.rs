@@ -111,7 +111,7 @@ impl Process {
         Ok(())
     }
 
-    /// Returns the state of the process, and records an exit when it first sees one.
+    /// Returns the state of the process. The first call after the process has exited records the exit in the history.
     pub fn life(&mut self) -> ProcessState {
         let Some(child) = &mut self.child else { return ProcessState::Down };
         match child.status() {

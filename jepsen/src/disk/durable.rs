@@ -36,12 +36,13 @@ pub(super) struct Inner {
 }
 
 impl Change {
-    /// Returns whether the change links `ino`. Such an inode must be retained, because a power cut may restore it.
+    /// Returns whether this change creates a directory entry for `ino`. The inode must then not be freed, because a
+    /// power cut may bring that entry back.
     pub(super) fn names(&self, ino: Ino) -> bool {
         matches!(self, Change::Put { ino: put, .. } if *put == ino)
     }
 
-    /// Returns the names that the change adds or removes, each with its folder.
+    /// Returns the directory entries that this change adds or removes, as pairs of folder inode and file name.
     fn places(&self) -> Vec<(Ino, &OsStr)> {
         match self {
             Change::Put { folder, name, .. } | Change::Take { folder, name } => vec![(*folder, name)],
@@ -72,7 +73,8 @@ impl Change {
     }
 }
 
-/// A set of folders to which a change applies, either the visible or the durable ones.
+/// A set of folders to which a [`Change`] can be applied. The disk has two such sets: the folders that readers see now,
+/// and the folders that would survive a power cut.
 trait Folders {
     fn entries(&mut self, folder: Ino) -> Option<&mut Entries>;
 }
@@ -125,7 +127,7 @@ impl Inner {
         }
     }
 
-    /// Makes a change visible and appends it to the journal.
+    /// Applies a change to the folder entries that readers see, and appends it to the journal of unsynced changes.
     pub(super) fn change(&mut self, change: Change) -> DiskResult<()> {
         match &change {
             Change::Put { ino, .. } => *self.links.entry(*ino).or_default() += 1,

@@ -116,7 +116,7 @@ impl FuseDisk {
     }
 }
 
-/// Returns the attributes of a negative entry, which has inode 0.
+/// Returns dummy attributes with inode 0. In a FUSE lookup reply, they let the kernel cache that a name does not exist.
 fn nothing() -> FileAttr {
     let never = SystemTime::UNIX_EPOCH;
     FileAttr {

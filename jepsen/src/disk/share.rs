@@ -26,7 +26,7 @@ pub struct Client {
     pub hides_links: bool,
 }
 
-/// The link between a client and the disk.
+/// The simulated network connection between one mount and the shared disk. It can hang or lose replies.
 #[derive(Default)]
 pub(super) struct ShareLink {
     /// The time until which requests hang.
@@ -63,7 +63,7 @@ pub struct ShareMount {
 }
 
 impl ShareMount {
-    /// Makes the folder and mounts there. Needs the right to mount FUSE file systems.
+    /// Creates the folder `path` and mounts `disk` on it. Needs the right to mount FUSE file systems.
     pub fn at(path: &Path, disk: &Arc<Disk>, client: Client) -> io::Result<ShareMount> {
         std::fs::create_dir_all(path)?;
         let line = Arc::default();

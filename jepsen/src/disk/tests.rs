@@ -91,7 +91,8 @@ fn a_failed_sync_takes_for_written_what_it_has_lost() {
     assert_eq!(found(&disk, "a"), Some(b"old".to_vec()));
 }
 
-/// A rename is atomic: it neither loses nor duplicates a file.
+/// A power cut follows an unsynced rename and removal. The rename must survive either fully or not at all, so that it
+/// neither loses nor duplicates a file.
 #[test]
 fn names_change_in_order() {
     for seed in 0..100 {
@@ -200,7 +201,7 @@ fn names_of_a_file_are_counted_also_after_a_cut() {
     assert_eq!(left, BTreeSet::from([1, 2]));
 }
 
-/// Uses the disk through the kernel, if the machine can mount it.
+/// Ordinary file operations work on a FUSE mount of the simulated disk. Skipped if the machine cannot mount FUSE.
 #[test]
 fn programs_see_an_ordinary_folder() {
     let folder = tempfile::tempdir().unwrap();

@@ -15,9 +15,9 @@ pub struct Operation {
     pub f: String,
     pub process: u64,
     pub asked: Value,
-    /// Nanoseconds since the run began.
+    /// When the client sent the request, in nanoseconds since the run began.
     pub invoked: u64,
-    /// `Kind::Info` for an operation that was never answered.
+    /// How the operation ended. An operation that was never answered has `Kind::Info`, which means "unknown".
     pub outcome: Kind,
     /// The time of the reply, or `u64::MAX` if the outcome is unknown and the operation may still take effect.
     pub returned: u64,

@@ -36,7 +36,8 @@ impl Plan {
         self
     }
 
-    /// Uses ports that are already claimed, and adds the settings that refer to them.
+    /// Makes the cluster use ports that the caller has already reserved. Also adds `settings`, which are pairs of a
+    /// node number and TOML that may refer to those ports.
     pub(super) fn on(mut self, ports: Ports, settings: Vec<(usize, String)>) -> Plan {
         self.ports = Some(ports);
         self.settings.extend(settings);
@@ -49,7 +50,7 @@ impl Plan {
         self
     }
 
-    /// Starts the nodes and waits for `ready`.
+    /// Starts the test cluster with `flotilla dev`, and waits until that command prints `ready`.
     pub async fn start(self) -> Result<Lab> {
         let mut site = Site::claim(self.ports)?;
         let mut mounts = Vec::new();

@@ -74,7 +74,7 @@ impl Process {
         until(PROCESS_TIMEOUT, "the process is gone", async || Ok(self.is_gone())).await
     }
 
-    /// Waits for `/livez`.
+    /// Waits until the node answers `GET /livez` with status 200. Fails if the process exits first.
     pub async fn answers(&mut self, admin_port: u16) -> Result<()> {
         until(PROCESS_TIMEOUT, "the node answers", async || match self.status() {
             Some(status) => bail!("it ended with {status}"),

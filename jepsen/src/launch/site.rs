@@ -32,8 +32,10 @@ impl Site {
         Ok(Site { meter: Some(meter), longest_stall, is_kept: false, folder, ports })
     }
 
-    /// Keeps the test's folder on drop, for debugging. A panic does that too, but if a cluster fails to start, this
-    /// value is dropped before the test panics.
+    /// Prevents the test's folder from being deleted on drop, so that it can be inspected.
+    ///
+    /// Call this if the cluster fails to start. A drop during a panic keeps the folder anyway, but a failed start drops
+    /// the `Site` before the test panics.
     pub fn keep(&mut self) {
         self.is_kept = true;
     }

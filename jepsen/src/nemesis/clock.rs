@@ -45,8 +45,10 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "jumps_ms": jumps_ms, "process_saw_it": process_saw_it})))
     }
 
-    /// Runs a follower's clocks at half speed, which would double its lease if it did not notice. Then gives every node
-    /// a new rate, which stays until the next call.
+    /// Runs a follower's clocks at half speed, to test that the follower detects this. Its lease would otherwise last
+    /// twice as long.
+    ///
+    /// Then gives every node a small random clock drift, which stays until the next call.
     pub(super) async fn clock_rates(&mut self) -> Result<Option<Value>> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         if fleet.until_ready(NOTICED_WITHIN).await.is_err() {

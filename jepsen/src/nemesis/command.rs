@@ -19,7 +19,8 @@ const LEASE_RUNS: &str = "until its lease is over";
 const COMMAND_WITHIN: Duration = Duration::from_secs(45);
 
 impl Nemesis {
-    /// Transfers leadership to a random or the most up-to-date node. A refused transfer does not count as a fault.
+    /// Transfers Raft leadership, either to a random node or to the most up-to-date node. Returns `None` if the command
+    /// fails, because no fault was then injected.
     pub(super) async fn transfer(&mut self) -> Result<Option<Value>> {
         let (asked, to) = (self.any_node(), self.any_node());
         let id = self.world.fleet.id_of(to).to_string();
@@ -87,8 +88,10 @@ impl Nemesis {
         Ok(what)
     }
 
-    /// Removes a node from the cluster and kills it. If it is running, it first stays alive briefly, to test that it
-    /// serves nothing. The result gives that period as `removed_ns` and `killed_ns`.
+    /// Removes a node from the cluster and kills its process.
+    ///
+    /// A running node is left alive briefly after its removal, to test that it serves no requests. The returned JSON
+    /// gives that period as `removed_ns` and `killed_ns`.
     async fn remove_machine(&mut self, node: Place) -> Result<Value> {
         let fleet = std::sync::Arc::clone(&self.world.fleet);
         let old = fleet.id_of(node);

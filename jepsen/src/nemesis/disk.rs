@@ -13,11 +13,13 @@ use crate::net::Place;
 
 /// How long to wait for an injected sync failure. A busy node syncs several times a second.
 const FAILS_WITHIN: Duration = Duration::from_secs(20);
-/// The events that a node logs when it survives a failed sync by abandoning the file. It then receives the snapshot
-/// again, or moves its Raft log again, into a new file.
+/// The events that a node logs when it abandons a file after a failed sync, instead of exiting.
+///
+/// The file is either an incoming snapshot or a new copy of the Raft log. The node later retries with a new file.
 const ABANDONED_FILE_EVENTS: [&str; 2] = ["snapshot_not_received", "log_move_failed"];
 
-/// How long a node may still exit after its full disk was emptied.
+/// The grace period after a full disk is emptied. If the node exits within this period, the exit is still attributed to
+/// the full disk.
 const ENDS_AFTER: Duration = Duration::from_secs(10);
 
 impl Nemesis {
@@ -62,9 +64,11 @@ impl Nemesis {
         Ok(Some(json!({"lost_pages": lost.pages, "lost_names": lost.names})))
     }
 
-    /// Fails one sync. The disk's content is then unknown, so the node must exit and recover from its peers.
+    /// Makes one sync fail on a random node's disk. The disk's content is then unknown, so the node must exit and
+    /// recover from its peers.
     ///
-    /// It may continue only if the Raft log does not need the file, and the node logs that it abandoned it.
+    /// The node may keep running only if the Raft log does not need the affected file. The node must then log that it
+    /// abandoned the file.
     pub(super) async fn sync_error(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         let node = self.any_node();
@@ -106,10 +110,10 @@ impl Nemesis {
         Ok(Some(json!({"node": node, "by_ms": by.as_millis() as u64, "ms": time.as_millis() as u64})))
     }
 
-    /// Fills a data folder or the storage for a while.
+    /// Temporarily fills either one node's data disk or the storage that holds the users' files.
     ///
-    /// A node with a full disk exits with a reason, and resumes when restarted with free space. Uploads to a full
-    /// storage fail without leftovers.
+    /// A node with a full disk should exit with an error message, and work again when restarted with free space. An
+    /// upload to a full storage should fail and leave no file behind.
     pub(super) async fn disk_full(&mut self) -> Result<Option<Value>> {
         let fleet = Arc::clone(&self.world.fleet);
         let node = self.any_node();

@@ -1,4 +1,5 @@
-//! Flips bits in the files of a stopped node. It must then refuse to start, be refused by its peers, or be unharmed.
+//! A fault that flips bits in the files of a stopped node. When restarted, the node must refuse to run, be rejected by
+//! its peers, or work correctly.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -48,9 +49,10 @@ impl Nemesis {
     }
 }
 
-/// Flips one to four bits in one file, usually the largest, which is the log.
+/// Flips one to four bits in one file under `data`, and returns a description of each flip.
 ///
-/// Only non-zero bytes are chosen, because the log file is preallocated with zeros.
+/// It usually picks the largest file, which holds the Raft log. Only non-zero bytes are changed, because that file is
+/// preallocated with zeros.
 fn flip(data: &Path, random: &mut StdRng) -> Result<Vec<String>> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
@@ -69,7 +71,8 @@ fn flip(data: &Path, random: &mut StdRng) -> Result<Vec<String>> {
     Ok(flipped)
 }
 
-/// Collects the files with non-zero content. Skips keys and certificates, which are the operator's responsibility.
+/// Collects the files under `folder` in which bits may be flipped. Skips files that are empty or all zeros. Also skips
+/// keys and certificates, which are the operator's responsibility.
 fn collect(folder: &Path, files: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder)? {
         let entry = entry?;

@@ -12,13 +12,16 @@ use crate::admin::AdminRequest;
 use crate::net::wire::Quality;
 use crate::net::{Cut, Place, Plane, both};
 
-/// The lag in entries at which a node needs a snapshot. It exceeds the number retained for followers.
+/// How many Raft log entries a follower must miss to need a snapshot. This is more than the leader retains for lagging
+/// followers.
 const MIN_LAG_ENTRIES: u64 = 60;
-/// The minimum time to isolate a follower so that it needs a snapshot. The leader retains the entries that it sent for
-/// two seconds, while it waits for a reply.
+/// The minimum time to isolate a follower so that it needs a snapshot. The leader waits two seconds for the follower's
+/// reply, and does not purge the unacknowledged Raft log entries until then.
 const MIN_ISOLATION: Duration = Duration::from_millis(2_400);
-/// The maximum time to isolate a follower so that it still gets a snapshot before its lease expires. A quarter of the
-/// lease may already have passed at the start.
+/// The maximum time for which a follower is isolated to make it need a snapshot.
+///
+/// The follower must receive the snapshot before its lease expires. A quarter of the lease may already have passed when
+/// the isolation begins.
 const MAX_ISOLATION: Duration = Duration::from_millis(3_200);
 /// The user that is updated repeatedly to grow the Raft log while a follower is isolated.
 const FILLER_USER: &str = "fills-the-log";

@@ -13,8 +13,8 @@ use crate::workload::ServedSession;
 /// How long after a node's last lease renewal the leader may expire the lease: the 6 s lease, plus 2 % for clock drift,
 /// plus a margin of 500 ms.
 const EXPIRY: Duration = Duration::from_millis(6_620);
-/// How long a node stays frozen after other sessions have replaced its session. This gives its client time to send a
-/// request while the other sessions are working.
+/// How long a node stays frozen after sessions on other nodes have replaced the frozen session. The old session's
+/// client needs this time to send a request while the new sessions are active.
 const OVERLAP: Duration = Duration::from_millis(350);
 /// The longest time for which a node is frozen, which is three times the duration of a lease.
 const MAX_PAUSE: Duration = Duration::from_secs(18);

@@ -20,7 +20,7 @@ const CONNECT: Duration = Duration::from_secs(1);
 /// A running balancer. Dropping it aborts its tasks.
 pub struct Balancer {
     address: SocketAddr,
-    /// The address for each node, starting with node 1.
+    /// The balancer's listening addresses that each forward to a single node, starting with node 1.
     toward: Vec<SocketAddr>,
     tasks: JoinSet<()>,
 }

@@ -15,7 +15,7 @@ use super::{Cuts, Place, Plane};
 /// The environment variable which shows that this program has already restarted itself in private namespaces.
 const INSIDE: &str = "FLOTILLA_JEPSEN_INSIDE";
 
-/// The bridge, its rules and the nodes' namespaces.
+/// A test network made of a Linux bridge, its nftables rules and one network namespace per node.
 pub struct Bridge {
     nodes: usize,
 }

@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 /// The maximum number of concurrent connections.
 const CONNECTIONS: usize = 512;
 
-/// Listens until the process ends.
+/// Accepts TCP connections on `listen` and forwards them to `to`, until the process ends.
 pub async fn run(listen: SocketAddr, to: SocketAddr) -> Result<()> {
     let listener = TcpListener::bind(listen).await.with_context(|| format!("relay on {listen}"))?;
     let places = std::sync::Arc::new(tokio::sync::Semaphore::new(CONNECTIONS));

@@ -88,7 +88,7 @@ async fn relay(from: TcpStream, to: SocketAddr, there: Cut, back: Cut, mut cuts:
     tokio::join!(pump(from_reads, to_writes, there, cuts.clone()), pump(to_reads, from_writes, back, cuts));
 }
 
-/// Waits while a direction is cut.
+/// Waits until no network partition blocks traffic in `direction`.
 async fn passes(cuts: &mut Watch, direction: Cut) -> Result<(), watch::error::RecvError> {
     cuts.wait_for(|cuts| !cuts.contains(&direction)).await.map(drop)
 }

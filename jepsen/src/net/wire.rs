@@ -29,7 +29,8 @@ const MAX_CHUNKS_IN_FLIGHT: usize = 512;
 const CONNECTIONS: usize = 512;
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// The delay and corruption on a node's outgoing peer connections, in both directions.
+/// The delay and corruption to inject into the connections that a node opens to its peers. Both sent and received data
+/// are affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quality {
     /// The minimum delay. A random time of up to `jitter_ms` is added.
@@ -75,7 +76,7 @@ impl Wires {
         Ok(Wires { nodes: (1..=nodes).map(lay).collect::<Result<_>>()? })
     }
 
-    /// Sets the quality of a node's links.
+    /// Sets the delay and corruption for the connections that `node` opens to its peers.
     pub async fn set(&self, node: Place, quality: Quality) -> Result<()> {
         let mut line = serde_json::to_vec(&quality)?;
         line.push(b'\n');
@@ -84,7 +85,8 @@ impl Wires {
     }
 }
 
-/// Runs the relays to `nodes`. Reads one [`Quality`] per line of stdin, and returns when stdin closes.
+/// Runs one TCP relay to the peer port of each node in `nodes`, until stdin closes. Each line of stdin is a [`Quality`]
+/// in JSON, which sets the delay and corruption to inject.
 pub async fn run(nodes: &[Place]) -> Result<()> {
     let quality = watch::Sender::new(Quality::default());
     let mut doors = tokio::task::JoinSet::new();
@@ -100,7 +102,8 @@ pub async fn run(nodes: &[Place]) -> Result<()> {
     Ok(())
 }
 
-/// Relays connections for as long as it is not dropped.
+/// Forwards connections from `listener` to `to`, with the delay and corruption that `quality` sets. Runs until the
+/// future is dropped.
 pub async fn serve(listener: TcpListener, to: SocketAddr, quality: watch::Receiver<Quality>) {
     let places = Arc::new(Semaphore::new(CONNECTIONS));
     let mut open = tokio::task::JoinSet::new();

@@ -24,7 +24,7 @@ const MAX_RETRIES: usize = 40;
 /// How long subscribers wait for the final event after the run has stopped. This includes any time that the cluster
 /// needs to recover.
 const END_WITHIN: Duration = Duration::from_secs(58);
-/// The folder whose creation is the last event that all subscribers must see.
+/// The name of a folder that the workload creates last. Every subscriber must receive the event for that creation.
 const END: &str = "w6-end";
 
 pub async fn run(world: Arc<World>) {
@@ -46,7 +46,7 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(tasks).await;
 }
 
-/// Pages through the retained events of each node.
+/// Fetches all retained events from each node, page by page, and records them in the history.
 pub async fn settle(world: &World) -> Result<()> {
     for node in world.fleet.places() {
         let name = format!("pages of node {node}");
@@ -124,7 +124,7 @@ async fn follow(world: &World, number: u64) {
     }
 }
 
-/// Makes the final change, retrying until it succeeds.
+/// Creates the folder [`END`], whose event marks the end of the workload for subscribers. Retries until it succeeds.
 async fn last_change(world: &World) {
     let mut writer = Writer::new(world, 6_400);
     while !writer.change(1, Change::Create(END.to_owned()), MAX_RETRIES).await {

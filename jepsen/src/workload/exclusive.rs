@@ -22,9 +22,10 @@ use crate::content::{content, recognise};
 const USER: &str = "w5";
 const CLIENTS: u64 = 3;
 const NAMES: u64 = 3;
-/// The timeout of a login, which may wait up to 8 s for a dead session's slot.
+/// The timeout of a login. The server may wait up to 8 s for a dead session to stop counting against the user's limit.
 const LOGIN: Duration = Duration::from_secs(12);
-/// The timeout of a request. It outlasts any pause, so that an upload is still pending when its node thaws.
+/// The timeout of an SFTP request. It is longer than any node freeze, so that an upload is still pending when its node
+/// resumes.
 const STEP: Duration = Duration::from_secs(30);
 
 pub async fn prepare(world: &World) -> Result<()> {
@@ -122,7 +123,7 @@ async fn read(world: &World, process: u64, session: &Sftp, node: usize, path: &s
     }
 }
 
-/// Reads all files through every node after the recovery, and uploads once more.
+/// Reads the workload's files and makes one last upload through each node, once all faults are undone.
 pub async fn settle(world: &World) -> Result<()> {
     for node in world.fleet.places() {
         let session = super::login_after_recovery(world, node, USER).await?;

@@ -32,7 +32,7 @@ const USERS: [(&str, Quota); 3] = [
     (shared::USER, Quota { bytes: 4 * MIB, files: 0 }),
 ];
 const CLIENTS: u64 = 3;
-/// The maximum number of private files per client.
+/// The maximum number of files that a client keeps for its own exclusive use.
 const MAX_PRIVATE_FILES: usize = 2;
 /// The folder for files that only one client uses. Other operations rarely sync this folder, so a power cut can reveal
 /// that the server did not sync a removal.
@@ -41,14 +41,17 @@ const PRIVATE_FOLDER: &str = "/apart";
 const NAMES: u64 = 8;
 const STEP: Duration = Duration::from_secs(20);
 const LOGIN: Duration = Duration::from_secs(10);
-/// The size of an upload that is left open, so that the user's folder for temporary files can be found by searching for
-/// that size. All users do this concurrently, so each further user adds one byte.
+/// The base size of a probe upload, which locates a user's folder for temporary files.
+///
+/// The test harness leaves the upload open, and searches the storage for a file of that size. All users are probed
+/// concurrently, so each user's index is added to make the size unique.
 const PROBE: usize = 54_321;
 fn probe_size(user: &str) -> Option<usize> {
     Some(PROBE + USERS.iter().position(|(name, _)| *name == user)?)
 }
 
-/// An upper bound on the size of the upload that locates a user's folder for temporary files.
+/// An upper bound on the size of a probe upload. The test harness starts such an upload, and searches the storage for
+/// it to find a user's folder for temporary files.
 pub const MAX_PROBE_BYTES: u64 = (PROBE + USERS.len()) as u64;
 /// How long clients run without faults at the very end, to provoke quota errors that can be checked.
 const CALM: Duration = Duration::from_secs(5);
@@ -100,7 +103,7 @@ struct Client<'a> {
     /// The files that only this client uses. Each has its original name and its possible current names, of which there
     /// are several after an unanswered rename.
     own: Vec<(String, Vec<String>)>,
-    /// The original and final names of the private file that was removed last.
+    /// The original and final names of the file from `own` that this client removed most recently.
     gone: Option<(String, String)>,
 }
 
@@ -154,7 +157,8 @@ impl<'a> Client<'a> {
         ended
     }
 
-    /// Creates, renames or removes a private file. The history uses its original name, which is unique.
+    /// Creates, renames or removes a file that only this client uses. Even after a rename, the history identifies the
+    /// file by its first name, which is unique.
     async fn move_own(&mut self, session: &Sftp) -> ChangeOutcome {
         if self.own.is_empty() || (self.own.len() < MAX_PRIVATE_FILES && self.random.random_ratio(1, 3)) {
             self.next_content += 1;
@@ -327,7 +331,7 @@ async fn find_account_at(world: &World, user: &'static str, node: SocketAddr) ->
     account
 }
 
-/// Returns the user's counted bytes and files, from the first node that replies.
+/// Returns the user's quota usage as `(bytes, files)`, according to the first node that replies.
 async fn used(world: &World, user: &str) -> Result<(u64, u64)> {
     let path = format!("/api/v2/users/{user}");
     for node in world.fleet.places() {
@@ -386,8 +390,9 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
     refuse_in_calm(world, user).await
 }
 
-/// Deletes the user's files and runs the clients again without faults. No quota is reserved for dead nodes by now, so
-/// every quota error must be explained by the clients' own uploads.
+/// Deletes the user's files, and runs the upload clients again without faults to detect needless quota errors.
+///
+/// Dead nodes no longer hold reserved quota at this point. So the clients' own uploads must explain every quota error.
 async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
     let session = super::login_after_recovery(world, 1, user).await?;

@@ -125,7 +125,7 @@ async fn one_client(world: &World, client: u64) {
     }
 }
 
-/// Checks that all nodes confirm each kind of revocation after the recovery.
+/// Performs each kind of revocation once all faults are undone, and checks that every node confirms it.
 pub async fn settle(world: &World) -> Result<()> {
     for (how, node) in ways(world).into_iter().zip(world.fleet.places().cycle()) {
         let user = format!("w3-final-{how:?}").to_lowercase();
@@ -162,7 +162,8 @@ impl Credentials {
     }
 }
 
-/// Creates a user, opens sessions, and revokes access after `time`. Returns the nodes that did not confirm.
+/// Creates a user, opens sessions, and revokes access after `time`. Returns the ids of the nodes that did not confirm
+/// the revocation.
 async fn one_user(world: &World, user: &str, node: usize, how: RevocationKind, time: Duration) -> Result<Vec<u64>> {
     let credentials = Credentials::of(user, how);
     world.make(user, json!({"public_keys": credentials.public_keys()?})).await?;
@@ -244,7 +245,10 @@ async fn ask(
     sftp.leave().await;
 }
 
-/// Ends one connection. It is found by its client address, so it must not pass through a relay.
+/// Ends the connection `victim` through the admin API. Returns the nodes that did not confirm this.
+///
+/// The connection is looked up by its client address, so it must not pass through a relay, which would hide that
+/// address.
 async fn kick(world: &World, user: &str, node: usize, victim: Option<(u64, SocketAddr)>) -> Result<Vec<u64>> {
     let (process, address) = victim.context("nobody could log in")?;
     let listed = world.fleet.admin(node).get("/api/v2/connections", REVOKE).await;

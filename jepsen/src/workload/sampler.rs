@@ -25,13 +25,16 @@ pub type Walk = BTreeMap<u64, SampledFile>;
 pub struct Account {
     pub root: PathBuf,
     pub staging: PathBuf,
-    /// Whether files in the staging folder never shrink. Deleted and replaced files are moved there too, so this is
-    /// false if a client may truncate one through a handle that is still open.
+    /// Whether the temporary files in `staging` never shrink.
+    ///
+    /// The server also moves deleted and replaced files into that folder. So this is false if a client may truncate
+    /// such a file through a handle that is still open.
     pub staged_grow: bool,
 }
 
 impl Account {
-    /// Finds the staging folder that holds an open upload with the unique `size`.
+    /// Finds a user's folder for temporary files, by searching `storage` for an unfinished upload of exactly `size`
+    /// bytes. That size must be unique. `root` is the user's home.
     pub fn find(storage: &Path, root: PathBuf, size: u64) -> Option<Account> {
         let accounts = std::fs::read_dir(storage.join(".flotilla")).ok()?;
         accounts.flatten().map(|entry| entry.path()).find_map(|staging| {
@@ -42,20 +45,23 @@ impl Account {
         })
     }
 
-    /// Walks twice and returns a lower bound on the data stored between the walks.
+    /// Lists the user's files twice, and returns a lower bound on the data stored between the two listings.
     ///
-    /// A file that only grows counts with its earlier size. Any other file's size counts only if it did not change.
+    /// A file that only grows counts with its earlier size. Any other file's size counts only if the file did not
+    /// change.
     pub fn sample(&self, now_ns: impl Fn() -> u64) -> Sample {
         let first = self.walk();
         self.since(&first, now_ns())
     }
 
-    /// Walks again and returns a lower bound on the data stored at `at_ns`, which must be after `first`.
+    /// Lists the user's files, and compares them with the earlier listing `first`. Returns a lower bound on the data
+    /// stored at the time `at_ns`, which must lie between the two listings.
     pub fn since(&self, first: &Walk, at_ns: u64) -> Sample {
         Account::both(first, &self.walk(), at_ns)
     }
 
-    /// Sums the files that appear in both walks.
+    /// Returns the number and total size of the files that both directory walks found. These files certainly existed
+    /// between the two walks.
     pub fn both(first: &Walk, second: &Walk, at_ns: u64) -> Sample {
         let mut sample = Sample { at_ns, ..Sample::default() };
         for (inode, before) in first {

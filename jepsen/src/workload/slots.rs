@@ -13,20 +13,22 @@ use super::ssh::{self, ConnectFailure};
 use super::{FinalViolation, ServedSession, World};
 use crate::client::Sftp;
 
-/// The session limits. Each has its own user, with at least two more clients than slots.
+/// The session limits under test. The workload creates one user per limit, and runs at least `limit + 2` clients for
+/// that user.
 const LIMITS: [u64; 3] = [1, 2, 5];
 /// The minimum number of clients per user, so that some are free while others wait for a frozen node.
 const MIN_CLIENTS: u64 = 5;
-/// The timeout of a login, which may wait 8 s for a dead session's slot and 5 s for an election.
+/// The timeout of a login. The server may wait 8 s for a dead session to stop counting against the user's limit, and 5
+/// s for an election.
 const LOGIN: Duration = Duration::from_secs(16);
 /// The timeout of an SFTP request. It is longer than any node freeze, because the test needs the request to be still
 /// waiting in the node's socket when the node resumes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
-/// The maximum number of requests in flight per session. Pipelining keeps requests arriving at a frozen node until the
-/// pause ends, even after another session has taken the slot.
+/// The maximum number of requests in flight per session. It lets a client keep sending to a frozen node for the whole
+/// freeze, even after a session on another node has replaced the client's session.
 const MAX_IN_FLIGHT: usize = 72;
-/// Until this many requests are unanswered, a session sends one every 40 ms. It then slows to one every 300 ms, so that
-/// it can keep sending through the longest node freeze.
+/// The number of unanswered requests at which a session slows from one request every 40 ms to one every 300 ms. The
+/// slower rate lets the session keep sending through the longest node freeze.
 const QUICK: usize = 8;
 const SLOW: Duration = Duration::from_millis(300);
 
@@ -116,8 +118,10 @@ async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp,
     }
 }
 
-/// Sends a request every 40 ms, with up to `MAX_IN_FLIGHT` in flight, and waits for the replies. Returns `false` if one
-/// fails, which ends the session.
+/// Keeps a session busy for `time` with pipelined SFTP requests, and waits for their replies.
+///
+/// It sends at most one request every 40 ms, with up to `MAX_IN_FLIGHT` unanswered. Returns `false` if a request fails,
+/// which ends the session.
 async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &Sftp, time: Duration) -> bool {
     let (over, _) = watch::channel(false);
     let mut idle: Vec<u64> = (0..MAX_IN_FLIGHT).map(|_| world.recorder.process()).collect();
@@ -164,7 +168,8 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
     }
 }
 
-/// Like [`acquire`], but retries while the cluster is unavailable after the recovery.
+/// Like [`acquire`], but retries for a limited time while the cluster is unavailable. Also returns the process number
+/// under which the history records the last attempt.
 async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<Sftp, ConnectFailure>) {
     let end = tokio::time::Instant::now() + super::AFTER_RECOVERY;
     loop {

@@ -79,9 +79,9 @@ fn classify_login(login: Login, limit: Duration) -> Result<Sftp, ConnectFailure>
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeOutcome {
     Done,
-    /// It failed before any effect could be visible.
+    /// The change failed before any effect could be visible.
     Failed(String),
-    /// It may have happened, or may happen yet.
+    /// The change may have taken effect, or may still do so.
     Unknown(String),
     /// CLOSE succeeded although a WRITE had failed with this message.
     ClosedAnyway(String),

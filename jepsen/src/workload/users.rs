@@ -60,7 +60,7 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(keys).await;
 }
 
-/// Changes, reads and logs in a user through every node after the recovery.
+/// Checks that every node can change, read and authenticate a user after all faults are undone.
 pub async fn settle(world: &World) -> Result<()> {
     let mut client = Client::new(world, "w1-final", u64::MAX / 2, None);
     for node in world.fleet.places() {
@@ -158,7 +158,8 @@ impl<'a> Client<'a> {
         self.greeted = connecting.await.ok().and_then(Result::ok).map(|greeted| (node, greeted));
     }
 
-    /// Performs one operation, and returns whether it got a reply.
+    /// Performs one change, read or login through `node`, and returns whether a reply came. A change is retried up to
+    /// `again` times.
     async fn do_one(&mut self, node: usize, again: usize, kind: Kind) -> bool {
         let ask = self.choose(node, kind);
         let over = if self.random.random_bool(0.5) { ApiTransport::Rest } else { ApiTransport::Grpc };

@@ -134,7 +134,8 @@ async fn a_write_through_any_node_is_read_at_once_through_every_other_over_rest_
     }
 }
 
-/// Reads a stream until it ends or `enough` returns true.
+/// Subscribes to the gRPC event stream, and collects events until the stream ends or `enough` returns true. The token
+/// `resume` or the event number `since` sets the starting point.
 async fn follow(
     grpc: &Grpc,
     resume: &str,

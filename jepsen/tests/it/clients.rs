@@ -43,7 +43,8 @@ assert back.getvalue() == content, "broken promise P5: other bytes came back"
 print("right")
 "#;
 
-/// Sends READs without reading the replies, disconnects, and checks the node's memory.
+/// A Paramiko script that floods a node with READ requests and ignores the replies. It then disconnects, and checks
+/// that the node releases the memory.
 const FLOODS: &str = r#"
 import struct, time
 def resident():
@@ -119,7 +120,8 @@ assert (home.get_int(), home.get_string()) == (1, b"/")
 print("right")
 "#;
 
-/// Runs the script as `user` in a Python with `package`. The script must print "right".
+/// Runs a Python script against node 1 as `user`, with the pip package `package` installed. The script must print
+/// "right".
 async fn drive(lab: &Lab, package: &str, user: &str, script: &str) {
     let (module, _) = package.split_once("==").unwrap();
     let mut drive = Command::new(python(package, module).await.unwrap());

@@ -250,7 +250,7 @@ fn dev(folder: &Path, nodes: u16, offset: u16) -> Command {
     dev
 }
 
-/// Waits for `ready`, and returns the pipe for the remaining output.
+/// Waits until `flotilla dev` prints the line `ready`, and returns a reader for the rest of its stdout.
 async fn until_ready(dev: &mut Child) -> Lines<BufReader<ChildStdout>> {
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let ready = async {

@@ -61,7 +61,8 @@ async fn killed_leader_is_survived_and_rejoins() {
     assert_eq!(back.download("/acknowledged").await.unwrap().len(), 1 << 20, "broken promise P5");
 }
 
-/// Creates users through a node until it is gone, and returns the acknowledged names.
+/// Creates users through a node until the node stops responding. Returns the usernames whose creation succeeded, and
+/// counts them in `acknowledged`.
 async fn make_until_gone(lab: &Lab, node: usize, prefix: String, acknowledged: &watch::Sender<usize>) -> Vec<String> {
     let rest = lab.rest(node).unwrap();
     let mut made = Vec::new();

@@ -13,7 +13,7 @@ use flotilla_jepsen::fleet::Fleet;
 pub struct ClientResults {
     pub uploads: AtomicU64,
     pub retried: AtomicU64,
-    /// Valid credentials that were denied.
+    /// The number of logins that were denied despite valid credentials.
     pub denied: AtomicU64,
     /// Connections that were refused.
     pub refused: AtomicU64,

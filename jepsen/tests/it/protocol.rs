@@ -274,7 +274,8 @@ fn is_otherwise(asked: &str, own: &str, other: &str) -> bool {
     own == "Failure" && ["NoSuchFile", "BadMessage"].contains(&other) && excused
 }
 
-/// Returns the differences and the number of replies compared.
+/// Compares Flotilla's replies (`ours`) with OpenSSH's (`theirs`). Returns the unexpected differences and the number of
+/// replies compared.
 fn compared(ours: ReplyTranscript, theirs: ReplyTranscript) -> (Vec<String>, usize) {
     let theirs: std::collections::BTreeMap<String, String> = theirs.0.into_iter().collect();
     let (mut differ, mut compared) = (Vec::new(), 0);

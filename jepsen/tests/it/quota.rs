@@ -84,8 +84,11 @@ impl Watch {
     }
 }
 
-/// Checks that `expected` uploads succeed, the others get an error status, and exactly the successful ones are stored.
-/// Returns the number of samples taken.
+/// Uploads files of `sizes` concurrently through `nodes`, and checks that exactly `expected` uploads are stored. The
+/// other uploads must get an error status.
+///
+/// The stored data must never exceed `limit`, the quota as `(bytes, files)`. Returns how often the storage was measured
+/// during the uploads.
 async fn check(lab: &Lab, user: &str, sizes: &[u64], nodes: &[usize], expected: usize, limit: (u64, u64)) -> u64 {
     let watch = Watch::begin(lab, user);
     let outcomes = race(lab, user, sizes, nodes).await;

@@ -70,13 +70,14 @@ impl Crowd {
         [&self.stalled.valve, &self.uploading.valve, &self.idle.valve, &self.bare.valve]
     }
 
-    /// Returns the state of the four client sockets. Call this as soon as the command that revokes access has returned.
+    /// Returns, for each of this user's connections, whether it is closed and how many bytes it has received. Call this
+    /// as soon as the admin command that revokes the user's access has returned.
     fn at_the_answer(&self, now: &Connections) -> [AtAnswer; 4] {
         self.valves().map(|valve| AtAnswer { closed: now.closed(valve), arrived: valve.arrived().unwrap() })
     }
 
-    /// Asserts that all four connections were reset before the command that revokes access returned, and that no byte
-    /// arrived later.
+    /// Asserts that revoking the user's access reset every connection, and that no byte arrived later. `answered` holds
+    /// the socket states from the moment when the revoking command returned.
     async fn is_cut(&self, answered: [AtAnswer; 4], what: &str) {
         for (at, which) in answered.iter().zip(WHICH) {
             assert!(at.closed, "broken promise P3: {what}: the {which} connection was still there at the answer");
@@ -281,8 +282,10 @@ impl Case {
         Case { way, commands, cut, _older }
     }
 
-    /// Runs both commands, and asserts that each reports the frozen node as unconfirmed. Returns `false` if that node's
-    /// lease expired first, which makes the case inconclusive.
+    /// Runs this test case's two admin commands on node `through`. Asserts that each reports that node `frozen` has not
+    /// confirmed the revocation.
+    ///
+    /// Returns `false` if the frozen node's lease expired first, which makes the test case inconclusive.
     async fn is_named(&self, lab: &Lab, through: usize, frozen: usize, since: u64) -> bool {
         for (turn, line) in self.commands.iter().enumerate() {
             let (ok, text) = lab.cli(through, &Vec::from_iter(line.split(' '))).await.unwrap();

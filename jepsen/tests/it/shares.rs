@@ -77,7 +77,8 @@ fn remembering(plain: bool) -> Client {
     Client { believes: FOR_LONG, plain, ..Client::default() }
 }
 
-/// Uploads `size` bytes as a session does. If that replaces a file and frees its quota, returns the freed bytes.
+/// Stores a file of `size` bytes with the same storage calls as an SFTP upload. If this replaces an older file and
+/// frees that file's quota, returns the freed bytes.
 async fn upload(root: &Arc<dyn Root>, path: &str, size: usize, epoch: u64) -> Option<u64> {
     let guard = NoGuard::shared();
     let staged = root.stage(path.as_bytes(), 0o644, epoch, &guard).await.unwrap();

@@ -62,7 +62,8 @@ async fn disable(lab: &Lab, through: usize, user: &str) -> u64 {
     answer.index.expect("every change names its index")
 }
 
-/// The relays between node 3 and its peers, which are all open or all cut. Clients can always reach the node.
+/// TCP relays that carry all traffic between node 3 and its peers, so that a test can isolate that node. Clients can
+/// always reach the node.
 struct PeerRelays {
     open: watch::Sender<bool>,
 }
@@ -89,7 +90,8 @@ impl PeerRelays {
     }
 }
 
-/// Forwards connections to a node's peer port while `open` is true.
+/// Forwards connections to a node's peer port while `open` is true. `offset` is the test cluster's port offset, once
+/// that is known.
 async fn relay(listener: TcpListener, node: u16, offset: Arc<OnceLock<u16>>, open: watch::Receiver<bool>) {
     while let Ok((mut from, _)) = listener.accept().await {
         let (Some(offset), true) = (offset.get(), *open.borrow()) else { continue };

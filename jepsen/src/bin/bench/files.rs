@@ -44,8 +44,10 @@ pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     lab.shell("sftp n1 'rm large.bin'").await.map(drop)
 }
 
-/// Uploads the file from [`large`] under a quota of exactly its size: as a new file, as a replacement, and resuming an
-/// upload that was interrupted early on another node.
+/// Times uploads of the file that [`large`] created, under a quota of exactly the file's size.
+///
+/// The three cases are a new file, a replacement, and the resumption of an upload that was interrupted early on another
+/// node.
 pub async fn again(lab: &Lab, size: &Size) -> Result<()> {
     const CUT: &str = "sftp n1 'rm large.bin'; soon counts 0 0
         (exec sftp -l 8000 -F ssh_config -b - n2 <<<'put large.bin') & soon staged 4000000; kill -9 $!";

@@ -111,8 +111,10 @@ fn ours(id: &str) -> bool {
     id.starts_with("folder_") || (id.starts_with("user_") && id.contains(":w1-"))
 }
 
-/// Returns the changes that the users workload (W1) requested, because subscribers receive their events too. Changes of
-/// the same user and kind share an event id.
+/// Returns the user creations, updates and deletions that the users workload (W1) requested.
+///
+/// The event checker needs these changes, because they also appear in the event stream. Their ids have the form
+/// `kind:username`, and so are not unique.
 fn of_users(operations: &[Operation]) -> Vec<Change> {
     let last = operations.iter().filter(|one| one.f == "W6.change" && text(one, "id") == END);
     // Subscribers may miss changes that ended after this time.

@@ -16,7 +16,7 @@ pub struct Disturbance {
     pub from: u64,
     /// When the fault was undone or the stall ended, or `u64::MAX` if the run ended first.
     pub to: u64,
-    /// When its effects are over, because leases have expired or the cluster has recovered.
+    /// When the effects of the fault or stall are over, because leases have expired or the cluster has recovered.
     pub settled: u64,
 }
 
@@ -63,7 +63,7 @@ pub const ALL_TAKEN: &str = "of them while others had all slots";
 pub const HOLDER: &str = "pause-holder";
 const TAKEOVERS: &str = "pauses of a slot holder while another served";
 
-/// Counts the faults. A fault that could not be injected or undone makes the run unknown.
+/// Counts the faults in a history. If a fault could not be injected or undone, the run's verdict becomes "unknown".
 pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
     let mut findings = Findings::new("faults");
     for stall in records.iter().filter(|record| record.f == STALL) {
@@ -112,7 +112,8 @@ pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
 /// The minimum election timeout. A follower starts an election 300 to 500 ms after its leader's last message.
 const ELECTION_MS: u64 = 300;
 
-/// Returns whether a restarted leader was reachable within an election timeout, or no new term began.
+/// Returns whether a leader's restart was too quick for its followers to notice. That is the case if the Raft term did
+/// not change, or if the leader was down for less than an election timeout.
 fn unnoticed(restart: &Value) -> bool {
     let same = restart["term"].is_u64() && restart["term"] == restart["term_after"];
     same || restart["down_ms"].as_u64().is_some_and(|down| down < ELECTION_MS)

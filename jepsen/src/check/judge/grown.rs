@@ -10,7 +10,7 @@ use crate::check::Findings;
 use crate::content::GrowthProgress;
 use crate::history::Operation;
 
-/// The counter of acknowledged syncs of incomplete files.
+/// The name of the counter of successful `fsync` requests on partly written files.
 pub const SYNCED: &str = "parts synced at their names";
 /// The counter of files that one session began and another completed.
 pub const RESUMED: &str = "files that were resumed and are whole";

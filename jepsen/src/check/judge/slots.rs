@@ -8,7 +8,8 @@ use crate::check::Findings;
 use crate::check::slots::{Limit, Refusal, Session, safe, spurious};
 use crate::history::{Kind, Operation, Record};
 
-/// How long a slot may stay taken after a clean disconnect, while the close is in flight. In nanoseconds.
+/// How long a session may still count against the user's limit after a clean disconnect, in nanoseconds. This allows
+/// for the close to reach the cluster.
 const CLOSE_GRACE: u64 = 1_000_000_000;
 /// How long a session may still count against the user's limit after a dropped connection or a fault, in nanoseconds.
 /// This allows for the node's lease to expire, and for the dead connection to be probed and time out.

@@ -86,8 +86,10 @@ pub(super) fn check_quota(records: &[Record], operations: &[Operation]) -> Findi
     findings
 }
 
-/// Returns the user's uploads that may have replaced a file, because another write used the same path. The history has
-/// no sizes for files that are changed in place, so those count as unbounded.
+/// Returns the periods in which one of the user's uploads may have coexisted with the file that it replaced.
+///
+/// An upload may have replaced a file if another write used the same path. A file that is changed in place may have any
+/// size, because the history does not record its size.
 fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Overlap> {
     let mut faults = disturbances(records, operations);
     faults.sort_by_key(|fault| fault.from);
@@ -109,11 +111,11 @@ fn overlaps(user: &str, records: &[Record], operations: &[Operation]) -> Vec<Ove
     by_name.values().flat_map(|rivals| rivals.iter().filter_map(|put| overlap(put, rivals))).collect()
 }
 
-/// Returns the periods after power cuts of the storage in which the user's files may legally exceed the quota.
+/// Returns the periods in which the user's files may legally exceed the quota because the storage lost power.
 ///
-/// A temporary file that was deleted without a sync can reappear after its quota was reused. The user's next write
-/// removes it, once the leases from before the power cut have ended (protocol rule 8.5). So a period ends with the
-/// user's first write after every node has replied again.
+/// A power cut can bring back a temporary file that was deleted without a sync, and whose quota was already reused. The
+/// user's next write removes that file, but only once the nodes' old leases have ended (protocol rule 8.5). So each
+/// period lasts until every node has replied again and the user has then written.
 fn unswept(user: &str, operations: &[Operation]) -> Vec<(u64, u64)> {
     let answered = |one: &&Operation| one.f.starts_with("W4.") && one.is_ok();
     let changes = |one: &&Operation| {
@@ -136,7 +138,8 @@ fn unswept(user: &str, operations: &[Operation]) -> Vec<(u64, u64)> {
     .collect()
 }
 
-/// Returns a field of the reported usage. JSON carries 64-bit integers as strings.
+/// Returns the numeric field `name` of the quota usage that `record` holds. Also parses strings, because the API's JSON
+/// carries 64-bit integers as strings.
 fn number(record: &Record, name: &str) -> Option<u64> {
     let said = &record.value["said"][name];
     said.as_u64().or_else(|| said.as_str()?.parse().ok())
@@ -175,8 +178,9 @@ impl Unit {
 
 /// Returns the uploads that were refused for lack of quota, each with an upper bound on the usage at that time.
 ///
-/// Skips the refusals from the first fault or quota scan until the user's home is seen empty and idle. The usage has no
-/// known bound in that period: quota may still be reserved for dead nodes, and a scan during renames may over-count.
+/// The first fault or quota scan starts a period without such a bound. Dead nodes may still hold reserved quota, and a
+/// scan during renames may over-count. The period ends when the user's home is seen empty and idle. Refusals within the
+/// period are skipped.
 fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]) -> Vec<Refusal> {
     let empty = records.iter().filter(|one| one.f == "W4.calm" && one.value["user"] == user).map(|one| one.time);
     let empty: Vec<u64> = empty.collect();
@@ -212,7 +216,8 @@ fn refusals(user: &str, unit: Unit, records: &[Record], operations: &[Operation]
         .collect()
 }
 
-/// Returns the time from which an upload is certainly neither stored nor charged.
+/// Returns the time from which the upload `put` certainly uses no quota, because it failed or its file was replaced or
+/// removed. Returns `u64::MAX` if there is no such time.
 fn gone(put: &Operation, operations: &[Operation]) -> u64 {
     if put.outcome == Kind::Fail {
         return put.answered.saturating_add(CREDIT_DELAY);

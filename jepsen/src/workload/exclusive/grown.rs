@@ -34,7 +34,8 @@ struct File {
 }
 
 impl File {
-    /// Returns the file's private folder. In a shared folder, another upload's sync would make its name durable.
+    /// Returns the folder that holds only this file. If files shared a folder, syncing another upload would also make
+    /// this file's directory entry durable.
     fn folder(&self) -> String {
         format!("/grown-{}", self.id)
     }
@@ -64,7 +65,7 @@ impl Files {
     }
 }
 
-/// A client's SFTP session, with the process number and node under which its operations are recorded.
+/// A client that writes files over one SFTP session. `process` and `node` label its operations in the history.
 pub(super) struct Writer<'a> {
     pub world: &'a World,
     pub process: u64,
@@ -98,7 +99,7 @@ impl Writer<'_> {
         matches!(grown, Ok(Ok(true)))
     }
 
-    /// Writes the first part, without a sync or a close.
+    /// Writes the first chunk of `file`, and abandons the file without syncing or closing it.
     async fn leave_behind(&self, file: &File) -> Result<(), Error> {
         let handle = self.open(file).await?;
         let whole = content(file.id, file.size);
@@ -171,8 +172,9 @@ fn ended<A>(open: crate::history::OpenOperation, answer: &Result<A, Error>) {
     };
 }
 
-/// Reads back the files that were ever synced, and records how much of each is intact. The files are divided among the
-/// nodes, and this call reads those of `writer`'s node.
+/// Reads back the files that clients synced during the run, and records how much of each is intact.
+///
+/// One call reads only a share of the files, selected by `writer.node`. Call it once per node to cover them all.
 pub(super) async fn read_all(writer: &Writer<'_>) -> Result<()> {
     let records = writer.world.recorder.records();
     let mut files = std::collections::BTreeMap::new();

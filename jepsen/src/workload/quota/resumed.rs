@@ -16,7 +16,8 @@ use crate::content::content;
 const OPEN_TIME: Duration = Duration::from_millis(1_500);
 const SESSIONS: usize = 6;
 
-/// Runs the client. The history records all sessions for one file as a single `put`.
+/// Runs a client that keeps interrupting and resuming uploads. The history records each file as a single `put`, however
+/// many sessions the upload took.
 pub(super) async fn one_client(world: &World, user: &'static str) {
     let mut client = Client::new(world, user, 4_200);
     while !world.stopping() {
@@ -36,7 +37,8 @@ pub(super) async fn one_client(world: &World, user: &'static str) {
     }
 }
 
-/// Uploads a file over several sessions. If it is stored, returns the offset at which the last session resumed.
+/// Uploads `whole` to `path` over several interrupted sessions. Returns the offset at which the last session resumed,
+/// or `None` if the client gave up.
 async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize> {
     for turn in 0..SESSIONS {
         let is_last = turn > 0 && client.random.random_ratio(2, 3);

@@ -37,7 +37,9 @@ pub(super) async fn scan(world: &World, user: &'static str) {
     }
 }
 
-/// Records the period in which the scan requested at log index `asked` was committed.
+/// Polls until a quota scan's result is committed, and records the time window of that commit.
+///
+/// `asked` is the Raft log index of the request for the scan. `from_ns` is the earliest possible time of the commit.
 async fn follow(world: &World, user: &'static str, asked: u64, mut from_ns: u64) {
     let end = tokio::time::Instant::now() + SCAN_TIMEOUT;
     let mut nodes = world.fleet.places().cycle();

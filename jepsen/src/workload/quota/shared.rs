@@ -16,8 +16,8 @@ pub(super) const USER: &str = "w4-shared";
 
 const NAMES: u64 = 4;
 const MAX_FILE_BYTES: u64 = 200_000;
-/// The length of the alternating periods with and without renames and resizes, in nanoseconds. The periods without them
-/// let a quota scan get an exact result.
+/// The interval at which clients switch renames and resizes on and off, in nanoseconds. A quota scan can get an exact
+/// result while those operations are off.
 const TURN: u64 = 4_000_000_000;
 
 pub(super) async fn one_client(world: &World, number: u64) {

@@ -1,5 +1,6 @@
-//! A client that requests more data than the socket buffers hold, and reads none until a revocation has replied.
+//! A client that stalls a download, to detect data that the server sends after revoking the session.
 //!
+//! The client requests more data than the socket buffers hold, and reads nothing until the revocation is acknowledged.
 //! Any byte that arrives later was sent by a revoked session.
 
 use std::net::SocketAddr;
@@ -16,10 +17,11 @@ use crate::workload::ssh::{self, ChangeOutcome};
 
 /// The size of each read.
 const PART: u32 = 128 << 10;
-/// The number of reads, which total 16 MiB.
+/// The number of SFTP read requests in the stalled download. They total 16 MiB.
 const PARTS: usize = 128;
 const STEP: Duration = Duration::from_secs(5);
-/// The time without progress after which the buffers are full, or the node is gone.
+/// How long no data must arrive before a download counts as stalled. The socket buffers are then full, or the node is
+/// down.
 const STILL: Duration = Duration::from_millis(100);
 /// How long the client reads from its socket after the revocation is acknowledged.
 const READS: Duration = Duration::from_millis(500);

@@ -9,7 +9,7 @@ use super::{ADMIN, Client, password};
 use crate::admin::{AdminCallError, GrpcFailure};
 use crate::check::users::{UserOp, UserReply};
 
-/// The fields that an update replaces, as over REST.
+/// The user fields that a gRPC update replaces. This workload's REST updates replace the same fields.
 const CHANGED: [&str; 4] = ["password", "status", "description", "permissions"];
 
 impl Client<'_> {

@@ -7,7 +7,7 @@ use super::rules;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Returns a revocation of all the user's sessions.
+/// Builds a revocation of all sessions of user `u`. `unconfirmed` lists the nodes that did not confirm the revocation.
 fn revocation(invoked: u64, took: u64, unconfirmed: &[u64], disturbed: bool) -> Revocation {
     let (returned, unconfirmed) = (invoked + took, unconfirmed.to_vec());
     Revocation { user: "u".into(), invoked, returned, unconfirmed, disturbed, only: None, keeps: 0, bars: true }
