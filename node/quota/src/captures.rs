@@ -66,8 +66,8 @@ impl Captures {
         kept
     }
 
-    /// Takes the quota refund that [`Self::hold`] deferred, and raises it to at least `charged` bytes. Returns `None`
-    /// if the refund was dropped.
+    /// Removes and returns the quota refund that [`Self::hold`] deferred while a removed file was open. The refund is
+    /// raised to at least `charged` bytes. Returns `None` if the refund is no longer pending.
     pub fn release(&mut self, token: u64, charged: u64) -> Option<CreditItem> {
         let item = self.held.remove(&token)?;
         Some(CreditItem { amount: item.amount.max_each(Amount::of(charged, 0)), ..item })

@@ -14,7 +14,7 @@ pub(crate) struct ScanDisturbances {
     /// The log index of the last usage scan whose start this node confirmed. File sizes recorded before that scan are
     /// stale.
     pub scan: LogIndex,
-    /// The number of renames and shrinks in progress.
+    /// The number of renames and truncations in progress.
     moving: u32,
     /// The number of running in-place writes that began after this node last confirmed the start of a scan.
     /// `writing_before` counts those that began earlier.

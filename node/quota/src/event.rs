@@ -98,17 +98,18 @@ pub enum Action {
     RunsLow(Limits),
     /// The outcome of an [`Event::Request`].
     Decided { upload: u64, outcome: Result<(), QuotaError> },
-    /// The driver must propose the command, and then deliver [`Event::Replied`].
+    /// The engine's caller must propose the command to the Raft log, and then deliver [`Event::Replied`].
     Propose(ProposalKind, AccountCommand),
     /// The caller must propose this usage update as a [`ProposalKind::Settlement`]. It may batch the update with those
     /// of other engines.
     Settle(AccountSettlement),
-    /// The driver must deliver [`Event::Settle`], either at once or with its next batch.
+    /// A usage update is due. The engine's caller must deliver [`Event::Settle`], immediately if `at_once` is set, and
+    /// otherwise with its next batch of updates.
     SettlementDue { at_once: bool },
-    /// The driver must deliver [`Event::Reconcile`].
+    /// The engine's caller must pass it the current replicated state in an [`Event::Reconcile`].
     Reconcile,
-    /// The driver must give the writes that began before this scan a moment to end, and then deliver
-    /// [`Event::WritesAwaited`].
+    /// A usage scan began at this log index. The engine's caller must give older writes a moment to end, and then
+    /// deliver [`Event::WritesAwaited`].
     AwaitWrites(LogIndex),
 }
 
@@ -147,7 +148,7 @@ impl ChargeAmount {
     }
 }
 
-/// The user who is charged.
+/// The user on whose behalf an upload spends quota.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Spender {
     pub username: Username,
@@ -171,7 +172,7 @@ pub enum QuotaError {
     /// or held by an unreachable node (protocol rule 5.4).
     #[error("{0}")]
     Exceeded(String),
-    /// The log could not decide the request, for example because there was no quorum in time.
+    /// The cluster could not decide the quota request, for example because there was no quorum in time.
     #[error("quota cannot be requested: {0}")]
     Unavailable(String),
     /// The session was ended by force, or the node has lost its lease.

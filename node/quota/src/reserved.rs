@@ -90,8 +90,8 @@ impl ReservedQuota {
         want - left
     }
 
-    /// Charges `amount` to the upload without taking it from the node's unspent quota. `grant` holds the limits and log
-    /// index under which the amount was reserved, if it was.
+    /// Charges `amount` to the upload without taking it from the node's unspent quota. `grant` holds the user limits
+    /// and log index of the amount's reservation, or `None` if the amount was not reserved.
     pub fn give(&mut self, upload: u64, grant: Option<(Limits, LogIndex)>, amount: Amount) {
         self.holdings.entry(upload).or_default().add(grant, amount);
     }
@@ -111,8 +111,10 @@ impl ReservedQuota {
         self.pools.iter_mut().map(|(limits, pool)| (*limits, take(&mut pool.room)))
     }
 
-    /// Reduces an upload's charge by `amount`, starting with the quota reserved under the highest limits. Returns the
-    /// amounts taken.
+    /// Reduces an upload's charge by `amount`, and returns the amounts taken.
+    ///
+    /// A charge is split by the user limits under which each part was reserved. The part with the highest limits is
+    /// reduced first.
     pub fn take_back(&mut self, upload: u64, mut amount: Amount) -> AmountsByLimits {
         let Some(holding) = self.holdings.get_mut(&upload) else { return AmountsByLimits::new() };
         let taken = holding.parts.iter_mut().rev().map(|(tag, held)| (*tag, take_part(held, &mut amount))).collect();
@@ -156,8 +158,8 @@ impl ReservedQuota {
         (last + last).max_each(INITIAL_PREFETCH).max_each(want).min_each(MAX_PREFETCH)
     }
 
-    /// Records that an advance request for quota has completed. If nothing was granted, the next such request is due
-    /// when half of the remaining quota is spent.
+    /// Records that a prefetch, a request for quota ahead of need, has completed. If nothing was granted, the next
+    /// prefetch is due when half of the remaining quota is spent.
     pub fn end_prefetch(&mut self, limits: Limits) {
         self.pools.entry(limits).and_modify(|pool| pool.granted = pool.granted.min_each(pool.room));
     }
@@ -165,8 +167,8 @@ impl ReservedQuota {
     /// Lists the uploads that hold reserved quota, oldest first. The node sends this list when it is asked to return
     /// unspent quota.
     ///
-    /// Uploads that do not fit into the list are merged into one entry with the age of the youngest. That age makes
-    /// competing uploads wait rather than fail.
+    /// The list has at most `MAX_LISTED_UPLOADS` entries, so the last entry may merge several uploads. That entry gets
+    /// the age of its youngest upload, which makes competing uploads wait rather than fail.
     pub fn open_uploads(&self, node: NodeId) -> Vec<OpenUpload> {
         let open = |(upload, holding): (&u64, &Holding)| {
             Some(OpenUpload { order: self.order(*upload, node)?, room: self.held(*upload), failed: holding.failed })
@@ -193,8 +195,11 @@ impl ReservedQuota {
         self.holdings.values_mut().filter_map(adopt).sum()
     }
 
-    /// Undoes [`Self::adopt_ungranted`] for at most `left` of the quota that is still charged to uploads, no matter
-    /// which ones. Subtracts the amount undone from `left`.
+    /// Marks quota that is charged to uploads as unreserved again. This undoes [`Self::adopt_ungranted`] after the Raft
+    /// log did not accept that reservation.
+    ///
+    /// `left` is the amount still to undo, and is reduced by the amount undone here. It does not matter which uploads
+    /// are affected.
     pub fn disown_held(&mut self, left: &mut Amount) {
         for holding in self.holdings.values_mut() {
             let part = take_part(holding.parts.entry(Some(Limits::NONE)).or_default(), left);
@@ -203,8 +208,10 @@ impl ReservedQuota {
         }
     }
 
-    /// Undoes [`Self::adopt_ungranted`] for at most `left` of the quota that uploads have since freed. Subtracts the
-    /// amount undone from `left`.
+    /// Discards unspent quota that [`Self::adopt_ungranted`] had marked as reserved, after the Raft log did not accept
+    /// that reservation. This is quota that uploads have freed in the meantime.
+    ///
+    /// `left` is the amount still to undo, and is reduced by the amount discarded.
     pub fn disown_unspent(&mut self, left: &mut Amount) {
         self.pools.entry(Limits::NONE).and_modify(|pool| _ = take_part(&mut pool.room, left));
     }

@@ -10,7 +10,7 @@ use flotilla_model::{Amount, Limits, LogIndex};
 use crate::key::EngineKey;
 use crate::reserved::{AmountsByLimits, take_part};
 
-/// The changes of an account's usage that have not been reported to the log yet.
+/// The changes of an account's usage that have not been reported to the Raft log yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct UnsettledUsage {
     stored: AmountsByLimits,
@@ -23,7 +23,7 @@ pub struct UnsettledUsage {
     mark: bool,
     /// The total that this node has stored since the account's `Holder` record for its lease was created.
     total: Amount,
-    /// The number of changes so far. The next field counts those that the log has accepted.
+    /// The number of usage changes so far. `settled_changes` counts those that the Raft log has accepted.
     changes: u64,
     settled_changes: u64,
 }
@@ -51,7 +51,7 @@ impl UnsettledUsage {
         self.settled_changes >= changes
     }
 
-    /// Counts a change, so that a usage update is sent to the Raft log even if it is empty.
+    /// Increments the change counter. This forces a usage update to the Raft log, even if the update is empty.
     pub(crate) fn touch(&mut self) {
         self.changes += 1;
     }
@@ -88,8 +88,8 @@ impl UnsettledUsage {
         }
     }
 
-    /// Moves the pending changes into a usage update for the Raft log. Returns the update and the value of the change
-    /// counter that it covers.
+    /// Moves the pending changes into a usage update for the Raft log. Returns the update, and the value of
+    /// [`Self::changes`] up to which all changes are then reported.
     ///
     /// The caller must ensure that no running file removal began before log index `through`.
     pub(crate) fn take_settlement(&mut self, key: EngineKey, through: LogIndex) -> (AccountSettlement, u64) {
@@ -129,8 +129,10 @@ impl UnsettledUsage {
         self.touch();
     }
 
-    /// Undoes `ReservedQuota::adopt_ungranted` for at most `left` of the quota that has since been stored or queued for
-    /// return. Subtracts the amount undone from `left`.
+    /// Stops treating quota as reserved that has been spent on stored data or queued for return. This undoes
+    /// `ReservedQuota::adopt_ungranted` after the Raft log did not accept that reservation.
+    ///
+    /// `left` is the amount still to undo, and is reduced by the amount undone here.
     pub(crate) fn disown(&mut self, left: &mut Amount) {
         let part = take_part(self.stored.entry(Some(Limits::NONE)).or_default(), left);
         *self.stored.entry(None).or_default() += part;

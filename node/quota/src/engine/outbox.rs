@@ -20,10 +20,10 @@ const MAX_PINNED_NAMES: usize = 256;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Outbox {
     in_flight: Option<InFlightSettlement>,
-    /// The log index at which the account became limited, as last confirmed by this node.
+    /// The log index at which the account got a quota limit, taken from this node's last confirmation of such a change.
     ///
-    /// This field and the next two record messages that the Raft log has accepted, because the local replica may not
-    /// show them yet.
+    /// `confirmed`, `answered` and `last_scan_message` record messages that the Raft log has accepted, because the
+    /// local replica may not show them yet.
     confirmed: LogIndex,
     answered: LogIndex,
     last_scan_message: Option<ScanMessage>,
@@ -91,7 +91,8 @@ impl Outbox {
 }
 
 impl QuotaEngine {
-    /// Returns whether `Event::Reconcile` may have something to send, although the account's row has not changed.
+    /// Returns whether `Event::Reconcile` may have a command to send, even if the account's replicated state has not
+    /// changed.
     pub(super) fn needs_reconcile(&self) -> bool {
         self.outbox.epoch_state == EpochState::Dead || (self.is_answer_stale() && !self.outbox.answer_pending)
     }
@@ -187,8 +188,9 @@ impl QuotaEngine {
 
     /// Returns the message that a running usage scan needs from this node now, if any.
     ///
-    /// The message that lets the directory walk start is delayed for a limited time, so that older in-place writes can
-    /// end. A write that takes longer is reported as having disturbed the scan.
+    /// A scan walks the directories only after this node has confirmed the scan's start. The node delays that
+    /// confirmation for a limited time, so that older in-place writes can end. A write that takes longer is reported as
+    /// having disturbed the scan.
     fn due_scan_message(&mut self, row: &Account, out: &mut Vec<Action>) -> Option<ScanMessage> {
         let scan = row.scan.as_ref()?;
         let live = scan.live.as_ref().filter(|live| live.awaited.contains(&(self.key.node, self.key.epoch)))?;
@@ -281,11 +283,11 @@ impl QuotaEngine {
     }
 }
 
-/// Returns whether reporting this node's progress up to index `through` would release at least [`MAX_PINNED_NAMES`] of
-/// the removed files that the account remembers.
+/// Returns whether this node should report its progress up to log index `through`, so that the account can forget
+/// removed files. The account remembers them to avoid freeing their quota twice.
 ///
-/// Files recorded after `through` do not count. A running removal still needs their records, so counting them would
-/// trigger reports endlessly.
+/// A report is due if it covers at least [`MAX_PINNED_NAMES`] more files. Files recorded after `through` do not count.
+/// A running removal still needs their records, so counting them would trigger reports endlessly.
 fn pins_many_names(row: &Account, holder: &Holder, through: LogIndex) -> bool {
     let passed = row.credited.values().filter(|index| (holder.settled_through + 1..=through).contains(index));
     row.credited.len() >= MAX_PINNED_NAMES && passed.count() >= MAX_PINNED_NAMES

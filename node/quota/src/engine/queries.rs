@@ -38,8 +38,8 @@ impl QuotaEngine {
         self.captures.held_bytes()
     }
 
-    /// Returns the index of the last scan that this node confirmed. For files written in place, sizes recorded before
-    /// that scan are stale.
+    /// Returns the log index of the last usage scan whose start this node confirmed. For files written in place, sizes
+    /// recorded before that scan are stale.
     pub fn last_scan(&self) -> LogIndex {
         self.disturbances.scan
     }

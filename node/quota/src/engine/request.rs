@@ -15,7 +15,7 @@ use crate::event::{Action, ChargeAmount, ProposalKind, QuotaError, Spender};
 /// The state of this engine's requests for more quota, whether queued, sent or decided.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct GrantRequests {
-    /// The requests that have not been sent yet.
+    /// The quota requests that have not been sent yet, each as (upload, amount, user).
     queue: VecDeque<(u64, ChargeAmount, Spender)>,
     /// The [`Grant`] command in flight.
     in_flight: Option<InFlightGrant>,
@@ -26,8 +26,8 @@ pub(super) struct GrantRequests {
     /// The number and reason of each refused request, by upload. The replicated state keeps a refusal until the upload
     /// has returned its quota.
     refused: BTreeMap<u64, (u64, Shortage)>,
-    /// The numbers of the requests whose outcome has been handled. A number is kept until the replicated state no
-    /// longer lists its request.
+    /// The command numbers of the quota requests whose grant or refusal this engine has handled. A number is kept until
+    /// the replicated state no longer lists its request.
     handled: BTreeSet<u64>,
     /// The number of ended node leases that the account still listed as holding quota, at the last check.
     dead_holders: usize,
@@ -47,7 +47,8 @@ struct OpenRequest {
     /// The part of the wanted quota that this node already had, set aside so that no other upload takes it meanwhile.
     /// No write may use it yet, because it is freed at once if the request is refused.
     set_aside: Amount,
-    /// The `time_over` and `buffer_full` flags that were sent to the log. `None` until the request waits in the log.
+    /// The flags `(time_over, buffer_full)` of `Event::WaitExpired` that were sent to the Raft log for this request.
+    /// `None` until the replicated state has queued the request to wait for quota.
     wait_flags: Option<(bool, bool)>,
 }
 

@@ -1,4 +1,4 @@
-//! Tests of the quota engine's rules that need no log.
+//! Unit tests of the quota engine that run without a Raft log.
 
 use std::sync::Arc;
 
