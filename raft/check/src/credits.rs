@@ -75,7 +75,7 @@ pub enum Phase {
         number: u64,
         file: u64,
     },
-    /// The old file has a second hard link in staging. The rename over its name comes next.
+    /// The old file has a second hard link in the staging folder. Next, the new file is renamed over the old one.
     Linked {
         number: u64,
         file: u64,
@@ -140,7 +140,7 @@ pub enum Step {
 pub struct CreditsModel {
     pub variant: Variant,
     pub storage: Storage,
-    /// Whether the file has a second name.
+    /// Whether the file that exists at the start has a second hard link.
     pub second_name: bool,
     pub operations: Vec<(usize, OperationKind)>,
     pub repeats: u8,

@@ -78,7 +78,7 @@ pub enum Phase {
     Running,
     /// The upload's quota request is pending.
     Requesting,
-    /// The request was refused, and the staged file still exists.
+    /// The upload's quota request was refused, and its temporary file still exists.
     Refused,
     Published,
     Discarded,
@@ -91,7 +91,7 @@ pub struct Upload {
     pub size: i64,
     /// Bytes per write.
     pub step: i64,
-    /// The length of its staged file.
+    /// The length of the upload's temporary file.
     pub written: i64,
     pub phase: Phase,
 }
@@ -102,7 +102,7 @@ pub struct ModelState {
     pub log: Vec<ModelEntry>,
     pub processes: Vec<Process>,
     pub uploads: Vec<Upload>,
-    /// The total size of the published files.
+    /// The total size of the completed uploads.
     pub published: i64,
     pub left: Budget,
 }

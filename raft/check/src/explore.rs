@@ -39,7 +39,7 @@ pub fn has_actions<M: Model>(model: &M, state: &M::State) -> bool {
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     pub depth: Option<usize>,
-    /// The number of generated states, including duplicates.
+    /// The maximum number of states to generate, including duplicates.
     pub states: Option<usize>,
     pub time: Duration,
 }

@@ -112,7 +112,7 @@ pub struct ModelState {
     pub leader: usize,
     /// The length of the leader's log at its election. The leader acts once it has applied these entries.
     pub base: usize,
-    /// The true time at which the term began.
+    /// The simulated time at which the current Raft term began, as a perfect clock would show it.
     pub since: u64,
     pub log: Vec<ModelEntry>,
     pub committed: usize,
@@ -172,7 +172,8 @@ impl ModelState {
         Clocks { boot: BOOT + self.now * boot[replica], raw: RAW + self.now * raw[replica] }
     }
 
-    /// Returns the true time at which each of a machine's clocks reaches its value in `clocks`.
+    /// Returns the simulated times at which the two clocks of `replica` will show the readings in `clocks`. A stopped
+    /// clock gives `None`.
     fn reaches(&self, replica: usize, clocks: Clocks) -> [Option<u64>; 2] {
         let Rates { boot, raw } = self.rates;
         let when = |ahead: u64, rate: u64| (rate > 0).then(|| ahead.div_ceil(rate));

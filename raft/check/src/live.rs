@@ -32,7 +32,7 @@ pub enum Place {
     Nowhere,
     Staging(usize),
     Folder(usize),
-    /// Unlinked but still open.
+    /// The file is unlinked but still open.
     Nameless,
 }
 
@@ -53,7 +53,7 @@ pub enum OperationKind {
     Remove,
     /// Removes the file while it is open on this node.
     RemoveOpen,
-    /// Writes in place up to this size.
+    /// Writes to the existing file in place, up to this size.
     Grow(i64),
     Shrink(i64),
 }
@@ -113,7 +113,8 @@ pub struct ChargedSize {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Walk {
     pub part: usize,
-    /// The largest size seen of each file. `staged` covers only the staging folders.
+    /// The largest size that the scan has seen for each file. `staged` is the same, but only for sizes seen in the
+    /// staging folders.
     pub seen: [i64; 2],
     pub staged: [i64; 2],
 }
@@ -147,7 +148,8 @@ pub struct ModelState {
     pub files: [File; 2],
     pub known: [ChargedSize; 2],
     pub scanner: Scanner,
-    /// The duplicates of scan commands, and a stopped node's late commands, that may still reach the log.
+    /// The stray commands that may still reach the Raft log. They are duplicates of scan commands, or late commands of
+    /// a stopped node.
     pub plain: Vec<ModelEntry>,
     pub fenced: bool,
     pub scans: u8,

@@ -55,8 +55,8 @@ struct Node {
     looked_after_scan: bool,
     holds: i8,
     has_repeated: bool,
-    /// Whether the node had received its response or timed out before the scan began. If that request is still in
-    /// flight, the scan waits for it.
+    /// Whether the usage scan must wait while this node's request to the object store is in flight. It is set if the
+    /// node had already timed out or received its response when the scan began.
     is_awaited: bool,
 }
 

@@ -103,7 +103,8 @@ pub fn bytes(bytes: i64) -> Amount {
 pub struct InFlightCommand {
     pub entry: ModelEntry,
     pub kind: ProposalKind,
-    /// The length of the log just after the command first arrived.
+    /// The length of the Raft log just after this command was first appended, or `None` if it has not been appended
+    /// yet.
     pub arrived: Option<usize>,
 }
 
@@ -120,7 +121,7 @@ pub struct Process {
     pub node: u64,
     pub epoch: u64,
     pub lease_dead: bool,
-    /// The number of log entries that it has applied.
+    /// The number of Raft log entries that this process has applied.
     pub applied: usize,
     pub engine: QuotaEngine,
     pub flights: Vec<InFlightCommand>,

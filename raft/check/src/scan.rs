@@ -67,8 +67,8 @@ pub enum Job {
     Idle,
     /// The job has requested quota and waits for the reply.
     Requesting,
-    /// The job's bytes are charged to the quota under this upload number. If it is an upload, its file is in the
-    /// staging folder.
+    /// The job's bytes are charged to the quota. The number identifies the job to the quota engine. If the job is an
+    /// upload, its file is now in the staging folder.
     Charged(u64),
     /// The job has passed its last lease check. Its system call may now run after any delay.
     Checked(u64),
@@ -123,7 +123,7 @@ pub enum Scanner {
     },
 }
 
-/// The state of the second node's client.
+/// The state of the client that uses the account through the second node, which is the node that does not fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Guest {
     Away,
@@ -141,9 +141,9 @@ pub struct ModelState {
     pub upload: Job,
     pub in_place: Job,
     pub removal: Removal,
-    /// The commands in flight whose reply no process waits for. Each may reach the log twice.
+    /// The commands in flight that no process expects a reply to. Each may reach the Raft log twice.
     pub plain: Vec<ModelEntry>,
-    /// Entries that the second node has applied.
+    /// The number of Raft log entries that the second node has applied.
     pub applied: usize,
     pub scanner: Scanner,
     pub guest: Guest,

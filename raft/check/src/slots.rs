@@ -153,7 +153,7 @@ pub struct Node {
     pub lease_dead: bool,
     pub issued: u64,
     pub answered: Vec<u64>,
-    /// The number of log entries that it has applied.
+    /// The number of Raft log entries that this node has applied.
     pub applied: usize,
 }
 

@@ -7,7 +7,8 @@ use crate::logs::{ToEnvelope, cluster, register, unnumbered};
 use crate::quota::ModelEntry;
 
 pub const USER: &str = "demo";
-/// The log index that creates the user. It is also the user's incarnation and account id.
+/// The index of the log entry that creates the user. It is also the account id, and the user's incarnation, which
+/// distinguishes users of the same name.
 pub const USER_AT: u64 = 4;
 /// The epoch (lease id) of the first node. The second node's epoch is one higher.
 pub const FIRST_EPOCH: u64 = USER_AT + 2;

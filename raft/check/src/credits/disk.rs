@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 /// The way in which the file system replaces a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Storage {
-    /// Two names are exchanged in one step.
+    /// The new file and the old file swap names atomically.
     Exchanges,
-    /// The old file gets a second link, then it is renamed over.
+    /// The old file gets a second hard link in the staging folder. The new file is then renamed over the old one.
     Links,
     /// Like `Links`, but attribute caching hides the links that the other node has created.
     LinksSeenLate,
@@ -23,7 +23,8 @@ pub struct File {
     pub names: u8,
     /// The number of links to this file in each node's staging folder.
     pub staged: [u8; 2],
-    /// The number of staged links that were created by `link` rather than by `rename`.
+    /// For each node, the number of this file's links in its staging folder that were created by `link` rather than by
+    /// `rename`.
     pub linked: [u8; 2],
 }
 

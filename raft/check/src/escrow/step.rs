@@ -101,7 +101,7 @@ fn charges(model: &EscrowModel, process: &mut Process, number: u64, limits: Limi
     found || process.raise_to(number, limits, total)
 }
 
-/// Returns the end offsets of the writes that would extend the upload.
+/// Returns the end offset of each write that the upload can still make beyond its current length.
 fn ends(upload: &Upload) -> impl Iterator<Item = i64> {
     let (step, size, written) = (upload.step, upload.size, upload.written);
     (1..=size).filter(move |end| *end > written && (end % step == 0 || *end == size))

@@ -1,4 +1,4 @@
-//! The transitions of the lease model. They call the product's functions.
+//! The transitions of the lease model. They call the real state machine and lease tracker.
 
 use std::sync::Arc;
 
@@ -164,7 +164,8 @@ fn apply(model: &LeaseModel, s: &mut ModelState, replica: usize) {
     }
 }
 
-/// Records a violation if the lease died although neither its deadline nor the log ended it.
+/// Records a violation if the node has given up its lease too early: the deadline has not passed, and the Raft log has
+/// not ended the lease.
 fn check_lease_loss(s: &mut ModelState, before: &FrozenTracker, state: &State) {
     let (Some(was), Some(is)) = (before.lease, s.replicas[0].tracker.lease) else { return };
     let ended = was.epoch == is.epoch && is.dead && !was.is_dead(s.clocks(0));

@@ -17,7 +17,8 @@ pub enum Variant {
     /// An `Expire` command ends the lease even if a renewal that the leader had not seen precedes it in the log
     /// (protocol rule 1.3).
     ExpiresUnconditionally,
-    /// A leader waits only the TTL, without the margin or an allowance for clock rates (protocol rule 1.3).
+    /// A leader expires a lease right after its TTL, with no safety margin and no allowance for clock drift (protocol
+    /// rule 1.3).
     NoAllowance,
     /// A lease ends only when both of the holder's clocks are past the deadline (protocol rule 1.4).
     RequiresBothClocks,

@@ -1,4 +1,5 @@
-//! The transitions of the live scan model. They call the product's functions.
+//! The transitions of the model of a usage scan during client activity. They call the real state machine and quota
+//! engine.
 
 use std::sync::Arc;
 
@@ -51,7 +52,7 @@ fn view(model: &LiveScanModel, s: &ModelState, process: usize) -> Arc<State> {
     Arc::clone(&model.logs.at(&s.log[..s.processes[process].applied]).state)
 }
 
-/// Returns the live scan that began at index `begun`, if it is still running.
+/// Returns the state of the usage scan that began at log index `begun`, if that scan is still running.
 fn scan_of(state: &State, begun: u64) -> Option<&LiveScan> {
     row(state).scan.as_ref().filter(|scan| scan.begun == begun).and_then(|scan| scan.live.as_ref())
 }

@@ -1,4 +1,5 @@
-//! The transitions of the idle scan model. They call the product's functions.
+//! The transitions of the model of a usage scan after a node failure. They call the real state machine and quota
+//! engine.
 
 use std::sync::Arc;
 
