@@ -16,8 +16,8 @@ const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
 /// The minimum time between two log lines about accept errors.
 const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Accepts connections until the drain begins, and then those in the backlog. It then closes the listener, so that new
-/// connections are refused at once.
+/// Accepts connections until `drain` is cancelled, and then accepts those still in the kernel's backlog. It then closes
+/// the listener, so that new connections are refused at once.
 ///
 /// `serve` receives each connection, and must not block.
 pub async fn run(listener: TcpListener, drain: CancellationToken, serve: impl Fn(TcpStream, SocketAddr)) {

@@ -39,8 +39,10 @@ pub(crate) async fn probe(socket: Weak<GatedSocket>) {
     }
 }
 
-/// Returns whether the client's machine has sent anything recently, or since probing began. A machine whose receive
-/// window is closed counts as alive until the send queue has stalled for [`SEND_STALL`].
+/// Returns whether the client's machine has sent anything recently, or since probing began. `asked` is the time since
+/// probing began.
+///
+/// A machine whose receive window is closed counts as alive until the send queue has stalled for [`SEND_STALL`].
 fn is_alive(status: TcpStatus, asked: Duration) -> bool {
     match status.stalled {
         Some(stalled) => stalled < SEND_STALL,

@@ -27,7 +27,8 @@ pub struct PenaltyRules {
     pub grace: Duration,
     /// The penalty for a connection whose session panicked.
     pub crashed: Duration,
-    /// The total penalty at which a source is banned. The ban lasts until all of it has expired.
+    /// The total penalty time at which a source address is banned. The ban lasts until the total has counted down to
+    /// zero.
     pub min: Duration,
     /// The maximum total penalty of a source.
     pub max: Duration,

@@ -15,11 +15,11 @@ const DROP_THRESHOLD: usize = 8;
 
 /// The limits on connections that have not logged in yet, like OpenSSH's `MaxStartups`.
 pub struct StartupLimits {
-    /// The number of connections at which random drops begin.
+    /// The number of unauthenticated connections at which the server begins to drop new connections at random.
     pub begin: usize,
     /// The chance, in percent, that a new connection is dropped once `begin` connections are logging in.
     pub percent: u32,
-    /// The number of connections at which every new one is dropped.
+    /// The number of unauthenticated connections at which every new connection is dropped.
     pub full: usize,
     pub per_source: usize,
 }
@@ -99,7 +99,8 @@ impl Startups {
         self.percent + u32::try_from(part).unwrap_or(100)
     }
 
-    /// Takes a permit for a new connection, whose client address may not be known yet.
+    /// Counts a new unauthenticated connection and returns its permit, or fails if the node has too many. The client's
+    /// address need not be known yet.
     pub fn enter(self: &Arc<Self>) -> Result<StartupPermit, DropReason> {
         let mut counts = self.counts.lock();
         if counts.all >= self.full {

@@ -1,5 +1,5 @@
-//! Reads a connection's TCP state from the kernel, and triggers probes. The client's machine acknowledges them even if
-//! its program is not reading.
+//! Reads a connection's TCP state from the kernel, and triggers TCP keepalive probes. The client's kernel acknowledges
+//! a probe even if the client program is not reading.
 
 use std::time::Duration;
 

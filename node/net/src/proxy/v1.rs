@@ -1,4 +1,4 @@
-//! Version 1: one line of text.
+//! Parses a version 1 PROXY header, which is one line of text.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,4 +1,4 @@
-//! Version 2: a binary header.
+//! Parses a version 2 PROXY header, which is binary.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
