@@ -1,4 +1,4 @@
-//! The front end's configuration: listeners, host keys and limits.
+//! The SSH server's configuration: listeners, host keys and limits.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub struct Config {
     pub engine: flotilla_sftp::Config,
 }
 
-/// The settings that can change while the front end runs.
+/// The settings that can change while the SSH server runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReloadableConfig {
     pub trusted_proxies: Vec<Cidr>,
@@ -53,7 +53,7 @@ impl ReloadableConfig {
     }
 }
 
-/// The limits and timeouts of the front end. The defaults suit a node with a few thousand users.
+/// The limits and timeouts of the SSH server. The defaults suit a node with a few thousand users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// The number of unauthenticated connections at which random drops begin. Drops happen before the key exchange.

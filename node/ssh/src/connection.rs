@@ -257,7 +257,8 @@ fn penalise(peer: &Peer, offence: Option<Offence>) {
     }
 }
 
-/// Waits for russh to finish. Cuts the connection if a callback does not return, and gives up if that does not help.
+/// Waits for russh's session task to finish. After [`RUSSH_EXIT_TIMEOUT`], it closes the connection by force to release
+/// a blocked callback. After a second timeout, it returns an error.
 async fn wait_for_russh(mut running: RunningSession<Handler>, gate: &Gate) -> Result<(), HandlerError> {
     for _ in 0..2 {
         if let Ok(ended) = tokio::time::timeout(RUSSH_EXIT_TIMEOUT, &mut running).await {

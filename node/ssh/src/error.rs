@@ -1,4 +1,4 @@
-//! The errors that prevent the front end from starting.
+//! The errors that prevent the SSH server from starting.
 
 use std::net::SocketAddr;
 

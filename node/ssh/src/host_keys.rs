@@ -1,4 +1,5 @@
-//! The cluster's SSH host keys. They are generated once and stored in the log, so all nodes share them (promise P7).
+//! The cluster's SSH host keys. They are generated once and stored in the Raft log, so all nodes share them (promise
+//! P7).
 
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
@@ -10,11 +11,11 @@ pub const RSA_RISK: &str = "an RSA host key may leak to an attacker who times ve
 #[derive(Clone)]
 pub struct HostKeys(Vec<PrivateKey>);
 
-/// A private key in the form that the log stores.
+/// A private host key in the form that the Raft log stores.
 pub struct ExportedKey {
     /// The key type, such as `ssh-ed25519` or `ecdsa-sha2-nistp256`.
     pub algorithm: String,
-    /// OpenSSH PEM.
+    /// The private key in OpenSSH's PEM format.
     pub pem: flotilla_auth::Secret,
 }
 

@@ -198,7 +198,7 @@ impl Raw {
         assert_eq!(self.hear(sftp).await[4], 104, "names");
     }
 
-    /// Logs in and starts a download that stalls, because it requests more than its window allows.
+    /// Logs in and starts a download that stalls, because the client requests more data than its channel window allows.
     async fn with_a_stalled_download(plain: &Plain) -> (Raw, Sftp) {
         let home = plain.folder.path().join("demo");
         std::fs::create_dir_all(&home).expect("a home");

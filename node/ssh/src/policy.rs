@@ -66,7 +66,8 @@ const KEYS: &[Algorithm] = &[
     Algorithm::Rsa { hash: Some(HashAlg::Sha256) },
 ];
 
-/// Returns the supported authentication methods. Every rejection lists them, or russh would drop the rejected one.
+/// Returns the supported authentication methods. Every login rejection must list them, or russh would stop offering the
+/// method that just failed.
 pub(crate) fn methods() -> MethodSet {
     MethodSet::from(&[MethodKind::PublicKey, MethodKind::Password][..])
 }

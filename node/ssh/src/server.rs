@@ -23,14 +23,14 @@ use crate::host_keys::HostKeys;
 use crate::policy;
 use crate::shared::ServerState;
 
-/// The SSH front end, bound and not yet accepting.
+/// An SSH server that has bound its listeners, but does not accept connections until [`SshServer::run`] is called.
 pub struct SshServer {
     shared: Arc<ServerState>,
     listeners: Vec<(TcpListener, ProxyProtocol)>,
     addresses: Vec<SocketAddr>,
 }
 
-/// A handle to inspect and reconfigure a running front end.
+/// A handle to inspect and reconfigure a running SSH server.
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<ServerState>,
@@ -92,7 +92,7 @@ impl SshServer {
         Ok(SshServer { shared, listeners, addresses })
     }
 
-    /// Replaces russh's configuration. It must be called before any handle is created.
+    /// Replaces russh's configuration. It must be called before [`Self::handle`].
     #[cfg(test)]
     pub(crate) fn set_russh(&mut self, config: russh::server::Config) {
         let shared = Arc::get_mut(&mut self.shared).expect("nothing else shares it yet");
@@ -105,8 +105,8 @@ impl SshServer {
 
     /// Serves until `drain` is cancelled, and returns when all connections have ended.
     ///
-    /// A drain stops accepting and cuts connections without a transfer. Running transfers get `limits.drain` to finish,
-    /// and are then cut too.
+    /// On cancellation, the server stops accepting and closes the connections that have no running transfer. Running
+    /// transfers get `limits.drain` to finish, and their connections are then closed by force.
     pub async fn run(self, drain: CancellationToken) {
         let mut loops = JoinSet::new();
         for (listener, proxy) in self.listeners {

@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::config::{Config, ReloadableConfig};
 
-/// Why a connection is cut at the end of a drain.
+/// The reason recorded for a connection that is closed by force at the end of a drain (a graceful shutdown).
 pub(crate) const DRAINED: EndReason = EndReason::Drained;
 
 pub(crate) struct ServerState {

@@ -1,4 +1,4 @@
-//! `md5sum` to `sha512sum`, in the form of GNU coreutils.
+//! The built-in checksum commands, from `md5sum` to `sha512sum`. They use the output format of GNU coreutils.
 
 use std::io;
 
@@ -31,8 +31,9 @@ async fn of_file(sum: Checksum, session: &Session, path: &[u8], streams: &Stream
 
 /// Computes the checksum of standard input. Fails unless the user may download from every folder.
 ///
-/// rclone runs this to test for checksum support, and if it succeeds, verifies each upload by its checksum. That needs
-/// the download permission, so rclone would treat the uploads of other users as failed.
+/// rclone runs this command to test for checksum support. If the test succeeds, rclone verifies each upload by its
+/// checksum, which needs the download permission. For a user without that permission, rclone would then treat uploads
+/// as failed.
 async fn of_input(mut sum: Checksum, session: &Session, streams: &mut Streams) -> io::Result<Vec<u8>> {
     if !session.downloads_everywhere() {
         return Err(path_error(b"-", &FileError::NotAllowed("download")));

@@ -187,10 +187,10 @@ pub(super) fn spawn_end(serving: SftpChannel) {
     }
 }
 
-/// Ends an SFTP channel. It is marked as ending at once, so that the connection's next channel can wait to reuse its
-/// [`Slot`].
+/// Ends an SFTP channel. The returned future waits a limited time for pending requests to finish. It then releases the
+/// channel's [`Slot`], which is one unit of the user's `max_sessions`.
 ///
-/// The returned future waits a limited time for pending requests to finish, and then releases the slot.
+/// The channel is marked as ending at once, so that the connection's next channel can wait to reuse the slot.
 pub(super) fn end(serving: SftpChannel) -> impl Future<Output = ()> + Send {
     serving.slot.0.end_channel();
     async move {

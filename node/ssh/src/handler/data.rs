@@ -63,7 +63,8 @@ impl Handler {
         }
     }
 
-    /// Closes an SFTP channel. The close must follow the last replies, so it uses their queue and not russh's session.
+    /// Closes an SFTP channel. The close message must not overtake the last replies. So it goes through the same queue
+    /// as the replies, instead of directly through russh's `Session`.
     fn close_serving(&mut self, id: ChannelId, reason: CloseReason) {
         if let Some(ChannelStage::Serving(serving)) = self.channels.stages.remove(&id) {
             let outlet = Arc::clone(&serving.outlet);

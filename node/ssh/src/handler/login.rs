@@ -32,7 +32,7 @@ impl Login {
         self.admitted.as_ref().map(AdmittedSession::session)
     }
 
-    /// Checks that another attempt is allowed. The first attempt determines the user name.
+    /// Checks that another login attempt is allowed. All attempts on a connection must use the same user name.
     fn check_attempt(&mut self, user: &str) -> Result<(), HandlerError> {
         if self.refused.is_some() || self.admitted.is_some() {
             return Err(HandlerError::TooManyAttempts);
@@ -48,7 +48,8 @@ impl Login {
     }
 }
 
-/// Returns a rejection that lists all methods. Without the list, russh would stop offering the rejected one.
+/// Returns a login rejection that lists all supported authentication methods. Without the list, russh would stop
+/// offering the method that just failed.
 fn rejection() -> Auth {
     Auth::Reject { proceed_with_methods: Some(policy::methods()), partial_success: false }
 }
@@ -176,7 +177,8 @@ impl Handler {
     }
 }
 
-/// Converts the key if our policy accepts it. `ssh-rsa`, which signs with SHA-1, is refused.
+/// Converts a client's key from russh's type to ours. Returns `None` for a key that we do not accept, and for the
+/// algorithm `ssh-rsa`, which signs with SHA-1.
 fn usable_key(key: &russh::keys::PublicKey, algorithm: &Algorithm) -> Option<PublicKey> {
     if matches!(algorithm, Algorithm::Rsa { hash: None }) {
         return None;

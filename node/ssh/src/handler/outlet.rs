@@ -17,7 +17,8 @@ use tokio::sync::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::Instrument;
 
-/// The maximum size of one message. A client may accept larger ones, but russh bounds its queue by count, not by bytes.
+/// The maximum size of one outgoing channel data message. A client may accept larger messages, but russh limits only
+/// the number of queued messages, so this size bounds the queue's memory.
 const MAX_MESSAGE_BYTES: usize = 32 << 10;
 
 /// The sending side of one channel.
@@ -99,8 +100,8 @@ impl ReplySink for Outlet {
 /// returns.
 pub(super) struct InlineSender<'a> {
     pub(super) outlet: &'a Arc<Outlet>,
-    /// Whether the SFTP engine may reply through this sender. If not, it sends only a final error reply here, before it
-    /// closes the channel.
+    /// Whether the SFTP engine may send ordinary replies through this sender. If `false`, the engine uses this sender
+    /// only for a final error reply before the channel closes.
     pub(super) open: bool,
 }
 

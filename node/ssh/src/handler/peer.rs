@@ -1,4 +1,4 @@
-//! The state that the callbacks share with the connection's task.
+//! The state that russh's callbacks share with the task that runs the connection.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -14,8 +14,8 @@ use tracing::{Instrument, Span};
 use crate::shared::ServerState;
 use crate::stream::StreamState;
 
-/// The maximum wait for russh's handle. `run_stream` returns it as soon as the client has sent its identification, well
-/// before any callback.
+/// How long to wait for russh's session [`Handle`] to become available. russh's `run_stream` provides the handle as
+/// soon as the client has sent its identification string, well before any callback runs.
 const HANDLE_WAIT: Duration = Duration::from_secs(1);
 /// The time allowed for a keepalive to be queued and answered.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,7 +26,8 @@ pub(crate) struct Peer {
     pub(crate) stream: Arc<StreamState>,
     /// Whether this is a trusted proxy's own connection, such as a health check.
     pub(crate) is_proxy: bool,
-    /// Identifies the connection in each log line. russh's task has no span, so every callback enters this one.
+    /// The tracing span that identifies the connection in each log line. russh's task has no span of its own, so every
+    /// callback enters this span.
     pub(crate) span: Span,
     handle: SetOnce<Handle>,
     /// Counts the connection as unauthenticated. It is released at the end of the login.
@@ -80,7 +81,7 @@ impl Peer {
         *self.tried.lock() = tried;
     }
 
-    /// Returns russh's handle, which is always set after the login.
+    /// Returns the handle to russh's session. It is always `Some` once the client has logged in.
     pub(super) fn handle(&self) -> Option<&Handle> {
         self.handle.get()
     }

@@ -23,7 +23,8 @@ pub(super) struct RunningCommand {
 }
 
 impl RunningCommand {
-    /// Passes input to the command. Returns `false` if it is stuck. Input for a finished command is discarded.
+    /// Writes `data` to the command's standard input. Returns `false` if the command does not accept the data within
+    /// [`INPUT_TIMEOUT`]. Input for a finished command is discarded.
     pub(super) async fn feed(&mut self, data: &[u8]) -> bool {
         let Some(input) = &mut self.input else { return true };
         tokio::time::timeout(INPUT_TIMEOUT, input.write_all(data)).await.is_ok()

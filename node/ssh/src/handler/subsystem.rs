@@ -23,14 +23,14 @@ const MAX_EARLY: usize = 256 * 1024;
 /// The state of an SFTP channel that is starting. It waits to be admitted under the user's `max_sessions`, and then
 /// processes the data that arrived meanwhile.
 pub(super) enum PendingChannel {
-    /// The channel is not ready yet, and buffers incoming data in `early`. Dropping the guard cancels its request for
-    /// admission.
+    /// The channel is not ready yet, and buffers incoming data in `early`. Dropping `_asks` cancels the channel's wait
+    /// for admission under `max_sessions`.
     Waiting {
         early: Vec<u8>,
         _asks: DropGuard,
     },
     Ready(Box<SftpChannel>),
-    /// Refused, or closed by the client.
+    /// The server refused the channel, or the client closed it.
     Closed,
 }
 
@@ -136,7 +136,8 @@ async fn fail(id: ChannelId, text: String, outlet: &Outlet, handle: &Handle, sta
     outlet.send_close().await;
 }
 
-/// Confirms the subsystem request and feeds all buffered data to the engine. Only then may russh's loop feed it.
+/// Confirms the subsystem request, and feeds the data that arrived early to the SFTP engine. Only afterwards may
+/// russh's data callback feed new data to the engine.
 async fn succeed(id: ChannelId, mut serving: SftpChannel, handle: &Handle, starting: &Mutex<PendingChannel>) {
     let _ = handle.channel_success(id).await;
     loop {

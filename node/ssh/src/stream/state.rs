@@ -1,4 +1,5 @@
-//! The state that the socket shares with the rest of the connection: descriptor, gate, login state and counters.
+//! The state that russh's stream shares with the rest of the connection: the TCP socket, the login state and the
+//! traffic counters.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -16,10 +17,12 @@ use super::greeting::Greeting;
 
 /// The bytes per KB in a user's bandwidth limit.
 const KB: u64 = 1000;
-/// The maximum number of packets that a client may send without getting a byte from us.
+/// The maximum number of packets that a client may send while the server sends nothing.
 ///
-/// During a key exchange, which the client can prolong, russh retains some KiB for each packet. The limit may be
-/// exceeded once per [`UNANSWERED_TIME`], because some clients send only keepalives that need no answer, for days.
+/// This bounds memory. russh retains some KiB for each packet during a key exchange, which the client can prolong.
+///
+/// The limit may be exceeded once per [`UNANSWERED_TIME`], because some clients spend days sending only keepalives that
+/// need no answer.
 const MAX_UNANSWERED: usize = 8_192;
 const UNANSWERED_TIME: Duration = Duration::from_secs(3_600);
 
@@ -32,7 +35,8 @@ pub(crate) struct StreamState {
     dead: CancellationToken,
     received: AtomicU64,
     sent: AtomicU64,
-    /// The number of packets received since we last sent anything. It excludes channel data, which the engines bound.
+    /// The number of packets received since the server last sent anything. Channel data is not counted, because the
+    /// SFTP engine has its own limits for that.
     unanswered: AtomicUsize,
     /// The number of channel data packets received.
     requests: AtomicU64,
@@ -161,7 +165,7 @@ impl StreamState {
         self.dead.cancel();
     }
 
-    /// Returns when the stream is dead: shut down or dropped.
+    /// Waits until the stream has been shut down or dropped.
     pub(crate) async fn dead(&self) {
         self.dead.cancelled().await;
     }

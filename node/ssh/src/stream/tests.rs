@@ -1,4 +1,4 @@
-//! Tests of the gated socket with a plain TCP peer.
+//! Tests of `SshStream`, the socket that russh uses, against a plain TCP peer.
 
 use std::time::Duration;
 

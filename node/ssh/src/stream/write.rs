@@ -46,7 +46,7 @@ impl AsyncWrite for SshStream {
         Poll::Ready(Ok(()))
     }
 
-    /// Shuts down the write side and marks the stream as dead. No request is acknowledged afterwards.
+    /// Shuts down the write side and marks the stream as dead. No further reply is sent to the client.
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         if !this.shut {

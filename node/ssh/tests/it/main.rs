@@ -1,4 +1,4 @@
-//! Tests of the front end over real sockets, with OpenSSH's and russh's clients, real files and a one-node cluster.
+//! Tests of the SSH server over real sockets, with OpenSSH's and russh's clients, real files and a one-node cluster.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap is a failed test")]
 

@@ -21,7 +21,7 @@ async fn world(trusted: &str) -> World {
     .await
 }
 
-/// Returns whether the server closes without sending anything.
+/// Connects and sends `first`. Returns whether the server closes the connection without sending anything.
 async fn is_closed_silently(world: &World, first: &[u8]) -> bool {
     let mut stream = TcpStream::connect(world.address()).await.unwrap();
     let _ = stream.write_all(first).await;
