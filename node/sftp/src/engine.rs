@@ -137,7 +137,7 @@ impl Default for Config {
     }
 }
 
-/// Serves one SFTP channel. Dropping it shuts it down, and abandons open files in the background.
+/// Serves one SFTP channel. Dropping the engine shuts it down, and cleans up unclosed files in the background.
 pub struct Engine {
     shared: Arc<EngineCore>,
     assembler: Assembler,
@@ -166,17 +166,17 @@ impl Engine {
         }
     }
 
-    /// Ends the session. No queued request starts and nothing more is sent. Each open file is abandoned once its
-    /// running jobs have ended.
+    /// Ends the session. No queued request starts and nothing more is sent. Each unclosed file is cleaned up with
+    /// `OpenFile::abandon` once its running jobs have ended.
     pub fn shutdown(&mut self) {
         self.shared.end(CloseReason::Shutdown);
     }
 
-    /// Completes the pending requests on open files after the client has left, without replies. Files that are still
-    /// open are then abandoned.
+    /// Completes the pending requests on open files after the client has left, without replies. Unclosed files are then
+    /// cleaned up with `OpenFile::abandon`.
     ///
-    /// Returns `false` if that exceeds [`Config::finish_limit`]. Queued requests are then dropped, and running ones
-    /// continue in the background.
+    /// Returns `false` if this takes longer than [`Config::finish_limit`]. Queued requests are then dropped, and
+    /// running ones continue in the background.
     ///
     /// Path operations that have not begun are always dropped. A late REMOVE or RENAME could undo a result that the
     /// client's next session has already seen.

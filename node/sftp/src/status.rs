@@ -52,8 +52,8 @@ fn code_of_storage(error: &VfsError) -> u32 {
     }
 }
 
-/// Returns the detail for the user, without repeating the code's own message. For an I/O error it gives only the kind,
-/// because the text may contain server paths.
+/// Returns the text that follows the standard message in a STATUS reply, without repeating that message. For an I/O
+/// error it gives only the error's kind, because the full error may contain server paths.
 fn detail_of(failure: &FileError) -> String {
     match failure {
         FileError::NotFound | FileError::Denied | FileError::Storage(VfsError::NotFound) => String::new(),

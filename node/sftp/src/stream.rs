@@ -1,4 +1,5 @@
-//! SFTP over any pair of byte streams: for `subsystem`, and for tests without SSH.
+//! Serves SFTP over any pair of byte streams. Flotilla's `subsystem` command relies on this, and so do tests without
+//! SSH.
 
 use std::{collections::VecDeque, io, sync::Arc};
 
@@ -17,8 +18,8 @@ const READ_BYTES: usize = 64 << 10;
 /// The limit on reply bytes queued for the output stream. Once it is reached, further replies wait.
 const QUEUED_BYTES: usize = 1 << 20;
 
-/// Serves one client until it leaves or violates the protocol, or the session ends. Abandons open files before it
-/// returns.
+/// Serves one client until the client leaves or violates the protocol, or the session ends. Cleans up unclosed files
+/// before returning.
 pub async fn serve_stream(
     files: Arc<dyn Files>,
     config: Config,

@@ -14,7 +14,8 @@ const MAX_INLINE_JOBS: usize = 64;
 pub(super) struct InlineContext<'a> {
     out: &'a mut dyn InlineSink,
     left: usize,
-    /// The number of jobs that may still run in this `feed`. It limits how long a client can occupy the loop.
+    /// The number of jobs that may still run in this call of `Engine::feed`. It limits how long a client can occupy the
+    /// connection's task.
     jobs_left: usize,
 }
 

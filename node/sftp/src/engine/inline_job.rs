@@ -16,12 +16,14 @@ use super::{complete::Job, inline::InlineContext, reorder::Reply, schedule::Star
 const SMALL_REPLY: usize = 8192;
 
 impl EngineCore {
-    /// Returns whether a new request may run inline. All earlier ones must be answered, and its reply must be sendable.
+    /// Returns whether a new request may run directly in `Engine::feed`. All earlier requests must be answered, and the
+    /// output must have space for `reply_bytes`.
     pub fn may_run_inline(&self, reply_bytes: usize, inline: &mut InlineContext<'_>) -> bool {
         inline.has_room(reply_bytes.max(SMALL_REPLY)) && self.lock().is_idle() && inline.try_count_job()
     }
 
-    /// Polls the job once. If it is pending, it continues as a task, so that the connection's loop does not wait.
+    /// Polls the job once on the caller's task. An unfinished job is then spawned, so that the connection does not wait
+    /// for it.
     pub async fn run_inline(self: &Arc<Self>, started: StartedJob, inline: &mut InlineContext<'_>) {
         let mut job: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(Job::new(self.clone(), started).run());
         // On a panic, dropping the `Job` fails the request. The panic goes no further.
@@ -32,7 +34,7 @@ impl EngineCore {
         self.flush_inline(inline);
     }
 
-    /// Sends the ready replies inline while they fit, and leaves the rest to the sender task.
+    /// Writes the ready replies to `inline` while it has space, and leaves the rest to the background sender task.
     fn flush_inline(self: &Arc<Self>, inline: &mut InlineContext<'_>) {
         self.change_and_notify(|state, _| {
             state.is_inline = false;

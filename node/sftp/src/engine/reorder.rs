@@ -20,7 +20,7 @@ pub(super) struct Reply {
 /// The requests that have no reply yet, or whose reply waits for an earlier one.
 #[derive(Default)]
 pub(super) struct ReorderBuffer {
-    /// The sequence number of the oldest request.
+    /// The sequence number of the oldest request in this buffer.
     first: u64,
     answers: VecDeque<Option<Reply>>,
 }

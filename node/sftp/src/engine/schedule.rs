@@ -206,7 +206,8 @@ impl Schedule {
         })
     }
 
-    /// Starts the oldest handle request that can start, because its reply is sent first.
+    /// Starts one queued request on an open handle. It picks the oldest request that can start, because replies are
+    /// sent in request order.
     fn start_on_some_handle(&mut self, awaited: Option<u64>, config: &Config) -> Option<StartedJob> {
         let mut from = 0;
         while let Some((&sequence, &handle)) = self.waiting_handles.range(from..).next() {
@@ -265,8 +266,8 @@ impl Schedule {
         Some(ReplyMemory { bytes, taken })
     }
 
-    /// Records that a job has ended with a reply of this size. Returns its reply memory, if any, which is held until
-    /// the reply is sent or discarded.
+    /// Records that a job has ended with a reply of `reply_bytes` bytes. Returns the memory reserved for that reply, if
+    /// any. The caller holds the reservation until the reply is sent or discarded.
     pub fn done(&mut self, ticket: Ticket, reply_bytes: usize) -> Option<ReplyMemory> {
         self.running -= 1;
         self.copies.remove(&ticket.sequence);

@@ -36,7 +36,8 @@ pub(super) struct State {
     /// The replies that are ready to send, in order.
     pub replies: VecDeque<Reply>,
     pub is_sending: bool,
-    /// Whether a job is running inline. The connection's loop then sends the reply itself.
+    /// Whether a job is running directly in `Engine::feed`. That call then sends the job's reply, instead of the sender
+    /// task.
     pub is_inline: bool,
     pub close_reason: Option<CloseReason>,
     /// Whether the client has left. Pending requests on open files still run.
@@ -152,7 +153,8 @@ impl EngineCore {
         self.change_and_keep(false, change).0
     }
 
-    /// Like [`EngineCore::change`], but returns one started job for the caller to run inline.
+    /// Like [`EngineCore::change`], but returns one ready job instead of spawning it. The caller runs that job on its
+    /// own task.
     pub fn change_to_run<T>(
         self: &Arc<Self>,
         change: impl FnOnce(&mut State, &mut DeferredEffects) -> T,
@@ -241,7 +243,7 @@ impl EngineCore {
         self.wait_for(|state| (state.close_reason.is_some() || state.schedule.outstanding() == 0).then_some(())).await;
     }
 
-    /// Waits until no job is running, no reply is being sent and no file is being abandoned.
+    /// Waits until no job is running, no reply is being sent and no unclosed file is being cleaned up.
     pub async fn quiet(&self) {
         let is_quiet = |state: &State| state.schedule.running() == 0 && state.abandoning == 0 && !state.is_sending;
         self.wait_for(|state| is_quiet(state).then_some(())).await;

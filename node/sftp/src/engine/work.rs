@@ -33,7 +33,7 @@ pub(super) enum Outcome {
         target: Target,
         path: Vec<u8>,
     },
-    /// CLOSE has finished. The handle is removed even if it failed.
+    /// CLOSE has finished. The handle is removed even if the CLOSE failed.
     Closed(Result<(), FileError>),
     Failed(FileError),
 }

@@ -11,7 +11,8 @@ use crate::codec::{ChecksumRequest, reply};
 pub(super) const MAX_SUMS: usize = 32 << 10;
 const MIN_BLOCK: u32 = 256;
 
-/// Copies a range with ordinary reads and writes. If it fails midway, the following CLOSE does not publish the file.
+/// Copies a byte range of `from` to offset `at` of `to`, with ordinary reads and writes. If the copy fails midway, a
+/// later CLOSE does not store the destination as a completed upload.
 pub(super) async fn copy(
     id: u32,
     from: &dyn OpenFile,

@@ -49,7 +49,8 @@ impl Listing {
         }
     }
 
-    /// Reads the next batch if necessary, and returns whether an entry is ready.
+    /// Reads up to `wanted` directory entries from the storage if none is buffered. Returns whether an entry is
+    /// buffered now.
     async fn refill(&mut self, wanted: usize) -> bool {
         if self.ready.is_empty() && !self.ended && self.failure.is_none() {
             match self.source.next(wanted).await {
@@ -61,7 +62,8 @@ impl Listing {
         !self.ready.is_empty()
     }
 
-    /// Moves entries into the reply while they fit. Returns `false` if one must wait for the next reply.
+    /// Moves buffered directory entries into `names` while they fit. Returns `false` if entries remain for the next
+    /// reply.
     fn move_to(&mut self, names: &mut NameReply) -> bool {
         while let Some(entry) = self.ready.front() {
             let is_full =
