@@ -44,7 +44,7 @@ pub trait Hook: Send + Sync + std::fmt::Debug {
 /// Why a hook call failed.
 #[derive(Debug, thiserror::Error)]
 pub enum HookError {
-    /// The hook did not take the call, so a retry cannot run it twice.
+    /// The hook did not accept delivery of the call, so a retry cannot run the hook twice.
     #[error("{0}")]
     Unreachable(String),
     /// The hook did not finish in time. It may have had its effect.
@@ -71,7 +71,8 @@ impl Actions {
         Arc::new(Actions { hook, on, sync, running: Mutex::default(), is_stopping: AtomicBool::new(false) })
     }
 
-    /// Stops starting actions, and leaves the rest to other nodes. Returns `true` once none is running.
+    /// Stops starting queued hook calls, and leaves them to other nodes. Returns `true` if no queued call is still
+    /// running on this node.
     pub(crate) fn stop(&self) -> bool {
         self.is_stopping.store(true, Ordering::Release);
         self.running.lock().is_empty()
@@ -106,10 +107,10 @@ impl Actions {
         }
     }
 
-    /// Calls the hook for a queued action, and records in the Raft log that it is done.
+    /// Runs the queued hook call `pending`, and records in the Raft log that the call is done.
     ///
-    /// If `adopt` is set, only submits that command, which takes the action over from an ended lease. The hook is
-    /// called later.
+    /// `adopt` is a command that takes the call over from a node whose lease has ended. If it is set, only that command
+    /// is submitted, and the hook is called later.
     async fn run_or_adopt(
         self: Arc<Self>,
         cluster: Arc<dyn Cluster>,

@@ -195,8 +195,10 @@ impl Connection {
         }
     }
 
-    /// Returns whether a liveness probe would be stuck after unsent data, so that a missing answer proves nothing.
-    /// Returns `false` again once sending has been blocked for [`SEND_STALL`].
+    /// Returns whether unsent data would hold up a liveness probe. A missing answer then does not prove that the client
+    /// is dead.
+    ///
+    /// Returns `false` once sending has been blocked for [`SEND_STALL`].
     pub fn is_probe_blocked(&self) -> bool {
         self.gate.stalled().is_some_and(|since| since < SEND_STALL)
     }

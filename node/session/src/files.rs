@@ -128,8 +128,8 @@ pub trait OpenFile: Send + Sync + 'static {
     ///
     /// Call it exactly once, after all writes have returned.
     async fn close(&self) -> Result<(), FileError>;
-    /// Returns, after the close, whether the file was removed while it was open. Dropping the handle then frees its
-    /// disk space, which can block.
+    /// Returns whether the file was removed while it was open. If so, dropping this handle frees the file's disk space,
+    /// which can block. Call it after [`Self::close`].
     fn frees_room(&self) -> bool {
         false
     }

@@ -77,7 +77,7 @@ pub struct LedgerConfig {
     pub submit_deadline: Duration,
     /// The interval between checks for accounts that need a scan.
     pub scan_every: Duration,
-    /// Whether this node runs scans.
+    /// Whether this node runs scans, which recount an account's usage from its stored files.
     pub scans: bool,
     /// The interval between scheduled scans of an account. Zero disables them.
     pub scan_interval: Duration,
@@ -126,8 +126,8 @@ pub struct EnterRequest {
     pub username: Username,
     /// The Raft log index at which the user was created.
     pub incarnation: LogIndex,
-    /// Shows whether the session is stuck. When uploads compete for quota, those of a stuck session lose their priority
-    /// by age (protocol rule 5.2).
+    /// Tracks whether the session is stuck, that is, unable to finish any operation. Older uploads have priority when
+    /// quota is short, but not if their session is stuck (protocol rule 5.2).
     pub progress: Arc<Progress>,
 }
 
@@ -149,8 +149,8 @@ pub(crate) struct Inner {
     /// The quota engines that have changes to report to the Raft log.
     due: Mutex<BTreeSet<EngineKey>>,
     settle_now: Notify,
-    /// The last state passed to `reconcile`. All quota that was granted at logins up to that state has reached the
-    /// quota engines.
+    /// The last replicated state passed to [`Ledger::reconcile`]. The quota engines have received the quota granted to
+    /// all logins up to that state.
     seen: Mutex<Arc<State>>,
     /// The sessions that were granted quota at login, but have neither called [`Ledger::enter`] nor closed yet. Their
     /// quota engine already counts them as active.
@@ -192,8 +192,8 @@ impl Ledger {
         Ledger { inner }
     }
 
-    /// Takes in a newly applied state, and queues the changed accounts. `NodeCallbacks::reconcile` calls it, so it must
-    /// return quickly.
+    /// Notifies the ledger of a newly applied Raft state, and queues the changed accounts for a background update.
+    /// `NodeCallbacks::reconcile` calls this method, so it must return quickly.
     pub fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         self.inner.take_first_grants(state, changed);
         match changed {

@@ -17,7 +17,7 @@ pub(crate) use self::offers::{KeyOffer, KeyOffers};
 
 /// Longer usernames are truncated to this many characters in logs and lists.
 const MAX_NAME_CHARS: usize = 255;
-/// RFC 4253 section 4.2 limits a version string to 255 bytes.
+/// The maximum recorded length of a client's SSH version string. RFC 4253 section 4.2 limits that string to 255 bytes.
 const MAX_CLIENT_CHARS: usize = 255;
 const MAX_REASON_CHARS: usize = 1_000;
 

@@ -23,8 +23,8 @@ pub(crate) struct OpenInode {
     known_at: AtomicU64,
     /// Whether this node created the file, and knows of no other node that has extended it.
     own: AtomicBool,
-    /// The log index since which only this node had used the account, as of the file's last stat. It is 0 if another
-    /// node was using the account then.
+    /// The Raft log index at which this node became the only node using the account, or 0 if another node uses it too.
+    /// Recorded at each stat of the file, to detect whether another node may have written since.
     alone_since_at_stat: AtomicU64,
     growing: AsyncMutex<()>,
     handle_state: Mutex<HandleState>,
@@ -65,7 +65,8 @@ impl OpenInode {
         self.handle_state.lock().held.is_some()
     }
 
-    /// Locks the file for growth. So no writer can rely on quota that another has charged but not yet written.
+    /// Takes the lock that a writer holds while it extends the file. The lock keeps other writers from relying on quota
+    /// that is charged for bytes not yet written.
     pub async fn lock(&self) -> GrowthLock<'_> {
         let held = self.growing.lock().await;
         GrowthLock { inode: self, _held: held }
@@ -99,7 +100,8 @@ impl GrowthLock<'_> {
         self.inode.own.load(Ordering::Acquire)
     }
 
-    /// Returns whether another node may have extended the file since its last stat.
+    /// Returns whether another node may have extended the file since its last stat. `alone_since` is the current result
+    /// of `AccountHandle::alone_since`.
     pub fn may_be_longer(&self, alone_since: Option<LogIndex>) -> bool {
         alone_since.is_none_or(|since| since != self.inode.alone_since_at_stat.load(Ordering::Acquire))
     }
@@ -118,7 +120,8 @@ impl GrowthLock<'_> {
         stat.size > self.inode.observe_size(stat.size) && self.inode.own.swap(false, Ordering::AcqRel)
     }
 
-    /// Resets the charged size to the current size after a scan, which counted only the bytes that it found.
+    /// Sets the size at which the file counts towards the quota to its actual `size`. This is needed after the usage
+    /// scan `scan`, which counted only the stored bytes.
     pub fn reset_after_scan(&self, size: u64, scan: LogIndex) {
         self.inode.charged.store(size, Ordering::Release);
         self.inode.known_at.store(scan, Ordering::Release);
@@ -164,7 +167,8 @@ pub(crate) struct OpenInodes {
 #[derive(Default)]
 struct Table {
     by_name: HashMap<Key, Weak<OpenInode>>,
-    /// The size at which dead entries are next swept. It is twice the number of live entries at the last sweep.
+    /// The table size at which the entries of closed files are next removed. It is twice the number of entries left
+    /// after the last such cleanup.
     sweep_at: usize,
 }
 

@@ -166,7 +166,7 @@ pub(crate) struct RightsGuard {
     gate: GuardRef,
     user: StorageUser,
     needed: RequiredRights,
-    /// The last folder that the storage resolved.
+    /// The folder that the operation last accessed, with symlinks resolved.
     reached: Mutex<Option<VPath>>,
 }
 
@@ -175,8 +175,10 @@ impl RightsGuard {
         Self::with(gate, user, RequiredRights::All(needed.to_vec()))
     }
 
-    /// Creates the guard for a stat whose result decides which permission is needed. A user with none of the `any`
-    /// permissions in the folder does not learn whether the name exists.
+    /// Creates the guard for a preliminary stat, with which an operation finds out which permission it needs.
+    ///
+    /// The user must have at least one permission from `any` in the parent of `path`. Otherwise this fails without
+    /// revealing whether `path` exists.
     pub fn for_stat(
         gate: &GuardRef,
         user: StorageUser,

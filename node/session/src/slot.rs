@@ -33,15 +33,18 @@ pub(crate) struct SlotRequest<'a> {
     pub cluster: &'a dyn Cluster,
     pub connection: &'a Connection,
     pub username: &'a Username,
-    /// The session that wants an additional channel, or `None` for a login. That session needs no liveness check.
+    /// The session that requests an additional channel, or `None` for a login. It is skipped when the user's sessions
+    /// are checked for dead clients.
     pub session: Option<SessionId>,
     /// Cancelled when the client stops waiting.
     pub gone: CancellationToken,
     pub latest: Instant,
 }
 
-/// Calls `ask`, and retries if the user's session limit is reached but another session ends. Gives up if live sessions
-/// use the whole limit, the time runs out or the client leaves.
+/// Requests one unit of the user's session limit by calling `ask`. If the limit is reached, waits for a dead or closing
+/// session to end, and retries.
+///
+/// Gives up if live sessions use the whole limit, the time runs out or the client leaves.
 pub(crate) async fn take<T, F>(request: &SlotRequest<'_>, ask: impl Fn() -> F) -> Result<T, SlotError>
 where
     F: Future<Output = Result<T, SlotError>>,

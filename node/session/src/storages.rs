@@ -282,7 +282,7 @@ enum MarkerCheck {
     Usable,
     /// One step of registering the storage with the cluster is done, so the check must be repeated.
     Again,
-    /// No file descriptor was left to read the marker.
+    /// No file descriptor was free to read the marker file that identifies the storage.
     NoDescriptors,
 }
 

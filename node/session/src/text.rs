@@ -2,7 +2,8 @@
 
 use chrono::{DateTime, Utc};
 
-/// The maximum length of a refusal, so that no client truncates it.
+/// The maximum length of the message that explains a refused login or channel. No client truncates a message of this
+/// length.
 const MAX_REFUSAL_BYTES: usize = 400;
 
 /// Truncates a text to [`MAX_REFUSAL_BYTES`] at a character boundary.

@@ -42,7 +42,7 @@ impl From<String> for LoginUnavailable {
 /// A user whom a store's own service has authenticated.
 pub struct ExternalUser {
     pub username: Username,
-    /// The record to create at the first login.
+    /// The user record to create in the cluster at this user's first login.
     pub spec: UserSpec,
     pub storage: Arc<dyn Storage>,
 }

@@ -31,7 +31,7 @@ struct Writer {
 }
 
 impl Writer {
-    /// Charges the growth that a write will cause. Call it before the write.
+    /// Reserves quota for the bytes by which a write will extend the file. Call it before the write.
     async fn charge(
         &self,
         mount: &Mount,
@@ -74,7 +74,8 @@ pub(crate) struct InPlaceFile {
 }
 
 impl InPlaceFile {
-    /// Creates a handle and registers it with the session. `append` is `None` for a read-only handle.
+    /// Creates a file handle and registers it with the session. `append` is `None` for a read-only handle. Otherwise it
+    /// selects whether writes append to the file.
     pub fn open(
         mount: Mount,
         (file, inode_handle): (ReadOnly<dyn File>, InodeHandle),

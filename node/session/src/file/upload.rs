@@ -53,8 +53,8 @@ pub(crate) struct Upload {
     /// Whether the Raft log records that this upload replaces a stored file. That record stays even if the upload fails
     /// (protocol rule 11.7).
     pub replaces: AtomicBool,
-    /// The size that the client must write without a gap before CLOSE, or 0 for no minimum. It applies to an upload
-    /// that replaces a file without TRUNC.
+    /// The minimum file size for CLOSE to succeed, or 0 for no minimum. With a minimum, the written data must also have
+    /// no gaps. Used if the upload replaces a stored file but was opened without TRUNC.
     min_size: AtomicU64,
     /// Whether the client may be trying to resume an earlier upload whose data is gone. A hole at the start of the file
     /// then fails the CLOSE.

@@ -39,7 +39,8 @@ pub(crate) enum PublishTarget<'a> {
 }
 
 impl PublishTarget<'_> {
-    /// Returns the existing file and its size, if replacing it frees its quota.
+    /// Returns the inode and size of the file that the upload would replace. Returns `None` unless that is a regular
+    /// file with one link, because replacing anything else frees no quota.
     async fn replaced(self, mount: &Mount, work: &Work) -> Option<(CreditedInode, u64)> {
         let found: FileStat = match self {
             PublishTarget::Path(path) => mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,

@@ -19,8 +19,8 @@ impl UploadState {
         self.failure.get_or_init(|| (why.to_string(), FileStatus::Failed));
     }
 
-    /// Records the error in `outcome`, if any. The end of the session does not count, since the written data stays
-    /// valid.
+    /// Marks the upload as failed if `outcome` is an error, and returns `outcome`. Ignores [`FileError::SessionOver`],
+    /// since the data written so far stays valid.
     pub fn note<T>(&self, outcome: Result<T, FileError>) -> Result<T, FileError> {
         match &outcome {
             Ok(_) | Err(FileError::SessionOver(_)) => {}

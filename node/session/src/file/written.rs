@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// The maximum number of ranges tracked after a gap. Dropping the rest can make the length too short, but never hides a
-/// hole.
+/// The maximum number of written byte ranges that are tracked after a file's first gap. Further ranges are ignored. The
+/// gapless prefix may then be reported as too short, but never as too long.
 const MAX_AHEAD: usize = 4096;
 
 pub(super) struct WrittenRanges {

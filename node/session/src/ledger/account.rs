@@ -30,8 +30,8 @@ pub struct LimitBalance {
 /// the session's usage is in the Raft log.
 pub struct AccountHandle {
     pub(super) context: Arc<ChargeContext>,
-    /// The value of the counter `Inner::epoch_changes` when this session last removed the staged uploads of ended
-    /// leases.
+    /// The value of `Inner::epoch_changes` when this session last cleaned up after nodes that lost their lease. If that
+    /// counter has risen since, the session must check for their staged uploads again.
     pub(super) fenced_at: AtomicU64,
 }
 

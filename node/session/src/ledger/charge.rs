@@ -22,7 +22,8 @@ const GRACE: Duration = Duration::from_secs(20);
 pub struct Charge {
     context: Arc<ChargeContext>,
     upload: u64,
-    /// Allows one quota request per upload at a time. Concurrent writes then use the quota that it obtained.
+    /// Lets only one of the upload's writes request quota at a time. The other writes wait, and then use the quota that
+    /// was obtained.
     request_lock: tokio::sync::Mutex<()>,
 }
 
@@ -33,8 +34,8 @@ impl Charge {
         Charge { context, upload, request_lock: tokio::sync::Mutex::new(()) }
     }
 
-    /// Adds to the charge if this node has the quota. Otherwise charges nothing and returns `false`, and the caller
-    /// uses [`Self::raise`].
+    /// Reserves `bytes` and `files` more, from the quota that this node already holds. If that is too little, reserves
+    /// nothing and returns `false`. The caller can then wait with [`Self::raise`].
     pub fn try_raise(&self, bytes: u64, files: u64) -> bool {
         self.try_charge(ChargeAmount::More(Amount::of(bytes, files)))
     }
@@ -47,8 +48,8 @@ impl Charge {
         self.charge(ChargeAmount::More(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// Like [`Self::try_raise`], but takes the new total instead of an increment. For a staged upload, pass its largest
-    /// size and one file.
+    /// Like [`Self::try_raise`], but takes the new total instead of an increment. For a staged upload, `bytes` is the
+    /// largest size reached, and `files` is 1.
     pub fn try_raise_to(&self, bytes: u64, files: u64) -> bool {
         self.try_charge(ChargeAmount::Total(Amount::of(bytes, files)))
     }
@@ -57,8 +58,8 @@ impl Charge {
         self.charge(ChargeAmount::Total(Amount::of(bytes, files)), false, guard).await
     }
 
-    /// Like [`Self::raise_to`], but returns `false` instead of waiting if too little quota is free. The cluster then
-    /// requests that nodes return their unused quota.
+    /// Raises the reservation to this total. If the account has too little free quota, returns `false` without waiting
+    /// for more. The cluster then requests that nodes return their unused quota.
     pub async fn raise_if_free(&self, bytes: u64, files: u64, guard: &GuardRef) -> bool {
         self.charge(ChargeAmount::Total(Amount::of(bytes, files)), true, guard).await.is_ok()
     }
@@ -107,8 +108,11 @@ impl Charge {
         }
     }
 
-    /// While a request waits for quota, reports to the quota engine whether its time is up or its session is stuck.
-    /// Returns only when the request must stop or has timed out.
+    /// Monitors a request that waits for quota. Periodically reports to the quota engine whether the wait has expired,
+    /// and whether the session is unable to finish any operation.
+    ///
+    /// Returns an error once the session or the node's lease ends, the ledger stops, or the cluster's decision is
+    /// overdue.
     async fn watch_wait(&self, guard: &GuardRef) -> QuotaError {
         let (driver, upload) = (&self.context.driver, self.upload);
         let (timeout, mut begun) = (driver.inner.config.wait_for_room, None);
@@ -150,7 +154,7 @@ impl Charge {
         self.context.driver.on(Event::Fail(self.upload));
     }
 
-    /// Counts the held quota as stored. The charge can be raised again.
+    /// Turns the quota reserved so far into stored usage. This [`Charge`] can reserve more quota afterwards.
     pub fn publish(&self) {
         self.context.driver.on(Event::Publish(self.upload));
     }

@@ -1,4 +1,4 @@
-//! The context that all charges of one session share.
+//! The quota engine, user and progress tracker that all quota reservations of one session share.
 
 use std::sync::Arc;
 

@@ -11,11 +11,11 @@ use flotilla_vfs::{CreditClaim, InodeName};
 
 use super::driver::Driver;
 
-/// A guard held from before a file is removed until its quota is freed. Meanwhile the cluster remembers whose quota it
-/// has freed, so that no file is subtracted twice.
+/// A guard that keeps a removed file's quota from being freed twice. While the guard exists, the cluster remembers the
+/// files whose quota it has freed.
 ///
-/// If it were created after the removal, another node could free the quota of the same file, and the cluster could
-/// forget that in between.
+/// Create the guard before removing the file, and hold it until the quota is freed. If the guard came later, another
+/// node could free the same file's quota first, and the cluster could already have forgotten that.
 pub struct CaptureGuard {
     driver: Arc<Driver>,
     token: u64,
@@ -36,8 +36,8 @@ impl CaptureGuard {
         CaptureGuard { driver, token, index }
     }
 
-    /// Records this node's applied log index as the time at which the removed file is measured. Call it just before
-    /// measuring.
+    /// Records this node's applied Raft log index, which serves as the timestamp of the removed file's size. Call it
+    /// just before reading that size.
     pub fn measure_now(&mut self) {
         self.index = self.driver.inner.cluster.state().applied_index();
         self.driver.on(Event::Unlink(self.token));
@@ -48,10 +48,10 @@ impl CaptureGuard {
         self.driver.on(Event::Credit(self.item(claim)));
     }
 
-    /// Frees the quota of `bytes` that were truncated from an interrupted upload.
+    /// Frees the quota of `bytes` that were truncated from `part`, the partial file of an interrupted upload.
     ///
-    /// Quota is freed only once per inode. So this reports a synthetic inode, and leaves the real one for the file's
-    /// removal.
+    /// The cluster frees quota only once per inode, and the real inode is needed when the file is removed. So this
+    /// method reports the bytes under a made-up inode.
     pub fn credit_tail(self, part: InodeName, bytes: u64) {
         let inode = InodeName { inode: !part.inode, birth_ns: self.index.cast_signed() };
         self.credit(CreditClaim { bytes, files: 0, inode, handle: None });
@@ -77,8 +77,9 @@ impl CaptureGuard {
 impl HeldCredit {
     /// Frees the quota of the removed file after its last handle has closed.
     ///
-    /// `charged` is the final size for which the file was charged. It is used if it exceeds the size measured at
-    /// removal, unless a scan newer than `known_at` has begun.
+    /// The file may have grown since its removal. `charged` is the final size that counts towards the quota, and is
+    /// freed if it exceeds the size at removal. It is ignored if a usage scan has begun after the Raft log index
+    /// `known_at`.
     pub fn release(mut self, charged: u64, known_at: LogIndex) {
         self.released = true;
         self.measuring.driver.on(Event::ReleaseCredit { token: self.measuring.token, charged, known_at });

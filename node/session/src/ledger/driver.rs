@@ -22,7 +22,7 @@ pub(super) struct Driver {
     pub inner: Arc<Inner>,
     pub key: EngineKey,
     pub lease: Arc<Lease>,
-    /// Notified after the engine has received a reply or reconciled with the state.
+    /// Notified after the quota engine has received a Raft command's reply, or was updated from the replicated state.
     pub changed: Notify,
     /// Set once the root folder has been checked for existing files, before the account's first use.
     pub inspected: OnceCell<()>,
@@ -65,10 +65,10 @@ impl Driver {
         self.lock().reconcile();
     }
 
-    /// Passes the reply to a Raft command to the quota engine, and updates the engine from the replicated state.
+    /// Gives the quota engine a Raft command's reply, and then updates the engine from the replicated state.
     ///
-    /// Both steps share one lock, so that a periodic usage report cannot overtake a command that was waiting for this
-    /// reply.
+    /// The engine may have delayed another command until this reply. Both steps run under one lock, so that a periodic
+    /// usage report cannot overtake that command.
     pub fn on_reply(self: &Arc<Self>, kind: ProposalKind, reply: Option<&Reply>) {
         let mut locked = self.lock();
         locked.on(Event::Replied(kind, reply));

@@ -46,7 +46,8 @@ impl AccountHandle {
 }
 
 impl super::Ledger {
-    /// Removes the staging folders that ended leases left for `home`, and waits until that is reported to the Raft log.
+    /// Removes the staging folders for `home` that belong to ended node leases. Waits until the removals are reported
+    /// to the Raft log.
     pub(crate) async fn fence_ended(&self, home: &Root, guard: &GuardRef) -> VfsResult<()> {
         let state = self.inner.cluster.state();
         let Some(row) = state.account_by_root(home) else { return Ok(()) };
@@ -119,11 +120,11 @@ impl Inner {
         Ok(())
     }
 
-    /// Flags the account for a new scan, since an earlier scan may have counted an ended lease's leftover files. Call
-    /// it before removing them, so that the flag survives a crash of this node.
+    /// Flags the account for a new usage scan, because an earlier scan may have counted files left over from the ended
+    /// lease `epoch`. Call it before removing those files, so that the scan happens even if this node crashes.
     ///
-    /// The flag is sent as a usage report for a lease that holds no quota in the account, so it changes no totals
-    /// (protocol rule 7.1).
+    /// The flag is sent in a usage report for `epoch`. That lease holds no quota in the account, so the report changes
+    /// no totals (protocol rule 7.1).
     pub(super) async fn mark_for_ended(&self, row: &Account, epoch: Epoch) -> VfsResult<()> {
         let (account, node) = (row.id, self.cluster.node());
         let late = SettleDead { account, node, epoch, since: 0, total: Amount::ZERO, credits: Vec::new(), mark: true };

@@ -13,7 +13,7 @@ use flotilla_quota::{EngineKey, Event, INITIAL_PREFETCH};
 use super::Inner;
 
 impl Inner {
-    /// See [`super::Ledger::wanted_at_open`].
+    /// Returns the quota to request in advance when `user` logs in. See [`super::Ledger::wanted_at_open`].
     pub(super) fn wanted_at_open(&self, user: &User) -> Amount {
         let state = self.cluster.state();
         let Some(row) = state.account(user.account).filter(|row| row.is_limited() && !row.has_waiting()) else {
@@ -71,15 +71,16 @@ impl Inner {
         engine.on(Event::FirstGrant(first, session.opened_index));
     }
 
-    /// Removes the session from those that the quota engine has counted in advance, at login. Returns `true` if it was
-    /// among them, and so must not be counted again.
+    /// Removes `session` from `reserved`, the sessions that were granted quota at login but have not used their account
+    /// yet. Returns `true` if it was listed for the quota engine `key`. That engine then already counts the session as
+    /// active.
     pub(super) fn take_reserved(&self, session: SessionId, key: EngineKey) -> bool {
         let mut reserved = self.reserved.lock().expect("no panic while locked");
         reserved.get(&session) == Some(&key) && reserved.remove(&session).is_some()
     }
 
-    /// Removes from their quota engines the sessions that were granted quota at login, but ended before they used the
-    /// account.
+    /// Forgets sessions that were granted quota at login, but ended before they used their account. Their quota engines
+    /// stop counting them as active. `over` returns whether a session has ended.
     fn forget_reserved(&self, over: impl Fn(SessionId) -> bool) {
         let gone: Vec<EngineKey> = {
             let mut reserved = self.reserved.lock().expect("no panic while locked");

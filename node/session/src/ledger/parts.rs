@@ -25,10 +25,10 @@ pub(super) async fn expire(inner: Arc<Inner>) {
     }
 }
 
-/// Moves the resumable uploads out of an ended lease's staging folder, before that folder is removed.
+/// Moves resumable uploads out of the staging folder of the ended lease `epoch`, before that folder is removed.
 ///
-/// If `state` shows the lease as ended, it lists all those uploads. Uploads recorded for other sessions are tried too,
-/// because such a session may have taken one over since.
+/// `state` must show the lease as ended, so that it lists all of the lease's uploads. The folder is also searched for
+/// the uploads of other sessions, because a session may have taken over an upload since the lease ended.
 pub(super) async fn rescue(
     storage: &dyn Storage,
     state: &State,

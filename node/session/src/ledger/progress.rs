@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::connection::SEND_STALL;
 use crate::gate::Gate;
 
-/// Counts a session's jobs that wait for quota. The session shares it with its account handle.
+/// Counts the file operations of a session that are waiting for quota, to detect that the session can finish none.
 pub struct Progress {
     waiting: AtomicUsize,
     /// The maximum number of concurrent jobs in the session.
@@ -15,7 +15,7 @@ pub struct Progress {
 }
 
 impl Default for Progress {
-    /// Returns a tracker that is never stuck.
+    /// Returns a tracker for which [`Progress::is_stuck`] is always `false`.
     fn default() -> Self {
         Progress { waiting: AtomicUsize::new(0), max_jobs: usize::MAX, gate: None }
     }
@@ -32,8 +32,8 @@ impl Progress {
         QuotaWaitGuard(self)
     }
 
-    /// Returns whether the session cannot finish any job and free quota. Either all its job permits are held by waiting
-    /// jobs, or its client has stopped reading.
+    /// Returns whether the session is unable to finish any operation, and so cannot free quota. This happens if
+    /// `max_jobs` operations all wait for quota, or if the client has stopped reading replies.
     pub fn is_stuck(&self) -> bool {
         let full = self.waiting.load(Ordering::Acquire) >= self.max_jobs;
         full || self.gate.as_ref().and_then(|gate| gate.stalled()).is_some_and(|since| since >= SEND_STALL)

@@ -15,8 +15,8 @@ use super::{Inner, Ledger};
 
 /// How long a scan request is delayed while the account is in use. Only the scan of an idle account is exact.
 const IDLE_WAIT: Duration = Duration::from_secs(15);
-/// The minimum cooldown before this node requests another scan. The cooldown is [`COOLDOWN_FACTOR`] times the scan's
-/// duration.
+/// The minimum pause after a usage scan before this node requests another for the same account. The pause is normally
+/// [`COOLDOWN_FACTOR`] times the scan's duration.
 const MIN_COOLDOWN: Duration = Duration::from_secs(60);
 const MAX_COOLDOWN: Duration = Duration::from_secs(6 * 3_600);
 const COOLDOWN_FACTOR: u32 = 10;
@@ -37,7 +37,8 @@ struct Recount {
 struct Request {
     cause: RecountCause,
     since: Instant,
-    /// The account's last scan at the time of the latest request. A later scan satisfies the request.
+    /// The Raft log index of the account's latest scan when this request was last made. Only a newer scan satisfies the
+    /// request.
     last_scan: LogIndex,
 }
 
@@ -46,7 +47,7 @@ impl Recount {
         self.submitted_at.is_some() || self.cooldown_until.is_some_and(|until| Instant::now() < until)
     }
 
-    /// Returns the cause if a scan request is due now.
+    /// Takes the account's pending scan request if it should be submitted now, and returns the reason for that scan.
     fn poll(&mut self, row: &Account) -> Option<RecountCause> {
         if let Some(asked_at) = self.submitted_at.take_if(|_| !row.asked) {
             self.cooldown_until =

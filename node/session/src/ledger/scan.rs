@@ -30,8 +30,8 @@ const MAX_CONCURRENT_SCANS: usize = 2;
 
 /// The accounts that may need a scan.
 pub(super) struct Candidates {
-    /// The candidate accounts, each with the time from which it can be scanned, if known. Each node adds a different
-    /// delay to that time.
+    /// The accounts that may need a scan, each with the earliest time for that scan, if known. Each node adds a
+    /// different delay to that time, so that one node scans first.
     noted: Mutex<BTreeMap<AccountId, Option<Instant>>>,
     all: AtomicBool,
     permits: Arc<Semaphore>,
@@ -118,7 +118,8 @@ async fn collect_candidates(inner: &Inner, state: &State) {
 }
 
 impl Inner {
-    /// Returns the accounts that this node should now scan or clear of ended leases' staged uploads, most urgent first.
+    /// Returns the accounts that this node should work on now, most urgent first. Each needs a usage scan, or the
+    /// removal of staged uploads that an ended node lease left.
     ///
     /// An account whose scan is blocked is checked again at the next call, because the obstacle can disappear without
     /// any change to the account's record.

@@ -23,7 +23,8 @@ pub struct InPlaceWriteGuard {
 }
 
 impl AccountHandle {
-    /// Returns the guard to hold during a rename.
+    /// Registers a rename, which could make a concurrent usage scan miscount. Hold the returned guard until the rename
+    /// is done.
     pub fn begin_rename(&self) -> MoveGuard {
         self.begin_move(false)
     }
@@ -34,7 +35,8 @@ impl AccountHandle {
         self.begin_move(true)
     }
 
-    /// Returns the guard to hold during a write in place. Take it before computing the growth.
+    /// Registers a write to a stored file, which could make a concurrent usage scan miscount. Call it before computing
+    /// how much the file grows, and hold the returned guard until the write is done.
     pub fn begin_in_place_write(&self) -> InPlaceWriteGuard {
         let mut locked = self.context.driver.lock();
         locked.on(Event::BeginWrite);

@@ -1,10 +1,12 @@
 //! Recounts the usage of an account while sessions use it (protocol rule 7.3).
 //!
-//! First, all nodes that use the account confirm the scan's start. Then one node walks the tree, and all report their
-//! concurrent changes. A rename during the walk restarts the scan. The state machine counts the attempts.
+//! First, all nodes that use the account confirm the scan's start. Then one node walks the folder tree, while all nodes
+//! report the changes that they make. A rename during the walk restarts the scan. The Raft state machine counts the
+//! attempts.
 //!
-//! The walk's total plus the usage reported since the confirmations is an upper bound. If that sum may count a file
-//! twice, it only caps the old usage, and the account stays flagged until a scan runs undisturbed.
+//! The result is the walk's total plus the usage reported since the scan's start was confirmed. It is never too low,
+//! but may count a file twice. If that is possible, the result serves only as an upper limit for the recorded usage.
+//! The account then stays flagged for scanning until a scan runs undisturbed.
 
 use std::sync::Arc;
 
@@ -17,16 +19,16 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Inner;
 
-/// The maximum number of attempts per scan.
+/// The maximum number of attempts to scan an account that is in use.
 ///
-/// If concurrent changes keep disturbing the scan, the state machine ends it sooner, with the larger of the old and new
-/// usage. The spare attempts are for leases that end during the scan.
+/// If concurrent changes keep disturbing the scan, the Raft state machine ends it after fewer attempts, and keeps the
+/// larger of the old and new usage. This limit is higher, because an attempt also fails when a node loses its lease.
 const MAX_ATTEMPTS: usize = 6;
 
-/// The outcome of one attempt.
+/// The outcome of one attempt to scan an account that is in use.
 enum LiveScanOutcome {
     Done,
-    /// The attempt had no result, for this human-readable reason.
+    /// The scan produced no result and must be retried. The text gives the reason.
     Again(String),
     /// A temporary obstacle blocks the scan. The account still needs it.
     Later,
@@ -143,15 +145,16 @@ impl Inner {
         LiveScanOutcome::Done
     }
 
-    /// Returns whether the Raft log has the totals that this scan counted, or the scan is over.
+    /// Returns whether the scan that began at Raft log index `begun` has recorded its totals in the replicated state,
+    /// or has ended.
     fn is_walked(&self, account: AccountId, begun: LogIndex) -> bool {
         let state = self.cluster.state();
         let live = |row: &Account| scan_of(row, begun).map(|scan| scan.live.is_some_and(|live| live.walked.is_some()));
         state.account(account).is_none_or(|row| live(row).unwrap_or(row.scan_committed > begun || row.scan_tries > 0))
     }
 
-    /// Waits until the scan satisfies the predicate or is over. Gives up after `scan_answers`, or when an awaited node
-    /// loses its lease.
+    /// Waits until the scan that began at Raft log index `begun` satisfies `is_reached` or has ended. Gives up after
+    /// the timeout `scan_answers`, or when a node that must still answer loses its lease.
     async fn wait_for_nodes(
         &self,
         account: AccountId,

@@ -1,4 +1,4 @@
-//! Submits the ledger's commands to the log.
+//! Submits the quota ledger's commands to the Raft log.
 
 use std::time::Duration;
 
@@ -12,8 +12,10 @@ use super::Inner;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 impl Inner {
-    /// Submits a command with a sequence number against duplicates, and retries until it is answered. Returns `None` if
-    /// the lease has ended or the node is shutting down.
+    /// Submits a command to the Raft log, and retries until it is answered. A sequence number, which is passed to
+    /// `numbered`, keeps the command from being applied twice.
+    ///
+    /// Returns `None` if `lease` has ended or the node is shutting down.
     pub(super) async fn submit_numbered(
         &self,
         lease: &Lease,

@@ -31,11 +31,11 @@ pub(super) async fn run(inner: Arc<Inner>) {
 }
 
 impl Inner {
-    /// Creates the missing quota engine for each lease of this process that the replicated state lists as using the
-    /// account.
+    /// Creates any missing quota engines for the account. This process needs one engine for each of its leases under
+    /// which the replicated state shows it using the account.
     ///
-    /// An engine is missing if a login is still in progress, or was applied after the lease ended. The node must still
-    /// answer scans and requests to return quota, and send a final usage report after the lease.
+    /// An engine is missing if a login is still in progress, or was applied after its lease ended. The engine is still
+    /// needed to answer scans, to return unused quota on request, and to send the lease's final usage report.
     fn open_unknown_holders(self: &Arc<Self>, account: AccountId) {
         let Some(lease) = self.cluster.lease() else { return };
         // Read the state after the lease, so that it includes this process's registration. Only a scan can count an

@@ -24,7 +24,7 @@ use crate::slot::{self, SlotError, SlotRequest};
 
 /// The maximum wait for a new lease after the current one has ended.
 const LEASE_WAIT: Duration = Duration::from_secs(8);
-/// The time reserved before the deadline for sending the reply.
+/// The time needed to reply to the client. A login stops waiting this long before its deadline.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
 
 pub(super) enum Admission {
@@ -41,7 +41,8 @@ pub(super) enum Admission {
 struct PendingLogin {
     lifecycle: Arc<Lifecycle>,
     kept: bool,
-    /// Keeps competing logins from treating the client as dead while it silently waits for the reply.
+    /// Marks the connection as busy while the client silently waits for its login reply. Otherwise another login of the
+    /// user could treat this client as dead.
     _job: Job,
 }
 
@@ -87,7 +88,8 @@ fn refused(refusal: Refusal) -> Admission {
     }
 }
 
-/// Proposes `OpenSession` under the node's lease. Retries under the next lease if the log has ended that one.
+/// Proposes `OpenSession` to the Raft log under this node's lease. If the cluster has already ended that lease, waits
+/// for a new lease and retries.
 async fn open(login: &Login<'_>, user: &User) -> Result<GrantedSlot, SlotError> {
     let until = (Instant::now() + LEASE_WAIT).min(login.deadline - ANSWER_TIME);
     let mut over = None;

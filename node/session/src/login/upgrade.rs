@@ -8,7 +8,8 @@ use flotilla_model::{Command, CommandId, User};
 use super::Credential;
 use super::verify::{ELECTION_WAIT, Login};
 
-/// Starts the upgrade in the background. A failure is not retried until the next login.
+/// Spawns a task that replaces the user's imported password hash with an argon2id hash. A failure is not retried until
+/// the next login.
 pub(super) fn begin(login: &Login<'_>, user: &User) {
     let (Credential::Password(password), Some(stored)) = (login.credential, user.password_hash.clone()) else { return };
     let (core, owner, password) =

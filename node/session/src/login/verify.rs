@@ -72,8 +72,10 @@ impl Login<'_> {
         name::find_login_user(&self.core.services.cluster.state(), self.username).cloned()
     }
 
-    /// Verifies the credential against the local state. Also returns the version of the user that was checked, as the
-    /// log indexes of the user's creation and last credential change.
+    /// Verifies the credential against this node's copy of the replicated state.
+    ///
+    /// Returns the version of the user's record and the verdict. The version consists of the Raft log indexes of the
+    /// user's creation and last credential change.
     pub async fn verify_local(&self) -> (Option<(LogIndex, LogIndex)>, LoginVerdict) {
         let record = self.record();
         let seen = record.as_deref().map(identity);

@@ -24,7 +24,7 @@ pub(super) struct RefusalHistory {
 struct Row {
     login: RefusedLogin,
     logged_at: Instant,
-    /// The number of refusals since the row was last logged.
+    /// The number of similar refused logins since the last log line about them.
     unlogged: u64,
 }
 
@@ -52,7 +52,7 @@ impl RefusalHistory {
         count
     }
 
-    /// Returns all rows, newest first.
+    /// Returns all recorded login refusals, newest first.
     pub(super) fn rows(&self) -> Vec<RefusedLogin> {
         let mut all = Vec::new();
         for rows in [&self.users, &self.unknown_users] {

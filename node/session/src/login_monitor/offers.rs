@@ -26,7 +26,8 @@ impl KeyOffers {
         *slot = Some(KeyOffer { username: username.to_owned(), is_user, why, times });
     }
 
-    /// Clears the offers after a real login attempt, which is reported instead.
+    /// Forgets the connection's public key offers. Call it once the client sends a password or a signature, because
+    /// that login attempt is reported instead.
     pub fn forget(&self) {
         *self.slot() = None;
     }

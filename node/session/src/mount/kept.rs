@@ -69,8 +69,8 @@ pub(crate) enum Resume {
     Part(NotedUpload),
     /// The interrupted upload was reported to the client as empty, so the client sends the whole file again.
     FromStart,
-    /// The client must write the whole file, because it may mistake the old stored file for its interrupted upload. The
-    /// value is the old file's size.
+    /// The client must write the whole file. Resuming is unsafe, because the client may mistake an older file at this
+    /// path for its interrupted upload. The value is the older file's size.
     OnlyWhole(u64),
 }
 
@@ -98,7 +98,8 @@ impl Mount {
         notes(&self.session.state())
     }
 
-    /// Returns whether the user sees this upload in the place of the `stored` file.
+    /// Returns whether stats and listings show the unfinished upload `noted` as a file. If so, it hides `stored`, the
+    /// existing file at the same path.
     fn is_offered(&self, noted: &NotedUpload, stored: Option<&FileStat>) -> bool {
         let hides = |stored: &FileStat| stored.kind == FileKind::File && self.session.log_supports_replacements();
         self.session.state().living_writer(noted).is_none()
@@ -106,8 +107,9 @@ impl Mount {
             && stored.map_or(noted.length > 0, hides)
     }
 
-    /// Returns the stat of an interrupted upload, or `None` if the client sees the `stored` file. Records the size
-    /// shown.
+    /// Returns the stat to show the client for the interrupted upload `noted`. Returns `None` if the client should see
+    /// `stored`, the existing file at `path`, instead. Remembers the size shown, because the client may resume at that
+    /// offset.
     async fn show(
         &self,
         work: &Work,
@@ -151,11 +153,11 @@ impl Mount {
         }
     }
 
-    /// Returns the attributes that a client sees at `path`: those of an interrupted upload, or else the result of
-    /// `stat`.
+    /// Returns the attributes of the interrupted upload at `path`, if the client should see one. Otherwise returns the
+    /// result of the future `stat`.
     ///
-    /// `stat` runs last, because the lookup of uploads may wait for another session, which may complete its upload
-    /// meanwhile.
+    /// The search for uploads may wait for another session, and that session may complete its upload meanwhile. So
+    /// `stat` runs only after the search.
     pub(crate) async fn or_kept(
         &self,
         work: &Work,
@@ -214,8 +216,8 @@ impl Mount {
         Ok(entries)
     }
 
-    /// Decides how an OPEN without TRUNC resumes. Fails if the size shown to the client is outdated, since it would
-    /// write at the wrong offset.
+    /// Decides whether an OPEN without TRUNC resumes an interrupted upload at `path`. Fails if the file size last
+    /// reported to the client is outdated, because the client would write at the wrong offset.
     pub(crate) async fn to_resume(&self, work: &Work, path: &VPath) -> Result<Resume, FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(Resume::No) };
         let noted = self.current_notes(|at| at.covers(&target)).await.pop();

@@ -28,7 +28,8 @@ impl Mount {
         state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
     }
 
-    /// Returns the upload target at `path`. Returns `None` without a storage call if no known upload has that name.
+    /// Resolves `path` to the folder and file name by which records of unfinished uploads identify it. Returns `None`,
+    /// without accessing the storage, if no known upload has that file name.
     pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         let is_named = |target: &UploadTarget| target.name == path.name();
         if !self.shown_sizes.any(is_named)
@@ -50,8 +51,10 @@ impl Mount {
         self.end_notes(|at| at.covers(&target), None).await
     }
 
-    /// Removes the records and partial files of the user's unfinished uploads whose target matches `at`. Spares the
-    /// upload whose staging file is named `except`.
+    /// Removes the Raft log records and partial files of the user's unfinished uploads. The predicate `at` selects the
+    /// uploads by destination. The upload whose staging file is named `except` is kept.
+    ///
+    /// Returns whether any removed upload was interrupted and had data to resume.
     pub(crate) async fn end_notes(
         &self,
         at: impl Fn(&UploadTarget) -> bool,
@@ -76,8 +79,8 @@ impl Mount {
         notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned().collect()
     }
 
-    /// Removes the oldest interrupted uploads until the quota `room` is freed and at most [`MAX_KEPT`] remain. It
-    /// ignores `room` if all of them together would not free that much.
+    /// Removes interrupted uploads, oldest first, until at most [`MAX_KEPT`] remain and `room`, an amount of quota, is
+    /// freed. Ignores `room` if removing all the uploads would not free that much.
     pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), FileError> {
         let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));
         let helps = room.fits(kept.iter().map(size).sum());

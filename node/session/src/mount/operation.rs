@@ -56,7 +56,8 @@ impl Mount {
         }
     }
 
-    /// Appends the size of removed files that are still open to a quota error.
+    /// Extends the quota error message `text` with the total size of removed files that are still open, and so still
+    /// use quota.
     fn with_held(&self, text: String) -> String {
         match self.account().map_or(0, |account| account.held_bytes()) {
             0 => text,

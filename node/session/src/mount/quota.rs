@@ -71,8 +71,8 @@ impl Mount {
         self.session.services.ledger.request_recount(self.account_id, RecountCause::UncreditedRemoval);
     }
 
-    /// Returns a new charge for a file that is created or grows in place. End it with [`settle`]. A refusal leaves
-    /// nothing charged.
+    /// Reserves quota for a file that is created or extended in place. Pass the returned reservation to [`settle`]
+    /// afterwards. On an error, nothing stays reserved.
     pub(crate) async fn charge_now(&self, work: &Work, bytes: u64, files: u64) -> Result<Charge, FileError> {
         work.note_made(files);
         let charge = self.account()?.charge();

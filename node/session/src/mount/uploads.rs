@@ -64,8 +64,10 @@ impl Mount {
         Ok(self.all_uploads().into_iter().find(found))
     }
 
-    /// Requires the `needed` permissions in the parent of `path`, and in the resolved folder of the session's own
-    /// `upload`. Returns that folder if permissions differ by folder.
+    /// Authorizes access through `path` to one of the session's unfinished uploads. The user must have the `needed`
+    /// permissions in the parent folder, both before and after symlinks are resolved.
+    ///
+    /// Returns the resolved folder, or `None` if the user's permissions are the same everywhere.
     pub(crate) async fn authorize_own(
         &self,
         work: &Work,

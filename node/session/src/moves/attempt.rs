@@ -32,7 +32,7 @@ pub(super) struct MoveAttempt {
     stop: CancellationToken,
 }
 
-/// An error that ends an attempt.
+/// An error that ends this node's attempt to move a user's home folder.
 pub(super) enum MoveError {
     /// A transient error. The next attempt may succeed.
     Transient(String),

@@ -40,7 +40,8 @@ impl MoveAttempt {
         self.step(RunnerStep::Finish).await
     }
 
-    /// Returns the folders in `home` that may be other users' homes, reached under another storage name.
+    /// Returns the folders inside `home` that may be other users' homes. Homes can overlap if two storage names lead to
+    /// the same location.
     async fn homes_within(&self, home: &Home) -> Vec<VPath> {
         let (state, own) = (self.services.cluster.state(), home.storage.location_of(home.place.path()).await);
         let (mut tops, mut found) = (BTreeMap::new(), Vec::new());

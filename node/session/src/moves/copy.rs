@@ -43,7 +43,8 @@ impl<'a> Copier<'a> {
         Copier { attempt, old, new, bandwidth, throttled_until: Mutex::new(Instant::now()) }
     }
 
-    /// Copies a file to a free name, and returns the copy's stat. Calls `counted` with the length of each chunk.
+    /// Copies the file at `path` from the old home to the new home, where that path must not exist. Returns the copy's
+    /// stat. Calls `counted` with the length of each copied chunk.
     pub async fn copy(
         &self,
         path: &VPath,
@@ -86,7 +87,8 @@ impl<'a> Copier<'a> {
         self.read_back(path, original.size, sent).await.map(|()| copy)
     }
 
-    /// Records in the journal that the move created this copy, even if the move was just paused.
+    /// Records in `journal` that the move created the file at `path` in the new home, and returns that file's stat.
+    /// Works even if the move was just paused. If `made` is set, fails unless the file has that inode.
     async fn record(&self, path: &VPath, made: Option<InodeName>, journal: &Journal) -> VfsResult<FileStat> {
         let copy = Some(self.new.root.stat(path.as_bytes(), false, &self.attempt.lease_guard()).await?);
         let copy = copy.filter(|copy| made.is_none_or(|made| made == copy.inode)).ok_or(VfsError::Exists)?;

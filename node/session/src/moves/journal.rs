@@ -23,8 +23,8 @@ pub(super) const FRESH_SECONDS: u64 = 2;
 pub(super) struct Entry([u8; 16]);
 
 impl Entry {
-    /// Returns the entry that lets the move remove this file while it is unchanged. The file is either the move's own
-    /// copy, or an original with a verified copy.
+    /// Returns a journal entry that marks a file as safe to remove as long as it is unchanged. The file is either a
+    /// copy that the move created, or an original whose copy was verified.
     pub fn removable(path: &VPath, file: &FileStat) -> Entry {
         Entry::of(path, file, file)
     }
@@ -55,7 +55,7 @@ pub(super) struct Journal {
 
 #[derive(Default)]
 struct Entries {
-    /// All journal entries, each with whether the current walk over the home has used it.
+    /// All journal entries. The value is `true` if the current round of copying has used the entry.
     all: HashMap<Entry, bool>,
     is_unsaved: bool,
 }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use flotilla_vfs::{FileStat, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
-/// A guard that allows no replacement, and allows removing only the `seen` file. Anything else fails with `Exists`.
+/// A storage guard that forbids replacing any file, and allows removing only the file whose stat is `seen`. A forbidden
+/// operation fails with `Exists`.
 pub(super) struct NoClobberGuard {
     inner: GuardRef,
     seen: Option<FileStat>,

@@ -29,8 +29,8 @@ pub(super) struct Pass<'a> {
     /// The list of original files that may be removed after the move. Set only in the final round of copying, which may
     /// not skip any file.
     originals: Option<&'a Journal>,
-    /// The time from which files changed before this round of copying are old enough for their timestamps to reveal any
-    /// further change.
+    /// A time shortly after this round of copying began. By then the storage's clock has ticked, so a new change to a
+    /// file cannot get the same timestamp as a change before the round.
     settled_at: Instant,
     tally: Mutex<Tally>,
 }
@@ -41,7 +41,7 @@ struct Tally {
     /// The number of names that the new home cannot take. `first_refusal` is the reason for the first.
     refused: u64,
     first_refusal: String,
-    /// The transient error that ends the pass.
+    /// A transient error, if one has occurred. It ends this round of copying.
     transient_error: Option<String>,
 }
 
@@ -204,8 +204,8 @@ impl<'a> Pass<'a> {
         Ok(self.originals.map_or(Ok(()), |originals| originals.add(Entry::removable(path, &original)))?)
     }
 
-    /// Brings one file's copy up to date, and returns its stat. Returns `None` if the journal already lists it as
-    /// current.
+    /// Updates a file's copy in the new home, and returns the copy's stat. Returns `None` if the move's journal shows
+    /// that the copy is already up to date.
     async fn update_copy(&self, path: &VPath, original: &FileStat, has_copy: bool) -> VfsResult<Option<FileStat>> {
         let Copier { old, new, .. } = self.copier;
         if has_copy && let Some(copy) = new.stat(path).await? {

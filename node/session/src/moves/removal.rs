@@ -12,16 +12,18 @@ use crate::VPath;
 
 pub(super) struct Removal<'a> {
     pub home: &'a Home,
-    /// A file may be removed if it matches an entry in this journal.
+    /// The record of the files that are safe to remove.
     pub journal: &'a Journal,
-    /// A file may also be removed if this other home has the same content at its path.
+    /// The home at the other end of the move. A file that `journal` does not list may still be removed if this home has
+    /// an identical file at the same path.
     pub other_home: Option<&'a Home>,
     /// Folders to leave untouched, because they may be other users' homes.
     pub spared: &'a [VPath],
 }
 
 impl Removal<'_> {
-    /// Removes a file or a tree, and returns the usage of the remaining files. The home's root folder is never removed.
+    /// Removes the files at or below `path` that are known to exist elsewhere. Returns the size and number of the files
+    /// that remain. The home's root folder is never removed.
     pub async fn run(&self, path: &VPath, kind: FileKind) -> Result<Amount, MoveError> {
         match self.home.root.objects().filter(|objects| objects.links_folders()) {
             _ if kind != FileKind::Directory => self.file(path, true).await,

@@ -25,7 +25,8 @@ use crate::path::VPath;
 const SHORT_PASS: Duration = Duration::from_secs(10);
 /// The maximum wait for the user's forcibly disconnected sessions to end, or for their node's lease to expire.
 const SESSION_END_TIMEOUT: Duration = Duration::from_secs(30);
-/// The minimum pause between saves of the journal. The pause is also at least twenty times the duration of a save.
+/// The minimum pause between two saves of a move's record of copied files. The pause is also at least twenty times the
+/// duration of a save.
 const SAVE_EVERY: Duration = Duration::from_secs(2);
 
 struct Homes {

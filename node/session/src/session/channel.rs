@@ -19,7 +19,7 @@ use crate::text::bounded_text;
 
 /// The longest wait for a quorum when a connection opens an additional channel. Logins have the same timeout.
 const SLOT_WAIT: Duration = Duration::from_secs(5);
-/// The time reserved before the deadline for sending the reply.
+/// The time needed to reply to the client. A request for a channel stops waiting this long before its deadline.
 const ANSWER_TIME: Duration = Duration::from_millis(250);
 
 /// The reason for refusing a file-transfer channel. The text goes to the client.
@@ -39,8 +39,8 @@ pub(super) struct Channels {
     counts: Mutex<Counts>,
     /// Notified when a channel closes.
     left: Notify,
-    /// Lets one channel at a time request more of the user's session limit, since the next channel may find that the
-    /// connection already has enough.
+    /// Lets only one new channel at a time request a slot, one unit of the user's session limit. A channel that has
+    /// waited for this lock may find a free slot, and then needs no request.
     request_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -62,8 +62,9 @@ impl Channels {
         free
     }
 
-    /// Gives a new channel one of the connection's unused session slots, and returns whether there was one. If another
-    /// channel is ending, waits for its slot up to `until`.
+    /// Gives a new channel a slot, one unit of the user's session limit, that this connection holds but does not use.
+    /// Returns whether a slot was free. If another channel is ending, waits for its slot, at most until the deadline
+    /// `until`.
     async fn take_or_wait(&self, until: Instant) -> bool {
         loop {
             let left = self.left.notified();

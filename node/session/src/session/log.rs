@@ -73,8 +73,10 @@ impl Session {
         }
     }
 
-    /// Checks whether the sessions that `hold` lists are alive, and waits for the dead ones to end. This is needed
-    /// because a client can reconnect before its old session is known to be dead.
+    /// Checks whether some other sessions are alive, and waits for the dead ones to end. The function `hold` selects
+    /// those sessions from the replicated state.
+    ///
+    /// This is needed because a client can reconnect before its old session is known to be dead.
     pub(crate) async fn await_dead_sessions(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
         let mut others = hold(&self.state());
         others.retain(|other| *other != self.id);

@@ -14,14 +14,14 @@ use crate::path::VPath;
 pub enum RequestSource {
     Sftp,
     Scp,
-    /// A command that reads files without sending them.
+    /// An SSH command that reads files without sending their content to the client.
     Command,
 }
 
 tokio::task_local!(static VIA: RequestSource);
 
 impl RequestSource {
-    /// Attributes all requests that `work` makes to this kind of channel.
+    /// Wraps the future `work`, so that its file operations are reported with `self` as their source.
     pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         VIA.scope(self, work)
     }
@@ -88,7 +88,7 @@ impl Session {
         let _ = self.report(FileEvent { command: command.to_owned(), status, ..event }).await;
     }
 
-    /// Returns SFTPGo's `sender` field for a verb's log line.
+    /// Returns the `sender` field for a file operation's log line. The field names the operation, as in SFTPGo's logs.
     pub(crate) fn sender(&self, verb: FileVerb) -> String {
         let prefix = self.services.config.sender_prefix;
         if verb == FileVerb::Delete { format!("{prefix}Remove") } else { format!("{prefix}{verb:?}") }

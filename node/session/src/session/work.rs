@@ -22,7 +22,7 @@ pub(crate) struct Work {
 }
 
 impl Work {
-    /// Records that the operation is about to create a file, if `files` is not zero.
+    /// Records that the operation is about to create a file. `files` is the number of new files, and 0 has no effect.
     pub fn note_made(&self, files: u64) {
         self.makes_a_file.fetch_or(files > 0, Ordering::Relaxed);
     }

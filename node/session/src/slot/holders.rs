@@ -27,10 +27,11 @@ const MISSED_RENEWAL_MS: u64 = TTL_MS / 2;
 /// The maximum number of sessions that a refusal names.
 const MAX_DESCRIBED_HOLDERS: usize = 3;
 
-/// Checks whether the user's sessions other than `own` are alive. Returns whether the user falls below the session
-/// limit before `until`.
+/// Checks whether the user's sessions, except `own`, are alive. Returns whether the user drops below the session limit
+/// before the deadline `until`.
 ///
-/// It waits for sessions that are ending or whose node may be dead, but only if their end would be enough.
+/// Waits for sessions that are ending or whose node may be dead. Returns `false` at once if the user would still be at
+/// the limit without those sessions.
 pub(super) async fn probe_and_wait(
     cluster: &dyn Cluster,
     username: &Username,
@@ -102,8 +103,8 @@ async fn probe_node(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId
     ending.map_or(sessions, |parts| parts.concat())
 }
 
-/// Sends one probe, and returns the sessions that are not alive. Returns `None` if the node does not answer or may be
-/// dying.
+/// Sends `node` one liveness request for `sessions`, and returns those that are not alive. Returns `None` if the node
+/// does not answer, or has missed a lease renewal.
 async fn not_alive(cluster: &dyn Cluster, node: NodeId, sessions: Vec<SessionId>) -> Option<Vec<SessionId>> {
     let answers = timeout(PROBE_DEADLINE, cluster.probe(node, sessions.clone())).await.ok().flatten();
     let answers = answers.filter(|_| node == cluster.node() || !missed_renewal(&cluster.state(), node))?;

@@ -17,7 +17,7 @@ use crate::rights::RightsGuard;
 /// The stored file and the interrupted upload, if any, that an OPEN finds at its path.
 pub(super) struct TargetState {
     pub resume: Resume,
-    /// Whether a stored file has the name.
+    /// Whether a file already exists at the opened path, so that the upload will replace it.
     pub replaces: bool,
 }
 
@@ -67,8 +67,8 @@ pub(super) async fn begin(
     Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }
 
-/// Opens another handle on the session's own upload, and empties the upload on TRUNC. Returns `None` if it was
-/// published or discarded meanwhile.
+/// Opens another handle on an upload that this session has begun. TRUNC empties the upload. Returns `None` if the
+/// upload was published or discarded meanwhile.
 pub(super) async fn join(
     mount: &Mount,
     change: &Change<'_>,

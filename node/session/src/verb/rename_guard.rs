@@ -19,10 +19,11 @@ pub(super) struct RenameGuard {
 }
 
 impl RenameGuard {
-    /// Creates the guard, which cannot miss an upload's concurrent request to borrow the file's quota.
+    /// Creates a guard that refuses to rename a file whose quota an upload has borrowed in order to replace it.
     ///
-    /// It registers the rename with the quota engine before it reads the replicated state. So either that state shows
-    /// the request, or this node delays its answer to the request until the guard is dropped.
+    /// The rename is registered with the quota engine before the replicated state is read. So a concurrent request to
+    /// borrow cannot be missed. Either the state already shows the request, or this node answers the request only after
+    /// the guard is dropped.
     pub fn guard(mount: &Mount, change: &Change<'_>, rights: &Arc<RightsGuard>) -> GuardRef {
         let _moving = change.account.begin_rename();
         Arc::new(RenameGuard {

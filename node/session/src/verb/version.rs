@@ -16,7 +16,7 @@ use crate::path::VPath;
 use crate::rights::RightsGuard;
 use crate::session::Work;
 
-/// A path, with the guard that authorizes its change.
+/// The file that gets a new version, with the permission checks for changing it.
 struct Target<'a> {
     mount: &'a Mount,
     change: &'a Change<'a>,

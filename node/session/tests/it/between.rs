@@ -29,8 +29,8 @@ pub struct Between {
     pub lose_answers: AtomicU32,
     /// If set, the reply to each `OpenSession` waits for a permit of this semaphore.
     pub hold: Mutex<Option<Arc<Semaphore>>>,
-    /// The number of upcoming quota requests to reject, as if their sequence number were too far ahead of the answered
-    /// commands.
+    /// The number of upcoming quota requests to reject. Each fails as if its sequence number were too far ahead of the
+    /// node's last answered command.
     pub far_grants: AtomicU32,
     /// How many more times to refuse the command with which the node confirms a new quota limit.
     pub refused_confirmations: AtomicU32,

@@ -22,7 +22,8 @@ type Action = Box<dyn FnOnce() + Send>;
 #[derive(Default)]
 pub struct HandClock {
     passed: AtomicU64,
-    /// The number of clock reads to skip, and the action to run at the next one.
+    /// A countdown of clock reads, and a callback. The callback runs in the first read after the countdown has reached
+    /// zero.
     alarm: Mutex<Option<(u32, Action)>>,
 }
 

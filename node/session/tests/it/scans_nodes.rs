@@ -138,7 +138,8 @@ impl Town {
         assert!(stored.fits(row.taken()), "round {round}: {stored:?} stored, {:?} counted: {row:#?}", row.taken());
     }
 
-    /// Scans until a scan is exact, and compares it with the disk. Sessions may be open, but must be idle.
+    /// Repeats usage scans until the account is no longer flagged as inexact. Then asserts that the recorded usage
+    /// equals the usage on disk. Sessions may be open, but must be idle.
     async fn assert_scanned_to_the_byte(&self) {
         let deadline = Instant::now() + Duration::from_secs(120);
         loop {

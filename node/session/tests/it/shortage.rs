@@ -169,8 +169,10 @@ fn the_cases_of_the_protocols_own_search_have_the_numbers_it_found() {
     at_least_and_most(1, 2, 2, (5 * MIB, 0), &mib(&[(0, 4), (1, 2), (1, 2)]));
 }
 
-/// Two uploads of 6 and 4 MiB fill a quota of 10 MiB. The older requests more, then the younger. Returns whether each
-/// is refused.
+/// Fills a quota of 10 MiB with an older upload of 6 MiB and a younger upload of 4 MiB. Each then requests more quota,
+/// the older first. Returns whether each upload is refused.
+///
+/// With `older_is_stuck`, the older upload's session can run no other operation while it waits.
 async fn refused_of_two(older_is_stuck: bool) -> (bool, bool) {
     let fleet = Fleet::start(21, 2);
     fleet.create("demo", 10 << 20, 0);

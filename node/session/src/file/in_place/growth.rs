@@ -26,7 +26,8 @@ pub(in crate::file) struct Growth<'a> {
 }
 
 impl<'a> Growth<'a> {
-    /// Charges a write that ends at offset `end`. Returns `None` if the file is already charged for that size.
+    /// Reserves quota for a write that ends at offset `end`. Returns `None` if the file already counts towards the
+    /// quota with at least that size.
     pub async fn of_write(
         mount: &Mount,
         work: &Work,
@@ -40,8 +41,10 @@ impl<'a> Growth<'a> {
         Growth::up_to(mount, work, file, inode, end).await.map(Some)
     }
 
-    /// Charges the file up to `size`. The caller must hold the guard of `AccountHandle::begin_in_place_write` from
-    /// before this call until the growth is stored.
+    /// Reserves the quota needed to extend the file to `size` bytes.
+    ///
+    /// The caller must first call `AccountHandle::begin_in_place_write`, and hold the returned guard until the file is
+    /// extended.
     pub async fn up_to(
         mount: &Mount,
         work: &Work,
@@ -129,8 +132,8 @@ impl<'a> Growth<'a> {
         Ok(())
     }
 
-    /// Returns whether resizing the file to `self.size` may shrink it. This includes the case that another node may
-    /// just have extended the file.
+    /// Returns whether the file may be longer than `self.size`, so that resizing would shrink it. Also returns `true`
+    /// if another node may just have extended the file.
     pub fn may_shrink(&self) -> bool {
         self.size < self.growing.charged() || (self.is_shared && !self.growing.is_own())
     }

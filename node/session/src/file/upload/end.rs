@@ -17,10 +17,10 @@ use crate::path::VPath;
 use crate::rights::RightsGuard;
 use crate::session::Work;
 
-/// The outcome of an upload that is not published.
+/// The reason why an upload ends without getting its final name.
 #[derive(Clone, Copy, PartialEq)]
 enum UnstageReason {
-    /// The client gets an error.
+    /// The upload has failed, and the client gets an error.
     Failed,
     Interrupted,
     /// The upload was interrupted, and its data is kept so that the client can resume it.

@@ -26,8 +26,8 @@ const RENEW_EVERY: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NoteState {
     NotYet,
-    /// The Raft log may record the upload, but the client has not shown since that it is alive. It may have left
-    /// earlier, and restarted the file elsewhere.
+    /// The upload's record was submitted to the Raft log, but the client has not answered a liveness probe since. The
+    /// client may already have left, and restarted the upload elsewhere.
     Unconfirmed,
     Confirmed,
     /// The upload will not be resumable. It has a record in the Raft log only if it replaces a stored file.
@@ -63,8 +63,10 @@ impl Upload {
         }
     }
 
-    /// Syncs the file and records its length in the Raft log. Returns the recorded length, or `None` if the upload will
-    /// not be resumable.
+    /// Syncs the staging file, and records in the Raft log how many bytes are kept for resuming. `noted` is the
+    /// previously recorded length.
+    ///
+    /// Returns the length that is now recorded, or `None` if the upload will not be resumable.
     async fn checkpoint(&self, mount: &Mount, noted: u64) -> Result<Option<u64>, FileError> {
         match self.begin_note(mount).await? {
             NoteState::Never => return Ok(None),
@@ -115,10 +117,10 @@ impl Upload {
         matches!(self.staged.in_the_way(&mount.session.lease_guard()).await, Ok(None))
     }
 
-    /// Records in the Raft log that the upload can no longer be resumed. Call it before the file is published, renamed,
-    /// shortened or unlinked.
+    /// Records in the Raft log that the upload can no longer be resumed. Call it before the staging file is published,
+    /// renamed, shortened or unlinked.
     ///
-    /// If this fails, the node that cleans up after this node's lease may still keep the file for resuming.
+    /// If this call fails, the file may still be kept for resuming when this node's staging folder is cleaned up.
     pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), FileError> {
         let mut note = self.note.lock().await;
         if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {

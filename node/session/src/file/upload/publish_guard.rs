@@ -26,8 +26,8 @@ impl Guard for PublishGuard {
         self.rights.may_use(name, how, real)
     }
 
-    /// Charges the file to the quota a second time, because the storage repeats a request. Returns whether the quota
-    /// allows it. The extra usage stays counted until a scan.
+    /// Charges the file's size to the quota again when the storage repeats an upload request. Returns `false` if too
+    /// little quota is available. The extra usage stays counted until a scan recounts the account.
     fn charge_again(&self) -> bool {
         let Some(account) = self.account.upgrade() else { return false };
         let charge = account.charge();

@@ -31,8 +31,8 @@ impl Upload {
         if lacks_start || (min > 0 && whole < min.max(size)) { Err(FileError::CannotResume) } else { Ok(()) }
     }
 
-    /// If the upload replaces a stored file, records its end in the Raft log. Other uploads have no record left at this
-    /// point.
+    /// Records in the Raft log that an upload over a stored file has ended in the way that `step` describes. Does
+    /// nothing for other uploads, whose record is already removed.
     pub(super) async fn end_replacement(&self, mount: &Mount, step: NoteStep) -> Result<(), FileError> {
         if self.replaces.swap(false, Ordering::AcqRel) {
             mount.session.note(self.staged.name(), step).await?;

@@ -43,13 +43,14 @@ impl Upload {
         self.review.get().is_some_and(|review| review.is_called.load(Ordering::Acquire))
     }
 
-    /// Returns whether the upload changes a particular stored file, for which its OPEN was authorized. It may then
-    /// replace no other file.
+    /// Returns whether the upload edits an existing file and is subject to the `upload` hook's review. Such an upload
+    /// may replace only that file, because its OPEN was authorized for no other.
     pub(super) fn has_base(&self) -> bool {
         self.review.get().is_some_and(|review| review.base.is_some())
     }
 
-    /// Calls the hook. Returns `false` if the hook accepted the file and moved it away, so nothing is left to publish.
+    /// Lets the `upload` hook accept or refuse the staged file, if a review is needed. Returns whether the file must
+    /// still be published. That is `false` if the hook accepted the file and moved it away.
     pub(super) async fn pass_review(
         &self,
         mount: &Mount,

@@ -25,10 +25,11 @@ pub(super) struct DownloadSeries {
     last: Option<Download>,
 }
 
-/// The last OPEN for reading, if it named a listed file.
+/// The session's most recent download of a file from its latest folder listing.
 struct Download {
     at: Instant,
-    /// The log index of the account's latest activity at this OPEN. Another login changes that index.
+    /// The Raft log index of the account's latest activity when the download began. If that index changes, another
+    /// session may have logged in.
     activity: LogIndex,
     /// The offset of the next name in `DownloadSeries::names`.
     next: usize,

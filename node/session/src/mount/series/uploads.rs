@@ -17,13 +17,13 @@ const LISTING_UPLOAD: u64 = 4;
 const MAX_NAMES: usize = 25_000;
 
 pub(super) struct UploadSeries {
-    /// Distinguishes this series from a later one.
+    /// The id of this series of consecutive uploads to one folder.
     number: u64,
     folder: VPath,
     uploads: u64,
-    /// The time of the last OPEN.
+    /// The time at which the latest upload to the folder was opened.
     at: Instant,
-    /// Hashes of the names that were listed, or published in this series.
+    /// Hashes of the names known to exist in the folder, from its listing or from this session's uploads.
     taken: HashSet<u64>,
     is_listed: bool,
 }
