@@ -119,8 +119,8 @@ impl AppliedChange {
         }
     }
 
-    /// Checks that the current request made this change itself. Fails if the request is a retry of one that already
-    /// made the change. `called` names the record in the error message.
+    /// Fails if this outcome is the stored reply to an earlier attempt with the same request id. `called` names the
+    /// record in the error message.
     pub(crate) fn ensure_first(&self, called: &str) -> Result<(), ApiError> {
         if self.made_at().is_some() && !self.is_repeated { Ok(()) } else { Err(self.used_before(called)) }
     }

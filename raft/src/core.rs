@@ -154,7 +154,8 @@ fn follow_leadership(raft: Raft, shared: Arc<Shared>, election_max: Duration) {
     });
 }
 
-/// Publishes the fatal error that stopped openraft, if any, and clears the leader. A failed store stops it permanently.
+/// Publishes the fatal error that stopped openraft, if any, and clears the leader. A storage error is such an error:
+/// openraft never resumes after one.
 fn record_failure(raft: &Raft, shared: &Shared) {
     let why = match &raft.metrics().borrow_watched().running_state {
         Ok(_) | Err(Fatal::Stopped) => return,

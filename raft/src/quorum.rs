@@ -48,7 +48,8 @@ impl QuorumMonitor {
         }
     }
 
-    /// Monitors quorum acknowledgements while this node leads. It never returns, and is cancel safe.
+    /// While this node leads, reports when a quorum stops acknowledging it and when the quorum is back. It never
+    /// returns, and is cancel safe.
     pub async fn watch_acks(&mut self) {
         let Some(leads) = self.leads else { return std::future::pending().await };
         let mut answers = self.raft.data_metrics();

@@ -1,6 +1,7 @@
-//! W10: clients upload through a balancer and retry as scripts do.
+//! Workload W10: clients upload through a balancer and retry as scripts do.
 //!
-//! Every upload must eventually be stored, despite faults of single nodes. A drained node must leave no slot taken.
+//! Every upload must eventually be stored, despite faults of single nodes. The sessions of a drained node must no
+//! longer count towards the session limit.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -390,9 +390,9 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
     refuse_in_calm(world, user).await
 }
 
-/// Deletes the user's files, and runs the upload clients again without faults to detect needless quota errors.
+/// Deletes the user's files and uploads again without faults, to detect uploads that are refused although they fit.
 ///
-/// Dead nodes no longer hold reserved quota at this point. So the clients' own uploads must explain every quota error.
+/// It runs after recovery, when no dead node holds reserved quota. So only the clients' own uploads can fill the quota.
 async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
     let session = super::login_after_recovery(world, 1, user).await?;

@@ -195,8 +195,8 @@ impl ReservedQuota {
         self.holdings.values_mut().filter_map(adopt).sum()
     }
 
-    /// Marks quota that is charged to uploads as unreserved again. This undoes [`Self::adopt_ungranted`] after the Raft
-    /// log did not accept that reservation.
+    /// Undoes [`Self::adopt_ungranted`] for running uploads, after the Raft log has refused that reservation. The
+    /// uploads stay charged, but no grant covers those charges any more.
     ///
     /// `left` is the amount still to undo, and is reduced by the amount undone here. It does not matter which uploads
     /// are affected.

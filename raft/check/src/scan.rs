@@ -207,7 +207,7 @@ pub struct IdleScanModel {
     pub logs: LogCache<ModelEntry>,
 }
 
-/// The initial size of two files together: one that is removed and one that grows.
+/// The bytes stored when the model starts. They are in two files: one that will be removed, and one that will grow.
 pub const INITIAL_SIZE: i64 = 3;
 pub const REMOVED: i64 = 2;
 /// A quota so large that no upload waits.

@@ -210,7 +210,8 @@ impl LogBackend for RedbWriter {
         Ok(())
     }
 
-    /// Removes purged entries. The removal becomes durable with the next sync.
+    /// Deletes a batch of the entries that a purge has marked as obsolete. The deletion becomes durable with the next
+    /// sync.
     fn maintain(&mut self) -> io::Result<bool> {
         self.purge_slice().map_err(to_io)
     }

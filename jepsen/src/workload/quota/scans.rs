@@ -37,7 +37,8 @@ pub(super) async fn scan(world: &World, user: &'static str) {
     }
 }
 
-/// Polls until a quota scan's result is committed, and records the time window of that commit.
+/// Polls until a quota scan's result is committed. Records the earliest and latest possible time of that commit in the
+/// run's history.
 ///
 /// `asked` is the Raft log index of the request for the scan. `from_ns` is the earliest possible time of the commit.
 async fn follow(world: &World, user: &'static str, asked: u64, mut from_ns: u64) {

@@ -30,7 +30,7 @@ pub struct ChannelRefused(pub String);
 #[derive(Clone, Copy)]
 struct Counts {
     open: u32,
-    /// The number of open channels that the client has left, and that are finishing their last requests.
+    /// The number of channels that the client has closed, and that are still finishing their last requests.
     ending: u32,
     slots: u32,
 }

@@ -64,7 +64,7 @@ pub async fn connect_until(world: &World) -> (Handle<Trusting>, Farewell) {
     (client::connect_stream(config(), stream, trusting).await.unwrap(), Farewell(text))
 }
 
-/// Sends the password as the first attempt, and returns the text with which the server disconnects.
+/// Tries to log in with the test user's password, expects a refusal, and returns the server's disconnect message.
 pub async fn refused_with(world: &World) -> String {
     let (mut handle, farewell) = connect_until(world).await;
     let answer = handle.authenticate_password(USER, PASSWORD).await;

@@ -11,7 +11,7 @@ pub enum Variant {
     NoLastStaging,
     /// A node's end-of-scan report omits its pending usage changes, which are sent separately.
     EmptyReport,
-    /// A node does not report a rename to the scan, either while the rename runs or afterwards.
+    /// A planted bug: a node never reports a rename that overlaps a quota scan.
     SilentRename,
     SilentShrink,
     /// A node does not report a write that was already running when the scan began.

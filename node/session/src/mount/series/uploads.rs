@@ -86,8 +86,8 @@ impl Mount {
         }
     }
 
-    /// Drops the cached listing of the upload folder. Call it after each attempt to create a name other than by an
-    /// upload.
+    /// Drops the folder listing that is cached for a series of uploads. Call it after each MKDIR or rename, which may
+    /// add a name that the listing lacks.
     pub(crate) fn end_upload_series(&self) {
         self.series().uploads = None;
     }
