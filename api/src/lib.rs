@@ -16,7 +16,7 @@ pub use access::Verb;
 pub use error::{ApiError, Code};
 pub use peer::CertificateName;
 pub use readiness::Readiness;
-pub use requests::REQUESTS;
+pub use requests::{HTTPD, REQUESTS};
 pub use rest::openapi;
 pub use server::{ApiServer, Config, Tls, TlsError, TlsMaterial};
 pub use service::filesystem::{FilesystemError, Filesystems, WithSecret};

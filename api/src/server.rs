@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
+use axum::http::uri::Scheme;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -85,7 +86,8 @@ impl ApiServer {
         let calls = rest.merge(calls);
         let local =
             config.local.map(|path| LocalListener::bind(&path, without_last_slash(calls.clone()))).transpose()?;
-        let admin = calls.merge(plain.clone()).merge(metrics);
+        let scheme = if config.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP };
+        let admin = calls.layer(axum::Extension(scheme)).merge(plain.clone()).merge(metrics);
         let (admin, plain) = (without_last_slash(admin), without_last_slash(plain));
         let health = match config.health {
             Some(address) => {

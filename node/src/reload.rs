@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use parking_lot::Mutex;
 use tokio::signal::unix::Signal;
 
-use crate::config::{Config, ConfigArgs, flat};
+use crate::config::{Config, ConfigArgs, LogSection, flat};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
@@ -122,7 +122,8 @@ impl Reloader {
     /// Returns the running configuration with the reloadable keys taken from `next`.
     fn merged(&self, running: &Config, next: &Config) -> Config {
         let mut config = running.clone();
-        config.log = next.log.clone();
+        // `log.compat` needs a restart, because sessions take their sender names from it at startup.
+        config.log = LogSection { compat: running.log.compat, ..next.log.clone() };
         config.sftp.trusted_proxies = next.sftp.trusted_proxies.clone();
         config.sftp.login_grace_seconds = next.sftp.login_grace_seconds;
         config.sftp.idle_timeout = next.sftp.idle_timeout;

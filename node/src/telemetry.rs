@@ -153,7 +153,8 @@ fn filter(log: &LogSection) -> Result<EnvFilter> {
     let plain = !log.level.contains(['=', ',']) && log.level != "debug" && log.level != "trace";
     let engine = if plain { ",openraft=error" } else { "" };
     let requests = if log.requests { "info" } else { "off" };
-    let directives = format!("{}{engine},{}={requests}", log.level, flotilla_api::REQUESTS);
+    let httpd = if log.compat.is_some() { String::new() } else { format!(",{}=off", flotilla_api::HTTPD) };
+    let directives = format!("{}{engine}{httpd},{}={requests}", log.level, flotilla_api::REQUESTS);
     EnvFilter::try_new(directives).with_context(|| format!("log.level = {:?}", log.level))
 }
 

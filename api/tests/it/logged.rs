@@ -45,3 +45,11 @@ async fn a_request_is_told_with_who_route_status_and_id_and_without_what_was_sen
     let told = line(&mut lines, "route=\"/flotilla.admin.v1.Users/DeleteUser\"").await;
     assert!(told.contains("grpc_status=\"Ok\"") && told.contains(&id), "{told}");
 }
+
+#[tokio::test]
+async fn the_httpd_line_has_the_user_agent_and_the_size_of_the_response() {
+    let server = Server::start().await;
+    let mut lines = Lines::from_now();
+    let answer = server.call(Method::GET, "/users/absent", &[("user-agent", "script/1")], "").await;
+    lines.reach(&format!("user_agent=\"script/1\" resp_status=404 resp_size={} ", answer.text.len())).await;
+}

@@ -61,7 +61,7 @@ async fn logins_ends_uploads_fences_and_lost_leases_are_logged_with_who_and_why(
     // Alone, node 1 loses its quorum, its lease and with it the session.
     lab.kill(2).unwrap();
     tells(&lab, 1, "event", "quorum_lost", &[]).await;
-    tells(&lab, 1, "event", "lease_lost", &[]).await;
+    tells(&lab, 1, "event", "lease_lost", &[("sender", "raft")]).await;
     tells(&lab, 1, "sender", "session_end", &[("username", "logged"), ("reason", "lost its lease")]).await;
 
     // A peer's loss and return are each logged once, not at every heartbeat.
@@ -70,5 +70,8 @@ async fn logins_ends_uploads_fences_and_lost_leases_are_logged_with_who_and_why(
     let about = lab.logged(1, "event", "peer_away").unwrap();
     assert!(about.iter().filter(|line| line["peer"] == 3).count() <= 2, "{about:?}");
     let text = lab.log(1);
+    for line in text.lines() {
+        assert!(serde_json::from_str::<serde_json::Value>(line).unwrap()["sender"].is_string(), "{line}");
+    }
     assert!(!text.to_lowercase().contains("heartbeat"), "the engine's own words: {text}");
 }

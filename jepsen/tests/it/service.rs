@@ -104,6 +104,18 @@ async fn systemd_hears_of_start_life_reload_and_stop_and_a_reload_names_what_it_
     assert_eq!(line["applied"], "sftp.max_connections", "{line}");
     assert_eq!(line["needs_restart"], "sftp.durability", "{line}");
 
+    // `log.compat` stays off until a restart, and every reload says so.
+    let file = format!("file = \"{}\"", log.display());
+    service.change(&file, &format!("{file}\ncompat = 'sftpgo-0.9'"));
+    for _ in 0..2 {
+        service.signal(Signal::HUP);
+        service.until("RELOADING=1");
+        service.until("READY=1");
+        assert_eq!(last_line(&lab, &log, "config")["needs_restart"], "log.compat, sftp.durability");
+        lab.rest(1).unwrap().get("/api/v2/cluster").await.unwrap();
+    }
+    assert!(lab.logged(1, "sender", "httpd").unwrap().is_empty());
+
     // A mistake changes nothing and is named.
     service.change("max_connections = 77", "max_connections = 0");
     service.signal(Signal::HUP);
@@ -114,7 +126,7 @@ async fn systemd_hears_of_start_life_reload_and_stop_and_a_reload_names_what_it_
 
     // Without a file the journal gets the lines, and finds them by their level.
     service.change("max_connections = 0", "max_connections = 77");
-    service.change(&format!("file = \"{}\"", log.display()), "");
+    service.change(&file, "");
     service.signal(Signal::HUP);
     service.until("READY=1");
     let journal = std::fs::read_to_string(lab.folder().join("service.log")).unwrap();

@@ -68,6 +68,17 @@ async fn the_classic_ways_can_be_chosen() {
                    create_missing_folders = true\ncommands = ['pwd']";
     let lab = Lab::plan(2).configure(1, classic).configure(2, "sftp.upload_mode = 1").start().await.unwrap();
     play(&lab, "classic", "").await;
+
+    let (status, _) = lab.rest(1).unwrap().get("/api/v2/users/absent?token=sesame").await.unwrap();
+    let uri = format!("http://127.0.0.1:{}/api/v2/users/absent", lab.admin_port(1));
+    lab.until(SOON, "the request is logged", async || Ok(!lab.logged(1, "uri", &uri)?.is_empty())).await.unwrap();
+    let line = lab.logged(1, "uri", &uri).unwrap().remove(0);
+    let texts = ["sender", "level", "method", "proto", "user_agent"].map(|name| line[name].clone());
+    assert_eq!(texts, ["httpd", "info", "GET", "HTTP/1.1", ""]);
+    assert_eq!(line["resp_status"], status);
+    assert!(line["resp_size"].is_u64() && line["elapsed_ms"].is_u64(), "{line}");
+    assert!(line["remote_addr"].is_string() && line["request_id"].is_string(), "{line}");
+    assert!(!lab.log(1).contains("sesame"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,4 +1,5 @@
 //! Formats a log line as a JSON object: `time`, `level`, the event's fields in order, then the enclosing spans' fields.
+//! An event without a `sender` gets one from its target.
 
 use std::fmt;
 
@@ -21,6 +22,14 @@ const FIELD_SEPARATOR: char = '\n';
 /// Returns whether the tracing span comes from a Flotilla crate. Log lines omit the fields of all other spans.
 fn is_ours(span: &Metadata<'_>) -> bool {
     span.target().starts_with("flotilla")
+}
+
+/// Returns the `sender` of an event that names none: the crate in its target, without the prefix `flotilla_`.
+fn default_sender(target: &str) -> &str {
+    match target.split_once("::").map_or(target, |(name, _)| name) {
+        "flotilla" => "node",
+        name => name.strip_prefix("flotilla_").unwrap_or(name),
+    }
 }
 
 impl<'writer> FormatFields<'writer> for JsonLine {
@@ -49,6 +58,9 @@ where
         SystemTime.format_time(&mut Writer::new(&mut time))?;
         let level = event.metadata().level().as_str().to_lowercase();
         write!(writer, "{{\"time\":\"{time}\",\"level\":\"{level}\"")?;
+        if event.metadata().fields().field("sender").is_none() {
+            write!(writer, ",\"sender\":{}", Value::from(default_sender(event.metadata().target())))?;
+        }
         let mut fields = Fields { writer: writer.by_ref(), before: ',', outcome: Ok(()) };
         event.record(&mut fields);
         fields.outcome?;
@@ -131,22 +143,41 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_line_says_whose_it_is_once_and_the_events_own_word_stands() {
+    /// Returns the text that `work` logs.
+    fn logged(work: impl FnOnce()) -> String {
         let lines = Lines::default();
         let writer = lines.clone();
         let layer = tracing_subscriber::fmt::layer()
             .fmt_fields(JsonLine)
             .event_format(JsonLine)
             .with_writer(move || writer.clone());
-        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), work);
+        String::from_utf8(lines.0.lock().expect("nobody panicked").clone()).expect("it is text")
+    }
+
+    #[test]
+    fn every_line_has_exactly_one_sender() {
+        let text = logged(|| {
+            tracing::info!(target: "flotilla_raft::lease", event = "lease_gained");
+            tracing::info!(target: "flotilla::serve", "from the program");
+            tracing::info!(target: "openraft::core::raft_core", "from a library");
+            tracing::info!(target: "h2", "from a library's root");
+            tracing::info!(target: "flotilla_session", sender = "Upload");
+        });
+        let sender = |line| serde_json::from_str::<Value>(line).expect("JSON")["sender"].clone();
+        assert_eq!(text.lines().map(sender).collect::<Vec<_>>(), ["raft", "node", "openraft", "h2", "Upload"]);
+        assert_eq!(text.matches("sender").count(), 5, "{text}");
+    }
+
+    #[test]
+    fn a_line_says_whose_it_is_once_and_the_events_own_word_stands() {
+        let text = logged(|| {
             let span = tracing::error_span!("connection", remote_addr = "192.0.2.1:7", username = Empty);
             span.in_scope(|| tracing::info!("before"));
             span.record("username", "a \"b\"\n");
             let _foreign = tracing::error_span!(target: "h2", "frame", id = 3).entered();
             span.in_scope(|| tracing::info!(remote_addr = "198.51.100.1:8", "behind"));
         });
-        let text = String::from_utf8(lines.0.lock().expect("nobody panicked").clone()).expect("it is text");
         let [before, behind] = &text.lines().collect::<Vec<_>>()[..] else { panic!("two lines: {text}") };
         assert!(before.ends_with(r#","message":"before","remote_addr":"192.0.2.1:7"}"#), "{before}");
         let own = r#","message":"behind","remote_addr":"198.51.100.1:8","username":"a \"b\"\n"}"#;
