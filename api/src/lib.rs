@@ -2,9 +2,11 @@
 
 pub mod access;
 mod authorize;
+pub mod backup;
 pub mod error;
 pub mod grpc;
 pub mod human;
+pub mod join_token;
 mod peer;
 mod readiness;
 mod requests;

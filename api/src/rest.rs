@@ -1,18 +1,23 @@
 //! The REST API under `/api/v2`. It uses SFTPGo's paths and field names, so that SFTPGo's clients work.
 
+mod backups;
 mod cluster;
 mod connections;
 mod document;
 mod dump;
 mod events;
 mod extract;
+mod host_keys;
 pub(crate) mod json;
 mod logins;
+mod membership;
 mod moves;
+mod named_tokens;
 mod quotas;
 mod records;
 mod reply;
 mod shape;
+mod storages;
 mod tokens;
 mod users;
 
@@ -60,6 +65,7 @@ fn route_table() -> Routes {
         .route(Get, "/users/{username}", GetUser, "A user", users::get)
         .route(Put, "/users/{username}", UpdateUser, "Replaces a user", users::replace)
         .route(Delete, "/users/{username}", DeleteUser, "Deletes a user and ends its sessions", users::delete)
+        .route(Delete, "/users/{username}/password", UpdateUser, "Removes a user's password", users::remove_password)
         .route(Get, "/connections", ListSessions, "Sessions of all nodes", connections::list)
         .route(Delete, "/connections/{id}", KillSession, "Ends a session", connections::kill)
         .route(
@@ -85,12 +91,33 @@ fn route_table() -> Routes {
         .route(Post, "/moves/{username}/cancel", CancelMove, "Ends a move and removes its copies", moves::cancel)
         .route(Get, "/quotas/users/scans", ListScans, "Waiting and running scans", quotas::scans)
         .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Requests a scan of a user's quota", quotas::scan)
+        .route(Get, "/quotas/users/{username}/usage", GetQuota, "A user's limits, usage and scans", quotas::get)
         .route(Put, "/quotas/users/{username}/usage", UpdateUser, "Not supported: use a scan", quotas::usage)
         .route(Put, "/quotas/users/{username}/transfer-usage", UpdateUser, "Not supported: use a scan", quotas::usage);
+    let routes = operator_routes(routes);
     let routes = records::<AdminSpec>(routes);
     let routes = records::<GroupSpec>(routes);
     let routes = records::<FolderSpec>(routes);
     records::<RoleSpec>(routes)
+}
+
+/// Adds the routes that operate the cluster itself: tokens, host keys, membership, storages and backups.
+fn operator_routes(routes: Routes) -> Routes {
+    use Method::{Delete, Get, Post};
+    use Verb::*;
+    routes
+        .route(Get, "/tokens", ListTokens, "Tokens, without their secrets", named_tokens::list)
+        .route(Post, "/tokens", CreateToken, "Creates a token and returns it once", named_tokens::create)
+        .route(Delete, "/tokens/{name}", DeleteToken, "Revokes a token", named_tokens::delete)
+        .route(Get, "/hostkeys", ListHostKeys, "The public SSH host keys", host_keys::list)
+        .route(Post, "/hostkeys/rotate", RotateHostKeys, "Replaces all host keys by new ones", host_keys::rotate)
+        .route(Post, "/hostkeys/import", ImportHostKeys, "Imports another server's host keys", host_keys::import)
+        .route(Post, "/cluster/join-tokens", CreateJoinToken, "Creates a join token", membership::join_token)
+        .route(Post, "/cluster/leader", TransferLeadership, "Transfers leadership to a voter", membership::transfer)
+        .route(Post, "/cluster/nodes/{id}/drain", DrainNode, "Drains and stops a node", membership::drain)
+        .route(Delete, "/cluster/nodes/{id}", RemoveNode, "Removes a node for good", membership::remove)
+        .route(Post, "/storages/{name}/marker", RestoreMarker, "Rewrites a lost marker", storages::restore_marker)
+        .route(Get, "/backup", SaveBackup, "An unencrypted backup of the replicated state", backups::save)
 }
 
 fn records<S: JsonRecord>(routes: Routes) -> Routes {

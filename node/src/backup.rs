@@ -1,17 +1,26 @@
 //! Backups of the replicated state, in a file format that is readable without a cluster.
 
-pub mod file;
 pub mod restore;
-pub mod seal;
-#[cfg(test)]
-mod tests;
+
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use flotilla_api::backup::file::FileReader;
+use flotilla_api::backup::seal::BackupKey;
 use flotilla_model::State;
 use flotilla_model::snapshot::Restore;
 
-use self::file::FileReader;
 use crate::cli::progress::ProgressBar;
+use crate::config::secret_file;
+use crate::secrets::parse_hex;
+
+/// Reads a backup key. Its file holds 64 hexadecimal digits and has mode 0600.
+pub fn load_key(file: &Path) -> Result<BackupKey> {
+    let text = secret_file::read("--key-file", file)?;
+    parse_hex(text.trim()).map(BackupKey::new).with_context(|| {
+        format!("--key-file {}: expected 64 hexadecimal digits, as `openssl rand -hex 32` makes them", file.display())
+    })
+}
 
 /// Reads a whole backup and verifies its state against the manifest.
 pub fn read_state(reader: &mut FileReader) -> Result<State> {

@@ -8,6 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_api::join_token::JoinToken;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -18,7 +19,6 @@ use crate::config::{
     SftpSection, StorageSection,
 };
 use crate::init::{InitialCredentials, create_cluster, join_folder};
-use crate::join_token::JoinToken;
 use crate::secrets::{random_text, write_secret};
 use ports::Ports;
 

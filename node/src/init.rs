@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_api::join_token::JoinToken;
 use flotilla_raft::{JOIN_VERSION, JoinError, JoinRequest, JoinResponse, Welcome, pki};
 use sha2::{Digest, Sha256};
 
@@ -17,7 +18,6 @@ use crate::config::{
     AdminSection, Config, ConfigArgs, DEFAULT_CONFIG_PATH, Listen, NodeSection, PeersSection, StorageSection,
 };
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
-use crate::join_token::JoinToken;
 use crate::owner;
 use crate::secrets::{Keyring, new_cluster_key, random_text};
 
@@ -88,7 +88,7 @@ impl JoinArgs {
     fn token(&self) -> Result<JoinToken> {
         match (self.token.as_deref(), &self.join_token_file) {
             (Some(text), _) if text != "-" => JoinToken::parse(text),
-            (_, file) => JoinToken::read(file.as_deref().unwrap_or(Path::new("-"))),
+            (_, file) => crate::join_token::read(file.as_deref().unwrap_or(Path::new("-"))),
         }
     }
 }

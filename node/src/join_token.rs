@@ -1,72 +1,20 @@
-//! The join token, which encodes contact addresses, the CA's fingerprint and a secret.
+//! Reads a join token from a file or from standard input.
 
 use std::io::{BufRead, IsTerminal, Read};
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use sha2::{Digest, Sha256};
+use anyhow::{Context, Result};
+use flotilla_api::join_token::JoinToken;
 
-const PREFIX: &str = "flotilla-join-";
-const VERSION: u8 = 1;
 /// The read limit for a token file. A token has a few hundred bytes.
 const MAX_FILE_BYTES: u64 = 64 * 1024;
 
-#[derive(Clone, PartialEq, Eq)]
-pub struct JoinToken {
-    pub cluster_id: String,
-    /// SHA-256 of the CA's certificate.
-    pub ca_fingerprint: [u8; 32],
-    pub secret: [u8; 32],
-    /// Peer addresses of members.
-    pub addresses: Vec<String>,
-}
-
-impl JoinToken {
-    pub fn new(cluster_id: String, ca_fingerprint: [u8; 32], addresses: Vec<String>) -> JoinToken {
-        JoinToken { cluster_id, ca_fingerprint, secret: rand::random(), addresses }
-    }
-
-    /// Returns the SHA-256 hash of the token's secret. The cluster stores this hash, never the secret itself.
-    pub fn hash(&self) -> [u8; 32] {
-        Sha256::digest(self.secret).into()
-    }
-
-    pub fn text(&self) -> String {
-        let mut body = vec![VERSION];
-        body.extend_from_slice(&self.ca_fingerprint);
-        body.extend_from_slice(&self.secret);
-        body.extend_from_slice(format!("{}\n{}", self.cluster_id, self.addresses.join("\n")).as_bytes());
-        let sum = Sha256::digest(&body);
-        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode([&sum[..4], &body].concat()))
-    }
-
-    /// Reads a token from a file, or from standard input for `-`.
-    pub fn read(file: &Path) -> Result<JoinToken> {
-        let of_file = || format!("join token in {}", file.display());
-        let bytes = bytes(file).with_context(of_file)?;
-        let text = flotilla_auth::text::decode(&bytes).with_context(of_file)?;
-        JoinToken::parse(&text).with_context(of_file)
-    }
-
-    pub fn parse(text: &str) -> Result<JoinToken> {
-        let body = text.trim().strip_prefix(PREFIX).with_context(|| {
-            format!("not a join token: it begins with {PREFIX}… as `flotilla cluster token` printed it")
-        })?;
-        let damaged = "the join token is damaged: was all of it copied?";
-        let bytes = URL_SAFE_NO_PAD.decode(body).context(damaged)?;
-        let (sum, body) = bytes.split_at_checked(4).context(damaged)?;
-        ensure!(Sha256::digest(body)[..4] == *sum, damaged);
-        let (version, body) = body.split_first().context(damaged)?;
-        ensure!(*version == VERSION, "the join token has version {version}: use that version's program");
-        let (ca_fingerprint, body) = body.split_first_chunk().context(damaged)?;
-        let (secret, body) = body.split_first_chunk().context(damaged)?;
-        let mut lines = std::str::from_utf8(body).context(damaged)?.lines().map(str::to_owned);
-        let cluster_id = lines.next().context(damaged)?;
-        let (ca_fingerprint, secret) = (*ca_fingerprint, *secret);
-        Ok(JoinToken { cluster_id, ca_fingerprint, secret, addresses: lines.collect() })
-    }
+/// Reads a token from a file, or from standard input for `-`.
+pub fn read(file: &Path) -> Result<JoinToken> {
+    let of_file = || format!("join token in {}", file.display());
+    let bytes = bytes(file).with_context(of_file)?;
+    let text = flotilla_auth::text::decode(&bytes).with_context(of_file)?;
+    JoinToken::parse(&text).with_context(of_file)
 }
 
 fn bytes(file: &Path) -> std::io::Result<Vec<u8>> {
@@ -101,9 +49,9 @@ mod tests {
         assert!(format!("{:#}", JoinToken::parse("abc").err().unwrap()).contains("not a join token"));
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), format!("{text}\n")).unwrap();
-        assert!(JoinToken::read(file.path()).unwrap() == token);
+        assert!(read(file.path()).unwrap() == token);
         std::fs::write(file.path(), cut).unwrap();
-        let message = format!("{:#}", JoinToken::read(file.path()).err().unwrap());
+        let message = format!("{:#}", read(file.path()).err().unwrap());
         assert!(message.contains("damaged") && message.contains(&*file.path().to_string_lossy()), "{message}");
         assert!(!message.contains(cut), "the token is a secret");
     }

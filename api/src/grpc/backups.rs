@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use flotilla_model::State;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::backups_server::Backups;
 use flotilla_proto::admin::v1::save_backup_response::Part;
@@ -14,7 +13,7 @@ use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller, request_id};
 use crate::error::ApiError;
-use crate::service::wall_ms;
+use crate::service::backups::manifest;
 
 /// The number of backup messages buffered for a slow client. Each has at most 1 MiB.
 const BUFFERED_PARTS: usize = 4;
@@ -54,17 +53,5 @@ impl Backups for GrpcAdapter {
         let id = request_id(&request.into_inner().request_id)?;
         let id = id.ok_or_else(|| ApiError::field("request_id", "the load's request id is required"))?;
         Ok(self.progress_response(Arc::clone(&self.service).watch_load(caller, id)?))
-    }
-}
-
-fn manifest(state: &State) -> v1::BackupManifest {
-    v1::BackupManifest {
-        cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
-        log_index: state.applied_index(),
-        state_hash: state.hash().to_vec(),
-        saved_at: wall_ms(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        users: state.user_count() as u64,
-        secrets: state.secrets().map(|secret| secret.name.clone()).collect(),
     }
 }

@@ -3,7 +3,8 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use flotilla_model::SessionId;
+use flotilla_cluster::ActiveTransfer;
+use flotilla_model::{Session, SessionId};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::sessions_server::Sessions;
 use flotilla_proto::convert;
@@ -13,6 +14,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, request_id, result};
 use crate::error::ApiError;
+use crate::service::connections::SessionActivity;
 use crate::service::sessions::SessionUpdate;
 
 /// The prefix that ties a page token to the list of sessions.
@@ -25,20 +27,25 @@ impl Sessions for GrpcAdapter {
         request: Request<v1::ListSessionsRequest>,
     ) -> Result<Response<v1::ListSessionsResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::ListSessionsRequest { page_size: size, page_token: token, consistency, username } =
+        let v1::ListSessionsRequest { page_size: size, page_token: token, consistency, username, with_activity } =
             request.into_inner();
         let after = page_after(LIST, &token, str::parse::<SessionId>)?;
         let size = page_size(size)?;
         let (state, sessions) = self.service.list_sessions(&caller, is_stale(consistency)?).await?;
         let wanted = sessions.iter().filter(|session| after.is_none_or(|after| session.id > after));
         let wanted = wanted.filter(|session| username.is_empty() || session.username.as_str() == username);
-        let mut page: Vec<_> = wanted.take(size + 1).collect();
+        let mut page: Vec<_> = wanted.take(size + 1).cloned().collect();
         let more = page.len() > size;
         page.truncate(size);
+        let mut activities = self.service.session_activity(if with_activity { &page } else { &[] }).await;
+        let shown = |session: &Arc<Session>| v1::Session {
+            activity: activities.remove(&session.id).and_then(activity),
+            ..convert::session(session, state.session_cut(session))
+        };
         let (last, log_index) = (page.last().filter(|_| more), state.applied_index());
         let message = v1::ListSessionsResponse {
             next_page_token: last.map(|session| page_token(&state, LIST, session.id)).unwrap_or_default(),
-            sessions: page.iter().map(|session| convert::session(session, state.session_cut(session))).collect(),
+            sessions: page.iter().map(shown).collect(),
             log_index,
         };
         Ok(answer(log_index, message))
@@ -67,6 +74,17 @@ impl Sessions for GrpcAdapter {
         let changed = self.service.kill_session(&caller, request_id(&request)?, session).await?;
         Ok(answer(changed.index, v1::KillSessionResponse { result: Some(result(&changed)) }))
     }
+}
+
+/// Converts a session's activity to its message. Returns `None` if the node did not report its transfers.
+fn activity(activity: SessionActivity) -> Option<v1::SessionActivity> {
+    let transfers = activity.transfers?.into_iter().map(transfer).collect();
+    Some(v1::SessionActivity { transfers, last_request_at: activity.last_request.unwrap_or_default() })
+}
+
+fn transfer(ActiveTransfer { upload, path, size, started_at, .. }: ActiveTransfer) -> v1::ActiveTransfer {
+    let operation = if upload { "upload" } else { "download" }.to_owned();
+    v1::ActiveTransfer { operation, path, size, started_at }
 }
 
 fn changed(update: SessionUpdate) -> v1::WatchSessionsResponse {

@@ -44,6 +44,10 @@ struct NodeShown {
     state: &'static str,
     /// The address that other nodes connect to.
     address: String,
+    admin_address: String,
+    sftp_address: String,
+    /// The version of the program that the node runs.
+    version: String,
     applied_index: u64,
 }
 
@@ -73,6 +77,9 @@ fn node(node: &NodeView) -> NodeShown {
         role: node.role,
         state: node.state,
         address: node.peer_address.clone(),
+        admin_address: node.admin_address.clone(),
+        sftp_address: node.sftp_address.clone(),
+        version: node.version.clone(),
         applied_index: node.applied_index,
     }
 }

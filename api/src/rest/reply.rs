@@ -44,6 +44,11 @@ impl<T, const STATUS: u16> JsonResponse<T, STATUS> {
         self.header("etag", &format!("\"{revision}\""))
     }
 
+    /// Forbids caching, for a response that holds a secret.
+    pub(crate) fn no_store(self) -> Self {
+        self.header("cache-control", "no-store")
+    }
+
     pub(crate) fn header(mut self, name: &'static str, text: &str) -> Self {
         if let Ok(text) = HeaderValue::from_str(text) {
             self.headers.insert(name, text);

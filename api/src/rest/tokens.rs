@@ -19,11 +19,17 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::{ApiError, Code};
 use crate::service::api_keys::{ApiKeyInput, ApiKeyView};
-use crate::service::{Caller, Service};
+use crate::service::{AppliedChange, Caller, Service};
 
 /// Generates a secret of 256 random bits.
 pub(super) fn secret() -> String {
     base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
+}
+
+/// Builds the error for a retried request whose first attempt generated a secret. `what` names the secret.
+pub(super) fn not_shown_again(changed: &AppliedChange, what: &str) -> ErrorResponse {
+    let text = format!("{what} was made by this request before: it is not shown again");
+    changed.error_after(ApiError::new(Code::AlreadyExists, text)).into()
 }
 
 /// A token issued in exchange for an admin's password.
@@ -60,7 +66,7 @@ pub(super) async fn token(
     let hash = Sha256::digest(access_token.as_bytes());
     let (changed, expires_at) = service.log_in(&caller, id_header.request_id, &hash).await?;
     let made = TokenMade { access_token, expires_at: rfc3339(expires_at) };
-    Ok(TokenResponse(JsonResponse::of(&changed, made).header("cache-control", "no-store")))
+    Ok(TokenResponse(JsonResponse::of(&changed, made).no_store()))
 }
 
 pub(super) async fn logout(
@@ -203,11 +209,10 @@ pub(super) async fn create(
     let hash: [u8; 32] = Sha256::digest(key.as_bytes()).into();
     let changed = service.create_api_key(&caller, Some(request), id.clone(), &hash, body.into()).await?;
     if service.local_state().token_by_hash(&hash).is_none() {
-        let text = format!("API key {id} was made by this request before: it is not shown again");
-        return Err(changed.error_after(ApiError::new(Code::AlreadyExists, text)).into());
+        return Err(not_shown_again(&changed, &format!("API key {id}")));
     }
     let message = format!("API key created. This is the only time it is shown.{}", service.full_access_warning(&id));
-    let answer = JsonResponse::of(&changed, KeyMade { message, key: format!("{id}.{key}") });
+    let answer = JsonResponse::of(&changed, KeyMade { message, key: format!("{id}.{key}") }).no_store();
     Ok(answer.header("location", &format!("/api/v2/apikeys/{id}")).header("x-object-id", id.as_str()))
 }
 

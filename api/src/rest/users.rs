@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_auth::name;
-use flotilla_model::User;
+use flotilla_model::{User, UserPatch};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -117,4 +117,18 @@ pub(super) async fn delete(
     let changed =
         service.delete_user(&caller, change_headers.request_id, username, change_headers.expected_revision).await?;
     Ok(done(&changed, "User deleted"))
+}
+
+/// Removes a user's password. A PUT cannot do this, because it keeps a password that is omitted or empty.
+pub(super) async fn remove_password(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    change_headers: ChangeHeaders,
+    Path(username): Path<String>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    let username = name::username(&username).map_err(ApiError::from)?;
+    let patch = UserPatch { password_hash: Some(None), ..UserPatch::default() };
+    let ChangeHeaders { request_id, expected_revision } = change_headers;
+    let changed = service.update_user(&caller, request_id, username, expected_revision, patch.into()).await?;
+    Ok(done(&changed, "Password removed"))
 }

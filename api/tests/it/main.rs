@@ -23,6 +23,7 @@ mod logged;
 mod logins;
 mod membership;
 mod openapi;
+mod operations;
 mod passwords;
 mod progress;
 mod records;

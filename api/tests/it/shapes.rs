@@ -137,6 +137,9 @@ async fn the_cluster_has_the_shape_of_the_design() {
     let mut shown = answer.json();
     let hash = shown.as_object_mut().expect("an object").remove("state_hash").expect("a hash");
     assert_eq!(hash.as_str().map(str::len), Some(64), "beside the design's fields: {hash}");
+    for field in ["admin_address", "sftp_address", "version"] {
+        shown["nodes"][0].as_object_mut().expect("an object").remove(field).expect(field);
+    }
     let expected = json!({
         "cluster_id": "local", "applied_index": index, "leader": 1, "term": 1, "log_index": index,
         "has_quorum": true, "notes": [],

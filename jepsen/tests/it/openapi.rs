@@ -26,6 +26,10 @@ async fn the_document_is_valid_and_what_a_node_answers_is_as_it_says() {
     judge.arg(script).args([&file.display().to_string(), &base]).env("TOKEN", lab.admin_token().unwrap());
     let told = run("judge.py", &mut judge).await.unwrap_or_else(|error| panic!("{error:#}\n{}", lab.log_tails()));
     assert!(told.contains("every operation was answered as described"), "{told}");
+    // The script has saved the response of `GET /backup`.
+    let backup = lab.folder().join("rest.backup").display().to_string();
+    let (intact, report) = lab.cli(1, &["backup", "inspect", &backup]).await.unwrap();
+    assert!(intact, "{report}");
     session.leave().await;
 }
 

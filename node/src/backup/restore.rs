@@ -5,13 +5,12 @@ use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_api::backup::file;
 use flotilla_model::command::PutNode;
 use flotilla_model::{NodeId, State, WallTime};
 use flotilla_raft::pki;
 
-use super::file;
-use super::read_state;
-use super::seal::BackupKey;
+use super::{load_key, read_state};
 use crate::bootstrap::{CA_KEY, HOST_KEYS};
 use crate::config::ConfigArgs;
 use crate::confirm::confirm;
@@ -41,7 +40,7 @@ pub struct RestoreArgs {
 /// Creates the data folder and the identity of the new cluster's first node. Returns notes for the operator.
 pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     let config = arguments.config.load()?.config;
-    let key = arguments.key_file.as_deref().map(BackupKey::load).transpose()?;
+    let key = arguments.key_file.as_deref().map(load_key).transpose()?;
     let mut reader = file::open(&arguments.file, key.as_ref())?;
     let state = read_state(&mut reader).with_context(|| arguments.file.display().to_string())?;
     let cluster_id = config.peers.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());

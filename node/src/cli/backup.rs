@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
+use flotilla_api::backup::file::{self, Manifest};
+use flotilla_api::backup::seal::BackupKey;
 use flotilla_model::State;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::save_backup_response::Part;
@@ -13,10 +15,8 @@ use super::connect::Client;
 use super::failure::CliError;
 use super::output::Output;
 use super::progress::ProgressBar;
-use crate::backup::file::{self, Manifest};
-use crate::backup::read_state;
 use crate::backup::restore::{self, RestoreArgs};
-use crate::backup::seal::BackupKey;
+use crate::backup::{load_key, read_state};
 
 /// The timeout for each message of the backup stream.
 const PART_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
@@ -61,7 +61,7 @@ fn failed(error: anyhow::Error) -> CliError {
 
 /// Saves a backup to `file`. Removes the file on failure.
 async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result<Output, CliError> {
-    let key = key_file.as_deref().map(BackupKey::load).transpose().map_err(failed)?;
+    let key = key_file.as_deref().map(load_key).transpose().map_err(failed)?;
     let out = file::create(file).map_err(failed)?;
     match receive(client, out, key.as_ref()).await {
         Ok((manifest, bytes)) => {
@@ -90,7 +90,7 @@ async fn receive(
     let Some(Part::Manifest(manifest)) = next(&mut parts).await? else {
         return Err(truncated_error());
     };
-    let mut writer = file::Writer::new(out, to_manifest(&manifest), key).map_err(failed)?;
+    let mut writer = file::Writer::new(out, Manifest::from(&manifest), key).map_err(failed)?;
     let (mut bar, mut received) = (ProgressBar::new("backup"), 0);
     let end = loop {
         match next(&mut parts).await? {
@@ -122,21 +122,8 @@ fn truncated_error() -> CliError {
     CliError::other("the node sent an incomplete backup: try again, perhaps through another node")
 }
 
-fn to_manifest(from: &v1::BackupManifest) -> Manifest {
-    Manifest {
-        cluster_id: from.cluster_id.clone(),
-        log_index: from.log_index,
-        state_hash: hex::encode(&from.state_hash),
-        saved_at: from.saved_at,
-        version: from.version.clone(),
-        users: from.users,
-        secrets: from.secrets.clone(),
-        salt: None,
-    }
-}
-
 fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
-    let key = key_file.map(BackupKey::load).transpose()?;
+    let key = key_file.map(load_key).transpose()?;
     let mut reader = file::open(file, key.as_ref())?;
     let mut about = serde_json::to_value(&reader.manifest)?;
     let fields = about.as_object_mut().expect("a manifest is an object");

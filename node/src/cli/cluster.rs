@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Subcommand;
+use flotilla_api::join_token::JoinToken;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -11,7 +12,6 @@ use super::connect::Client;
 use super::failure::{CliError, is_transport, root_cause};
 use super::output::{Data, Format, Output};
 use super::progress::{self, FollowOutcome};
-use crate::join_token::JoinToken;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {

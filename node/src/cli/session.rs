@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Subcommand;
+use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -13,7 +14,7 @@ use super::output::Output;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum SessionCommand {
-    /// Lists the sessions of all nodes.
+    /// Lists the sessions of all nodes, with their running transfers.
     List {
         /// Only sessions of this user.
         #[arg(long)]
@@ -37,6 +38,7 @@ const COLUMNS: &[&str] = &[
     "login_method",
     "slots",
     "cut_reason",
+    "activity",
 ];
 
 pub(super) async fn run(client: &Client, command: SessionCommand) -> Result<Output, CliError> {
@@ -57,7 +59,13 @@ async fn list(client: &Client, username: String, stale: bool) -> Result<Output, 
     let mut page_token = String::new();
     loop {
         let consistency = super::user::consistency(stale);
-        let request = v1::ListSessionsRequest { page_size: 1000, page_token, consistency, username: username.clone() };
+        let request = v1::ListSessionsRequest {
+            page_size: 1000,
+            page_token,
+            consistency,
+            username: username.clone(),
+            with_activity: true,
+        };
         let page = client.sessions().list_sessions(request).await?.into_inner();
         rows.extend(page.sessions.iter().map(|session| to_json(session, &names)));
         if page.next_page_token.is_empty() {
@@ -68,6 +76,7 @@ async fn list(client: &Client, username: String, stale: bool) -> Result<Output, 
 }
 
 fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
+    let activity = session.activity.as_ref();
     json!({
         "id": session.id,
         "username": session.username,
@@ -79,5 +88,35 @@ fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
         "opened_at": session.opened_at,
         "slots": session.slots,
         "cut_reason": session.cut_reason,
+        "activity": summary(activity),
+        "last_request_at": activity.map(|activity| activity.last_request_at).filter(|at| *at > 0),
+        "transfers": activity.map(|activity| Value::from_iter(activity.transfers.iter().map(transfer_json))),
     })
+}
+
+fn transfer_json(v1::ActiveTransfer { operation, path, size, started_at }: &v1::ActiveTransfer) -> Value {
+    json!({"operation": operation, "path": path, "size": size, "started_at": started_at})
+}
+
+/// Summarizes a session's transfers for one table cell.
+fn summary(activity: Option<&v1::SessionActivity>) -> String {
+    let Some(activity) = activity else { return "unknown".to_owned() };
+    let Some((first, others)) = activity.transfers.split_first() else { return String::new() };
+    let text = format!("{} {} ({})", first.operation, first.path, size::display(first.size));
+    if others.is_empty() { text } else { format!("{text} and {} more", others.len()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_names_the_first_transfer_and_counts_the_others() {
+        let upload =
+            v1::ActiveTransfer { operation: "upload".into(), path: "/a".into(), size: 10 << 20, started_at: 7 };
+        let of =
+            |count| summary(Some(&v1::SessionActivity { transfers: vec![upload.clone(); count], last_request_at: 0 }));
+        assert_eq!([0, 1, 3].map(of), ["", "upload /a (10 MiB)", "upload /a (10 MiB) and 2 more"]);
+        assert_eq!(summary(None), "unknown");
+    }
 }

@@ -17,5 +17,6 @@ pub fn session(session: &model::Session, cut: Option<model::CutReason>) -> v1::S
         opened_at: session.opened_wall.0,
         slots: session.slots,
         cut_reason: cut.map(|reason| format!("{reason:?}")).unwrap_or_default(),
+        activity: None,
     }
 }

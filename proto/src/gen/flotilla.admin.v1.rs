@@ -9490,7 +9490,7 @@ pub mod roles_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Session {
     /// NODE-EPOCH-NUMBER.
     #[prost(string, tag = "1")]
@@ -9517,6 +9517,33 @@ pub struct Session {
     /// The reason why the session is being ended. Empty otherwise.
     #[prost(string, tag = "9")]
     pub cut_reason: ::prost::alloc::string::String,
+    /// What the session is doing. Set only by ListSessions with `with_activity`, if the session's node responds in time.
+    #[prost(message, optional, tag = "10")]
+    pub activity: ::core::option::Option<SessionActivity>,
+}
+/// A session's activity, as reported by its node.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SessionActivity {
+    #[prost(message, repeated, tag = "1")]
+    pub transfers: ::prost::alloc::vec::Vec<ActiveTransfer>,
+    /// The time of the client's last request other than a keepalive, in milliseconds since 1970-01-01 UTC; 0 = unknown.
+    #[prost(uint64, tag = "2")]
+    pub last_request_at: u64,
+}
+/// An upload or download in progress.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ActiveTransfer {
+    /// upload or download.
+    #[prost(string, tag = "1")]
+    pub operation: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// The bytes transferred so far.
+    #[prost(uint64, tag = "3")]
+    pub size: u64,
+    /// Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "4")]
+    pub started_at: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSessionsRequest {
@@ -9530,6 +9557,9 @@ pub struct ListSessionsRequest {
     /// Only sessions of this user, if not empty.
     #[prost(string, tag = "4")]
     pub username: ::prost::alloc::string::String,
+    /// Asks the nodes for each session's activity, and waits up to a second for them.
+    #[prost(bool, tag = "5")]
+    pub with_activity: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListSessionsResponse {

@@ -51,6 +51,21 @@ fn session(row: &v1::Session) -> Value {
     })
 }
 
+fn node(row: &v1::NodeStatus) -> Value {
+    row!(row; id, name, role, state, address, applied_index, admin_address, sftp_address, version)
+}
+
+fn quota(row: &v1::Quota) -> Value {
+    row!(row; username, home_dir, quota_size, quota_files, used_size, used_files, granted_size, granted_files,
+        uncertain, scan_wanted, scanning, scan_wanted_at, scan_started_at, scan_waits_for, scan_forced, last_scan_index)
+}
+
+/// Returns the log index of a response that has no `ChangeResult`.
+fn log_index<T>(answer: tonic::Response<T>) -> Value {
+    let index = answer.metadata().get("flotilla-log-index").expect("an index").to_str().expect("ASCII");
+    json!({"log_index": index.parse::<u64>().expect("a number")})
+}
+
 fn a_move(row: &v1::Move) -> Value {
     row!(row; username, from, to, stage, paused, error, node, total_size, grace_seconds, keep_files, started_at)
 }
@@ -127,7 +142,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         }
         GetQuota => {
             let answer = server.quotas().get_quota(v1::GetQuotaRequest { username: named(), consistency: 0 }).await;
-            answer.map(|answer| answer.into_inner().quota.expect("a quota").username.into())
+            answer.map(|answer| quota(&answer.into_inner().quota.expect("a quota")))
         }
         StartMove => {
             let (home_dir, request_id) = (super::new_home(name), once.into());
@@ -166,7 +181,6 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         GetStatus => server.status().get_status(v1::GetStatusRequest {}).await.map(|answer| {
             let answer = answer.into_inner();
             let mut shown = row!(answer; cluster_id, leader, term, log_index, applied_index);
-            let node = |node: &v1::NodeStatus| row!(node; id, name, role, state, address, applied_index);
             shown["nodes"] = answer.nodes.iter().map(node).collect();
             shown
         }),
@@ -206,7 +220,8 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         }
         ListTokens => {
             let answer = server.tokens().list_tokens(v1::ListTokensRequest {}).await;
-            answer.map(|answer| answer.into_inner().tokens.len().into())
+            let token = |row: &v1::Token| row!(row; name, kind, permissions, admin, created_at, expires_at, revision);
+            answer.map(|answer| answer.into_inner().tokens.iter().map(token).collect())
         }
         DeleteToken => {
             let request = v1::DeleteTokenRequest { name: named(), request_id: once.into(), ..Default::default() };
@@ -224,20 +239,21 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         }
         TransferLeadership => {
             let asked = server.membership().transfer_leadership(v1::TransferLeadershipRequest { node: 0 }).await;
-            asked.map(|answer| answer.into_inner().leader.into())
+            asked.map(log_index)
         }
         RestoreMarker => {
             let request = v1::RestoreMarkerRequest { storage: "files".into(), force: false };
-            server.status().restore_marker(request).await.map(|_| Value::Null)
+            server.status().restore_marker(request).await.map(log_index)
         }
-        DrainNode => server.membership().drain_node(v1::DrainNodeRequest { node: 1 }).await.map(|_| Value::Null),
+        DrainNode => server.membership().drain_node(v1::DrainNodeRequest { node: 1 }).await.map(log_index),
         RemoveNode => {
             let request = v1::RemoveNodeRequest { node: 2, request_id: once.into(), ..Default::default() };
             server.membership().remove_node(request).await.map(|answer| done(answer.into_inner().result))
         }
         ListHostKeys => {
             let answer = server.membership().list_host_keys(v1::ListHostKeysRequest {}).await;
-            answer.map(|answer| answer.into_inner().host_keys.len().into())
+            let key = |row: &v1::HostKey| row!(row; algorithm, fingerprint, public_key);
+            answer.map(|answer| answer.into_inner().host_keys.iter().map(key).collect())
         }
         RotateHostKeys => {
             let answer =

@@ -63,8 +63,20 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
             let roles = json!({"roles": [{"name": name, "description": AFTER}]});
             call(Method::POST, "/loaddata", name, roles)
         }
-        GetQuota | CreateToken | ListTokens | DeleteToken | SaveBackup | CreateJoinToken | TransferLeadership
-        | DrainNode | RemoveNode | ListHostKeys | RotateHostKeys | ImportHostKeys | Import | RestoreMarker => None,
+        GetQuota => call(get, "/quotas/users/{username}/usage", name, none),
+        CreateToken => call(Method::POST, "/tokens", name, json!({"name": name, "permissions": ["view_users"]})),
+        ListTokens => call(get, "/tokens", name, none),
+        DeleteToken => call(Method::DELETE, "/tokens/{name}", name, none),
+        SaveBackup => call(get, "/backup", name, none),
+        CreateJoinToken => call(Method::POST, "/cluster/join-tokens", name, json!({"life_seconds": 60})),
+        TransferLeadership => call(Method::POST, "/cluster/leader", name, json!({})),
+        DrainNode => call(Method::POST, "/cluster/nodes/{id}/drain", "1", none),
+        RemoveNode => call(Method::DELETE, "/cluster/nodes/{id}", "2", none),
+        ListHostKeys => call(get, "/hostkeys", name, none),
+        RotateHostKeys => call(Method::POST, "/hostkeys/rotate", name, none),
+        ImportHostKeys => call(Method::POST, "/hostkeys/import", name, json!({"private_keys": []})),
+        RestoreMarker => call(Method::POST, "/storages/{name}/marker", "files", none),
+        Import => None,
     }
 }
 

@@ -2,9 +2,11 @@
 
 import json
 import os
+import subprocess
 import sys
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 from jsonschema import Draft202012Validator
 from openapi_spec_validator import OpenAPIV31SpecValidator, validate
@@ -94,6 +96,30 @@ expect(200, "GET", "/apikeys")
 read = expect(200, "GET", f"/apikeys/{key}", "/apikeys/{id}")
 expect(200, "PUT", f"/apikeys/{key}", "/apikeys/{id}", body=read)
 expect(200, "DELETE", f"/apikeys/{key}", "/apikeys/{id}")
+expect(200, "GET", "/quotas/users/one/usage", "/quotas/users/{username}/usage")
+expect(200, "DELETE", "/users/one/password", "/users/{username}/password")
+expect(201, "POST", "/tokens", body={"name": "reports", "permissions": ["view_users"]})
+expect(200, "GET", "/tokens")
+expect(200, "DELETE", "/tokens/reports", "/tokens/{name}")
+assert expect(200, "GET", "/hostkeys") != expect(200, "POST", "/hostkeys/rotate")
+host_key = Path(FILE).with_name("imported_host_key")
+subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", host_key], check=True)
+[imported] = expect(200, "POST", "/hostkeys/import", body={"private_keys": [host_key.read_text()], "only": True})
+assert imported["public_key"].split()[1] in host_key.with_suffix(".pub").read_text()
+expect(200, "POST", "/cluster/join-tokens", body={"life_seconds": 60})
+assert expect(200, "POST", "/cluster/leader", body={"node": 1}) == {"leader": 1}
+# The only node must stay and has lost no marker, so these routes are checked by their refusals.
+for status, method, path, template in [
+    (404, "POST", "/cluster/nodes/9/drain", "/cluster/nodes/{id}/drain"),
+    (409, "DELETE", "/cluster/nodes/1", "/cluster/nodes/{id}"),
+    (409, "POST", "/storages/nowhere/marker", "/storages/{name}/marker"),
+]:
+    expect(status, method, path, template)
+    seen.add((method.lower(), template))
+backup = urllib.request.Request(BASE + "/backup", headers={"Authorization": "Bearer " + os.environ["TOKEN"]})
+with urllib.request.urlopen(backup, timeout=30) as answer:
+    Path(FILE).with_name("rest.backup").write_bytes(answer.read())
+seen.add(("get", "/backup"))
 dump = expect(200, "GET", "/dumpdata?output-data=1")
 expect(200, "POST", "/loaddata", body=dump)
 basic = __import__("base64").b64encode(b"one:correct horse").decode()

@@ -1,31 +1,14 @@
 //! Encrypts a backup with the operator's key: HKDF-SHA256, then ChaCha20-Poly1305 for each frame.
 
-use std::path::Path;
-
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail};
 use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::hkdf;
 use rand::RngExt;
 
-use crate::config::secret_file;
-use crate::secrets::parse_hex;
-
-/// A 32-byte backup key. Its file holds 64 hexadecimal digits and has mode 0600.
+/// A 32-byte backup key.
 pub struct BackupKey([u8; 32]);
 
 impl BackupKey {
-    pub fn load(file: &Path) -> Result<BackupKey> {
-        let text = secret_file::read("--key-file", file)?;
-        let bytes = parse_hex(text.trim());
-        Ok(BackupKey(bytes.with_context(|| {
-            format!(
-                "--key-file {}: expected 64 hexadecimal digits, as `openssl rand -hex 32` makes them",
-                file.display()
-            )
-        })?))
-    }
-
-    #[cfg(test)]
     pub fn new(bytes: [u8; 32]) -> BackupKey {
         BackupKey(bytes)
     }

@@ -8,6 +8,7 @@ use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_proto::admin::v1;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -41,6 +42,21 @@ pub struct Manifest {
     pub secrets: Vec<String>,
     /// The hexadecimal salt for deriving the file's key from the backup key. `None` if the file is not encrypted.
     pub salt: Option<String>,
+}
+
+impl From<&v1::BackupManifest> for Manifest {
+    fn from(from: &v1::BackupManifest) -> Manifest {
+        Manifest {
+            cluster_id: from.cluster_id.clone(),
+            log_index: from.log_index,
+            state_hash: hex::encode(&from.state_hash),
+            saved_at: from.saved_at,
+            version: from.version.clone(),
+            users: from.users,
+            secrets: from.secrets.clone(),
+            salt: None,
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize, PartialEq, Eq)]

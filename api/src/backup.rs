@@ -1,0 +1,6 @@
+//! The backup file, which both the REST API and the command line write.
+
+pub mod file;
+pub mod seal;
+#[cfg(test)]
+mod tests;

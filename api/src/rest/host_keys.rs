@@ -1,0 +1,85 @@
+//! The REST handlers for `/hostkeys`, which list, rotate and import the SSH host keys that all nodes share.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::State;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::extract::{FromJsonBody, JsonBody, deserialize_body};
+use super::reply::JsonResponse;
+use super::{ErrorResponse, RequestIdHeader};
+use crate::error::ApiError;
+use crate::service::vault::{HostKeyView, ImportedHostKeys};
+use crate::service::{Caller, Service};
+
+/// A public SSH host key.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct HostKey {
+    algorithm: String,
+    /// The SHA-256 fingerprint, as OpenSSH shows it.
+    fingerprint: String,
+    /// A line for known_hosts, without the host.
+    public_key: String,
+}
+
+fn shown(keys: Vec<HostKeyView>) -> Vec<HostKey> {
+    let one = |HostKeyView { algorithm, fingerprint, public_key }| HostKey { algorithm, fingerprint, public_key };
+    keys.into_iter().map(one).collect()
+}
+
+pub(super) async fn list(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+    let (index, keys) = service.list_host_keys(&caller).await?;
+    Ok(JsonResponse::at(index, shown(keys)))
+}
+
+pub(super) async fn rotate(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+    let (changed, keys) = service.replace_host_keys(&caller, id_header.request_id, None).await?;
+    Ok(JsonResponse::of(&changed, shown(keys)))
+}
+
+/// Another server's host keys. Each replaces the current key of its type.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HostKeysInput {
+    /// Private keys without a passphrase, one per type, in OpenSSH or PEM format.
+    private_keys: Vec<String>,
+    /// Drops the existing keys of other types.
+    only: Option<bool>,
+    /// Accepts an RSA key, although signing may leak it through a timing side channel (RUSTSEC-2023-0071).
+    allow_rsa: Option<bool>,
+}
+
+impl FromJsonBody for HostKeysInput {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        // Serde's own error would quote a key that was sent without its list.
+        if !body["private_keys"].is_array() {
+            return Err(ApiError::field("private_keys", "a list of keys is expected"));
+        }
+        deserialize_body(body)
+    }
+}
+
+pub(super) async fn import(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    JsonBody(body): JsonBody<HostKeysInput>,
+) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+    let imported = ImportedHostKeys {
+        private_keys: body.private_keys.into_iter().map(Into::into).collect(),
+        only: body.only.unwrap_or_default(),
+        allow_rsa: body.allow_rsa.unwrap_or_default(),
+    };
+    let (changed, keys) = service.replace_host_keys(&caller, id_header.request_id, Some(imported)).await?;
+    Ok(JsonResponse::of(&changed, shown(keys)))
+}
