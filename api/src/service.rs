@@ -34,6 +34,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_archive::{Archive, History};
 use flotilla_auth::decoy::Decoys;
 use flotilla_auth::{Verifier, VerifierConfig};
 use flotilla_cluster::{Cluster, RetriedCommand, RetryError, RetryPolicy, SubmitOutcome, new_request_id};
@@ -145,6 +146,7 @@ impl AppliedChange {
 /// The admin operations of one node, shared by gRPC and REST.
 pub struct Service {
     pub(crate) cluster: Arc<dyn Cluster>,
+    history: History,
     /// The name and absolute path of each storage, in configuration order.
     storages: Vec<(StorageName, PathBuf)>,
     /// Limits how many passwords are hashed concurrently.
@@ -170,6 +172,7 @@ impl Service {
         let verifier = Verifier::new(VerifierConfig { workers: 2, queue: 16, ..VerifierConfig::default() });
         let hashing = tokio::sync::Semaphore::new(2);
         Service {
+            history: History { cluster: Arc::clone(&cluster), archive: None },
             cluster,
             storages,
             hashing,
@@ -187,6 +190,12 @@ impl Service {
 
     pub fn with_min_password_length(self, min_password_length: usize) -> Service {
         Service { min_password_length, ..self }
+    }
+
+    /// Adds the node's archive. Without it, the history reaches only as far back as the replicated state.
+    pub fn with_archive(mut self, archive: Arc<Archive>) -> Service {
+        self.history.archive = Some(archive);
+        self
     }
 
     pub fn with_vault(self, vault: Arc<dyn vault::Vault>) -> Service {

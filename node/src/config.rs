@@ -5,6 +5,7 @@
 mod actions;
 mod check;
 pub mod command;
+mod history;
 mod layers;
 mod parse;
 mod preflight;
@@ -66,6 +67,8 @@ pub struct Config {
     pub stores: StoresSection,
     #[serde(default)]
     pub quota: quota::QuotaSection,
+    #[serde(default)]
+    pub history: history::HistorySection,
     /// The storages, at least one. A user without `home_dir` gets a home in the first.
     #[serde(default)]
     pub storage: Vec<StorageSection>,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flotilla_api::Readiness;
 use flotilla_cluster::Cluster;
+use flotilla_model::ActionSet;
 use metrics::gauge;
 
 use crate::config::Config;
@@ -63,7 +64,11 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_raft_is_voter").set(f64::from(u8::from(status.voters.contains(&status.node))));
     gauge!("flotilla_raft_last_log_index").set(status.last_log_index as f64);
     gauge!("flotilla_raft_is_leader").set(f64::from(u8::from(status.leader == Some(status.node))));
-    gauge!("flotilla_users").set(cluster.state().user_count() as f64);
+    let state = cluster.state();
+    gauge!("flotilla_users").set(state.user_count() as f64);
+    let owed = state.pending_actions().len() as u64 + state.action_count(ActionSet::Backlog);
+    gauge!("flotilla_actions_owed").set(owed as f64);
+    gauge!("flotilla_actions_given_up").set(state.action_count(ActionSet::GivenUp) as f64);
     let refused = |storage: &flotilla_session::StorageStatus| f64::from(u8::from(storage.refused.is_some()));
     for storage in readiness.core.storages() {
         gauge!("flotilla_storage_refused", "storage" => storage.name.to_string()).set(refused(&storage));

@@ -20,8 +20,6 @@ pub use self::locator::FileLocator;
 /// The maximum number of concurrent hook calls that a client waits for. Further calls queue, and their time in the
 /// queue counts toward the hook's timeout.
 const MAX_SYNC_CALLS: usize = 128;
-/// The delays before each retry of a background hook call. Only calls that did not reach the hook are retried.
-const RETRY_DELAYS: [Duration; 3] = [Duration::from_secs(1), Duration::from_secs(5), Duration::from_secs(25)];
 
 #[derive(Debug)]
 struct HookCaller {
@@ -32,7 +30,7 @@ struct HookCaller {
     permits: Semaphore,
 }
 
-/// A marker attached to an error if the hook certainly did not process the call, so that a retry is safe.
+/// A marker attached to an error that may pass, so that the call is worth a retry.
 #[derive(Debug)]
 struct DeliveryFailure;
 
@@ -53,7 +51,8 @@ pub fn actions(section: &ActionsSection, files: FileLocator) -> Result<Option<Ar
         timeout: Duration::from_secs(section.timeout_seconds),
         permits: Semaphore::new(MAX_SYNC_CALLS),
     };
-    Ok(Some(Actions::new(Box::new(caller), section.execute_on.clone(), section.execute_sync.clone())))
+    let retry_time = Duration::from_secs(section.retry_seconds.into());
+    Ok(Some(Actions::new(Box::new(caller), section.execute_on.clone(), section.execute_sync.clone(), retry_time)))
 }
 
 impl HookCaller {
@@ -70,18 +69,11 @@ impl HookCaller {
 #[async_trait::async_trait]
 impl Hook for HookCaller {
     async fn run(&self, call: &HookCall<'_>) -> Result<(), HookError> {
-        let mut pauses = RETRY_DELAYS.into_iter();
-        loop {
-            let error = match tokio::time::timeout(self.timeout, self.attempt(call)).await {
-                Ok(Ok(())) => return Ok(()),
-                Ok(Err(error)) if error.is::<DeliveryFailure>() => HookError::Unreachable(format!("{error:#}")),
-                Ok(Err(error)) => HookError::Failed(format!("{error:#}")),
-                Err(_) => HookError::TimedOut(self.timeout),
-            };
-            match (error, pauses.next()) {
-                (HookError::Unreachable(_), Some(pause)) if call.id.is_some() => tokio::time::sleep(pause).await,
-                (error, _) => return Err(error),
-            }
+        match tokio::time::timeout(self.timeout, self.attempt(call)).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(error)) if error.is::<DeliveryFailure>() => Err(HookError::Unreachable(format!("{error:#}"))),
+            Ok(Err(error)) => Err(HookError::Failed(format!("{error:#}"))),
+            Err(_) => Err(HookError::TimedOut(self.timeout)),
         }
     }
 }

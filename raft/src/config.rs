@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::{Clock, SystemClock};
+use flotilla_cluster::{Clock, EventArchive, SystemClock};
 use flotilla_model::NodeId;
 
 use crate::roster::{Member, Roster, Voucher};
@@ -101,6 +101,8 @@ pub struct Config {
     /// The clock for leases. Tests replace it.
     pub clock: Arc<dyn Clock>,
     pub route: Route,
+    /// The store that receives the events of all applied entries.
+    pub archive: Option<Arc<dyn EventArchive>>,
 }
 
 impl Config {
@@ -140,6 +142,7 @@ impl Config {
             snapshot_bytes: Self::SNAPSHOT_BYTES,
             keep_entries: Self::KEEP_ENTRIES,
             clock: Arc::new(SystemClock),
+            archive: None,
             route: Arc::new(|_, address| address.to_owned()),
         }
     }

@@ -285,6 +285,13 @@ impl Cluster for Handle {
         }
     }
 
+    async fn ask_archive(&self, node: NodeId, request: Vec<u8>, deadline: Duration) -> Option<Vec<u8>> {
+        match self.send_manage(node, ManageRequest::Archive(request), deadline).await {
+            Ok(ManageResponse::Archive(answer)) => Some(answer),
+            _ => None,
+        }
+    }
+
     async fn transfers(&self, node: NodeId, deadline: Duration) -> Option<Vec<ActiveTransfer>> {
         match self.send_manage(node, ManageRequest::Transfers, deadline).await {
             Ok(ManageResponse::Transfers(rows)) => Some(rows),

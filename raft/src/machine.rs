@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::StateChange;
+use flotilla_cluster::{EventArchive, StateChange};
 use flotilla_model::{ApplyOutput, Effect, Entry, State};
 use futures::{Stream, StreamExt};
 use openraft::EntryPayload;
@@ -36,6 +36,7 @@ pub struct StateMachine {
     membership: Membership,
     shared: Arc<Shared>,
     snapshots: Snapshots,
+    archive: Option<Arc<dyn EventArchive>>,
     /// The term of the last applied entry. It is used to detect the first entry of a new term.
     last_term: u64,
 }
@@ -56,8 +57,13 @@ impl StateMachine {
             membership: Membership::default(),
             snapshots: Snapshots::open(dir)?,
             shared,
+            archive: None,
             last_term: 0,
         })
+    }
+
+    pub fn with_archive(self, archive: Option<Arc<dyn EventArchive>>) -> Self {
+        StateMachine { archive, ..self }
     }
 
     /// Returns the last log id that the snapshot on disk covers.
@@ -106,11 +112,11 @@ impl StateMachine {
         let (id, seen) = (entry.log_id, entry.payload.clone());
         let replies = match entry.payload {
             EntryPayload::Blank => {
-                self.state.skip(entry.log_id.index);
+                self.advance(|state| state.skip(entry.log_id.index));
                 Vec::new()
             }
             EntryPayload::Membership(membership) => {
-                self.state.skip(entry.log_id.index);
+                self.advance(|state| state.skip(entry.log_id.index));
                 self.membership = Membership::new(Some(entry.log_id), membership);
                 Vec::new()
             }
@@ -128,10 +134,20 @@ impl StateMachine {
         Ok(Replies(replies))
     }
 
+    /// Applies one entry through `apply`, and hands its events to the archive.
+    fn advance(&mut self, apply: impl FnOnce(&mut State) -> ApplyOutput) -> ApplyOutput {
+        let previous = self.state.last_event_hash();
+        let mut output = apply(&mut self.state);
+        if let Some(archive) = &self.archive {
+            archive.append(previous, std::mem::take(&mut output.events));
+        }
+        output
+    }
+
     fn apply_entry(&mut self, index: u64, bytes: &[u8], batch: &mut Batch) -> io::Result<Vec<flotilla_model::Reply>> {
         let entry = Entry::decode(bytes)
             .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, format!("entry {index}: {error}")))?;
-        let ApplyOutput { replies, effects, .. } = self.state.apply(index, &entry);
+        let ApplyOutput { replies, effects, .. } = self.advance(|state| state.apply(index, &entry));
         self.shared.lease_tracker().observe(&entry, &replies, &self.state);
         batch.effects.extend(effects);
         Ok(replies)
@@ -199,13 +215,16 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         let meta = SnapshotMeta { last_log_id: self.last_applied, last_membership: self.membership.clone() };
         self.shared.snapshot_taken();
-        self.snapshots.builder(meta, self.state.clone())
+        self.snapshots.builder(meta, self.state.clone(), self.archive.clone())
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
         let (found, state) = self.snapshots.install(snapshot).await?;
         if found.signature() != meta.signature() {
             return Err(io::Error::new(io::ErrorKind::InvalidData, "the snapshot file is not the one announced"));
+        }
+        if let Some(archive) = &self.archive {
+            archive.append_window(&state);
         }
         self.state = state;
         self.last_applied = meta.last_log_id;

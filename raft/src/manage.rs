@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_cluster::{MAX_LAST_REQUESTS, MAX_TRANSFERS};
+use flotilla_cluster::{EventArchive, MAX_LAST_REQUESTS, MAX_TRANSFERS};
 use flotilla_model::{NodeId, State};
 use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
@@ -26,6 +26,7 @@ pub struct Manager {
     pub join_handler: JoinHandlerSlot,
     /// Set to true when an operator requests a drain.
     pub drain: Arc<watch::Sender<bool>>,
+    pub archive: Option<Arc<dyn EventArchive>>,
 }
 
 impl Manager {
@@ -63,6 +64,10 @@ impl Manager {
             ManageRequest::Storages(request) => match self.shared.callbacks() {
                 Some(callbacks) => ManageResponse::Storages(callbacks.storages(request).await),
                 None => ManageResponse::Refused("this node is starting".to_owned()),
+            },
+            ManageRequest::Archive(request) => match &self.archive {
+                Some(archive) => ManageResponse::Archive(archive.answer(request).await),
+                None => ManageResponse::Refused("this node has no archive".to_owned()),
             },
             ManageRequest::OfferKey(key) => match self.join_handler.get() {
                 None => ManageResponse::Refused("this node is starting".to_owned()),

@@ -170,6 +170,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let start = folder.start().counter;
     let shared = Shared::new(config.node, start, Arc::clone(&config.clock), Arc::clone(&rosters));
     let machine = StateMachine::open(&folder.snapshot_dir(), Arc::clone(&shared)).map_err(StartError::Store)?;
+    let machine = machine.with_archive(config.archive.clone());
     let us = Arc::new(HelloContext {
         cluster_id: config.cluster_id.clone(),
         node: config.node,
@@ -196,6 +197,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
         shared: Arc::clone(&shared),
         join_handler: Arc::clone(&join_handler),
         drain: Arc::new(watch::Sender::new(false)),
+        archive: config.archive.clone(),
     };
     let service = PeerService {
         core: core.clone(),

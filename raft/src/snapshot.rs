@@ -9,6 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
+use flotilla_cluster::EventArchive;
 use flotilla_model::State;
 use openraft::storage::RaftSnapshotBuilder;
 
@@ -73,6 +74,7 @@ pub struct SnapshotBuilder {
     current: CurrentSnapshot,
     meta: SnapshotMeta,
     state: State,
+    archive: Option<Arc<dyn EventArchive>>,
 }
 
 impl Snapshots {
@@ -98,8 +100,8 @@ impl Snapshots {
         Ok(Snapshots { dir: dir.to_owned(), current: Arc::new(Mutex::new(current)) })
     }
 
-    pub fn builder(&self, meta: SnapshotMeta, state: State) -> SnapshotBuilder {
-        SnapshotBuilder { dir: self.dir.clone(), current: Arc::clone(&self.current), meta, state }
+    pub fn builder(&self, meta: SnapshotMeta, state: State, archive: Option<Arc<dyn EventArchive>>) -> SnapshotBuilder {
+        SnapshotBuilder { dir: self.dir.clone(), current: Arc::clone(&self.current), meta, state, archive }
     }
 
     /// Loads a received or current snapshot file, and makes it the current one.
@@ -167,6 +169,11 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        // A restart no longer replays the entries that a snapshot covers, so their events must be on disk first. If the
+        // archive is failing, it fetches them from a peer later (protocol rule 12.7).
+        if let Some(archive) = &self.archive {
+            archive.sync().await;
+        }
         let (dir, meta, state) = (self.dir.clone(), self.meta.clone(), self.state.clone());
         let current = Arc::clone(&self.current);
         blocking::run(move || {

@@ -53,7 +53,7 @@ impl Events for GrpcAdapter {
 
 fn search(asked: Option<v1::EventSearch>) -> EventFilter {
     let v1::EventSearch { username, path, from_time, until_time } = asked.unwrap_or_default();
-    EventFilter { username, path, from_time, until_time }
+    EventFilter { username, path, from_time, until_time, ..Default::default() }
 }
 
 fn event(event: EventView) -> v1::Event {

@@ -130,6 +130,7 @@ pub(super) async fn events(
         path: query.path.unwrap_or_default(),
         from_time: query.from_time.unwrap_or_default(),
         until_time: query.until_time.unwrap_or_default(),
+        ..Default::default()
     };
     if text("accept").is_some_and(|accept| accept.contains("text/event-stream")) {
         let token = text("last-event-id").map(str::to_owned).or(query.resume_token);

@@ -3,8 +3,6 @@
 //! A client gets either all events or only the administrative changes, which are retained longer.
 
 mod log;
-mod search;
-mod text;
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
@@ -13,12 +11,12 @@ use std::sync::Arc;
 use flotilla_model::{Event, EventsError, FieldChange, State};
 use futures::Stream;
 
-use self::text::EventText;
 use super::identity::split_actor;
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
-pub use search::EventFilter;
+pub use flotilla_archive::EventFilter;
+use flotilla_archive::text::EventText;
 
 /// The maximum number of events that a stream reads from the state at once.
 const BATCH: usize = 256;
@@ -320,7 +318,7 @@ impl EventView {
     fn of(state: &State, scope: EventScope, event: &Event) -> EventView {
         let (actor, source) = split_actor(&event.actor);
         let token = ResumeToken { scope, cluster: cluster_id(state), number: event.number, hash: event.hash };
-        let event_text = EventText::of(&event.fact);
+        let event_text = EventText::of(event);
         EventView {
             number: event.number,
             log_index: event.index,

@@ -54,10 +54,20 @@ impl Core {
             tokio::spawn(crate::lease_watch::run(Arc::clone(&cluster), Arc::clone(&registry))),
             tokio::spawn(Arc::clone(&storages).watch()),
         ];
-        watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_pending(Arc::clone(&cluster)))));
+        let history = flotilla_archive::History { cluster: Arc::clone(&cluster), archive: config.archive.clone() };
+        watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_pending(history))));
         let (open_inodes, captures, draining) = (OpenInodes::default(), Captures::default(), CancellationToken::new());
-        let services =
-            Arc::new(Services { journal, config, cluster, ledger, storages, open_inodes, captures, login_monitor });
+        let services = Arc::new(Services {
+            journal,
+            refusals: Default::default(),
+            config,
+            cluster,
+            ledger,
+            storages,
+            open_inodes,
+            captures,
+            login_monitor,
+        });
         watchers.push(tokio::spawn(crate::moves::run(Arc::clone(&services), draining.clone())));
         Arc::new(Core {
             verifier: Verifier::new(services.config.verifier.clone()),

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
+use flotilla_model::FileStatus;
+use flotilla_model::event::Detail;
 pub use flotilla_vfs::{DirEntry, FileKind, FileStat, SetStat, Space};
 
 /// The error of a file operation. Each front end maps it to its own status codes.
@@ -50,6 +52,16 @@ pub enum FileError {
     Unavailable(String),
     #[error("{0}")]
     Storage(#[from] flotilla_vfs::VfsError),
+}
+
+impl FileError {
+    /// Returns the status that the history and the hook report for this error.
+    pub(crate) fn status(&self) -> FileStatus {
+        match self {
+            FileError::QuotaExceeded(_) => FileStatus::QuotaExceeded,
+            _ => FileStatus::Failed,
+        }
+    }
 }
 
 /// SFTP's open flags, decoded.
@@ -116,7 +128,7 @@ pub trait OpenFile: Send + Sync + 'static {
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, FileError>>;
     /// Counts bytes from [`Self::read_now`] that are sent to the client. Bytes that are discarded and read again do not
     /// count.
-    fn note_read(&self, _bytes: usize) {}
+    fn note_read(&self, _offset: u64, _bytes: usize) {}
     /// Reads up to `len` bytes. The result is empty at the end of the file.
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError>;
     /// Charges any growth, and then writes `data`. After a failure, [`Self::close`] fails too.

@@ -18,6 +18,7 @@ mod mount;
 mod moves;
 mod open_inodes;
 pub mod path;
+mod refusals;
 mod registry;
 pub mod rights;
 mod services;

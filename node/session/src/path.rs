@@ -93,13 +93,7 @@ impl VPath {
     /// names stay distinct.
     pub fn to_log_string(&self) -> String {
         let absolute = self.absolute();
-        let mut text = String::with_capacity(absolute.len());
-        for part in absolute[..absolute.len().min(256)].utf8_chunks() {
-            // Escape a literal `\x` too, so that it is not mistaken for an escaped byte.
-            text.push_str(&part.valid().replace(r"\x", r"\x5cx"));
-            text.extend(part.invalid().iter().map(|byte| format!(r"\x{byte:02x}")));
-        }
-        text
+        flotilla_archive::text::path(&absolute[..absolute.len().min(256)])
     }
 }
 

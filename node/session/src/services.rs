@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_archive::Archive;
 use flotilla_auth::VerifierConfig;
 use flotilla_cluster::Cluster;
 use flotilla_model::Root;
@@ -18,6 +19,7 @@ use crate::journal::Journal;
 use crate::ledger::{Ledger, LedgerConfig};
 use crate::login_monitor::LoginMonitor;
 use crate::open_inodes::OpenInodes;
+use crate::refusals::RefusalPacer;
 use crate::storages::Storages;
 
 /// The settings and limits of the session core.
@@ -42,6 +44,10 @@ pub struct CoreConfig {
     pub reviews_uploads: bool,
     /// Whether file events are recorded in the history.
     pub file_events: bool,
+    /// Whether a client's reply waits until the event of its operation is in the Raft log.
+    pub strict_events: bool,
+    /// The archive from which the events of backlogged hook calls are read.
+    pub archive: Option<Arc<Archive>>,
     /// The prefix of the `sender` field in log lines about files.
     pub sender_prefix: &'static str,
     pub storage_paths: StoragePaths,
@@ -70,6 +76,8 @@ impl Default for CoreConfig {
             actions: None,
             reviews_uploads: false,
             file_events: true,
+            strict_events: false,
+            archive: None,
             sender_prefix: "",
             storage_paths: StoragePaths::default(),
             user_storage_factory: None,
@@ -96,6 +104,7 @@ impl StoragePaths {
 
 pub(crate) struct Services {
     pub journal: Arc<Journal>,
+    pub refusals: RefusalPacer,
     pub config: CoreConfig,
     pub cluster: Arc<dyn Cluster>,
     pub ledger: Ledger,

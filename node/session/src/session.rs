@@ -65,6 +65,8 @@ pub struct Session {
     /// CLOSEs.
     pub(crate) publishing: tokio::sync::RwLock<()>,
     next_handle: AtomicU64,
+    /// The position in the journal of the session's last file event.
+    last_event: AtomicU64,
     bytes_uploaded: AtomicU64,
     bytes_downloaded: AtomicU64,
 }
@@ -116,6 +118,7 @@ impl Session {
 
             publishing: Default::default(),
             next_handle: AtomicU64::new(0),
+            last_event: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),
             bytes_downloaded: AtomicU64::new(0),
         });

@@ -27,6 +27,8 @@ pub struct ActionsSection {
     /// Runs a synchronous `upload` hook after the file gets its final name. A refusal then also loses the replaced
     /// file.
     pub publish_first: bool,
+    /// How long a call that no client waits for is retried.
+    pub retry_seconds: u32,
     /// Requests to a URL are signed with the secret in this file.
     pub secret_file: Option<PathBuf>,
     /// The timeout of a hook call, from 1 to 300 seconds.
@@ -42,6 +44,7 @@ impl Default for ActionsSection {
             hook,
             headers_file: None,
             publish_first: false,
+            retry_seconds: 24 * 3_600,
             secret_file,
             timeout_seconds: 30,
         }

@@ -139,6 +139,7 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
         found.note("sftp.umask", "is not octal, or takes rights from the owner", "give a text from \"000\" to \"077\"");
     }
     config.actions.check(found);
+    config.history.check(config.sftp.file_events, found);
     if config.sftp.max_connections == 0 {
         found.note("sftp.max_connections", "0 admits nobody", "give a number; 10000 is usual");
     }

@@ -8,6 +8,9 @@ use tokio::process::{Child, Command};
 
 use super::{DeliveryFailure, HookPayload};
 
+/// The exit code with which a program asks for a later call, from `sysexits.h`.
+const EX_TEMPFAIL: i32 = 75;
+
 pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
     let mut command = Command::new(program);
     command.env_clear().env("PATH", "/usr/local/bin:/usr/bin:/bin");
@@ -15,8 +18,12 @@ pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     let mut group = ProcessGroup(command.spawn().with_context(|| program.to_owned()).context(DeliveryFailure)?);
     let status = group.0.wait().await?;
-    ensure!(status.success(), "{program} ended with {status}");
-    Ok(())
+    let failure = || anyhow::anyhow!("{program} ended with {status}");
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(EX_TEMPFAIL) | None => Err(failure().context(DeliveryFailure)),
+        Some(_) => Err(failure()),
+    }
 }
 
 /// A guard for the hook's child process. Dropping the guard while the child runs kills its whole process group.

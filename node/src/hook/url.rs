@@ -46,12 +46,14 @@ impl Endpoint {
         }
         match self.client.request(request.body(body)?).await.map(|answer| answer.status()) {
             Ok(status) if status.is_success() => Ok(()),
-            Ok(busy @ (StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS)) => {
+            Ok(busy)
+                if busy.is_server_error()
+                    || matches!(busy, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) =>
+            {
                 Err(anyhow!(busy).context(DeliveryFailure))
             }
             Ok(status) => bail!("the hook answered {status}"),
-            Err(error) if error.is_connect() => Err(error).context(DeliveryFailure),
-            Err(error) => Err(error.into()),
+            Err(error) => Err(error).context(DeliveryFailure),
         }
     }
 }

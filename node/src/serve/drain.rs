@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Result;
-use flotilla_cluster::Cluster;
+use flotilla_cluster::{Cluster, EventArchive};
 use flotilla_session::EndReason;
 use tokio::time::{sleep, timeout};
 
@@ -53,6 +53,7 @@ impl RunningNode {
         self.stop_api.cancel();
         let _ = timeout(STEP_TIMEOUT, self.api).await;
         self.raft.shutdown().await;
+        let _ = timeout(STEP_TIMEOUT, self.services.archive.sync()).await;
         tracing::info!(sender = "node", node, "drained");
         Ok(())
     }

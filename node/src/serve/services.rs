@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use flotilla_archive::Archive;
 use flotilla_cluster::Cluster;
 use flotilla_raft::{Handle, RaftNode};
 use flotilla_session::{Core, CoreConfig, StoragePaths};
@@ -25,6 +26,7 @@ pub(super) struct NodeServices {
     pub cluster: Arc<dyn Cluster>,
     pub vault: Arc<ClusterAuthority>,
     pub user_stores: Arc<UserStores>,
+    pub archive: Arc<Archive>,
     pub core: Arc<Core>,
     pub readiness: Arc<NodeReadiness>,
 }
@@ -40,7 +42,10 @@ impl NodeServices {
         let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
         let cluster_id = identity.member.cluster_id.clone();
         let user_stores = Arc::new(UserStores { stores, keyring: Arc::clone(&keyring), cluster_id });
-        let (raft, handle) = RaftNode::start(raft_config(config, &identity)?).await.context("starting consensus")?;
+        let archive = Archive::start(&config.node.data.join(flotilla_archive::FOLDER))?;
+        let consensus =
+            flotilla_raft::Config { archive: Some(Arc::clone(&archive) as _), ..raft_config(config, &identity)? };
+        let (raft, handle) = RaftNode::start(consensus).await.context("starting consensus")?;
         let cluster: Arc<dyn Cluster> = Arc::new(handle.clone());
         let vault = Arc::new(ClusterAuthority {
             handle: handle.clone(),
@@ -49,14 +54,16 @@ impl NodeServices {
             certificate_life: Duration::from_secs(config.peers.certificate_hours * 3_600),
             ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
         });
-        let core = Core::new(core_config(config, &user_stores, &cluster)?, Arc::clone(&cluster), storages);
+        let settings =
+            CoreConfig { archive: Some(Arc::clone(&archive)), ..core_config(config, &user_stores, &cluster)? };
+        let core = Core::new(settings, Arc::clone(&cluster), storages);
         let readiness = Arc::new(NodeReadiness {
             serving: Arc::default(),
             cluster: Arc::clone(&cluster),
             core: Arc::clone(&core),
             draining: Arc::default(),
         });
-        Ok((NodeServices { identity, keyring, handle, cluster, vault, user_stores, core, readiness }, raft))
+        Ok((NodeServices { identity, keyring, handle, cluster, vault, user_stores, archive, core, readiness }, raft))
     }
 }
 
@@ -70,6 +77,7 @@ fn core_config(config: &Config, user_stores: &Arc<UserStores>, cluster: &Arc<dyn
         user_storage_factory: Some(Arc::clone(user_stores) as _),
         series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
         ledger: config.quota.ledger(),
+        strict_events: config.history.strict,
         ..config.sftp.core()
     })
 }

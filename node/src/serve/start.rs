@@ -58,6 +58,11 @@ impl RunningNode {
         tokio::spawn(Reloader { arguments, running, logs, ssh: ssh.clone(), tls }.run(hangup));
         let key_updates =
             tokio::spawn(follow_host_keys(handle.clone(), Arc::clone(keyring), cluster_id, ssh, revision));
+        let archive = flotilla_archive::Upkeep::new(
+            Arc::clone(&services.archive),
+            Arc::clone(cluster),
+            config.history.retention(),
+        );
         readiness.serving.store(true, Ordering::Release);
         tracing::info!(sender = "node", node = identity.member.node, version = env!("CARGO_PKG_VERSION"), "serving");
         Ok(RunningNode {
@@ -67,7 +72,7 @@ impl RunningNode {
             api,
             stop_api,
             status_updates,
-            background: vec![upkeep, key_updates],
+            background: vec![upkeep, key_updates, tokio::spawn(archive.run())],
         })
     }
 }
@@ -86,6 +91,7 @@ async fn api_server(
     let service = Service::new(Arc::clone(&services.cluster), storages?)
         .with_vault(Arc::clone(&services.vault) as _)
         .with_filesystems(Arc::clone(&services.user_stores) as _)
+        .with_archive(Arc::clone(&services.archive))
         .with_min_password_length(config.admin.min_password_length);
     services.core.login_monitor().add_ban_list(service.ban_list());
     let listen = flotilla_api::Config {

@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 17] = [
+const ORDER: [&str; 18] = [
     "flotilla-model",
     "flotilla-quota",
     "flotilla-proto",
     "flotilla-cluster",
     "flotilla-raft",
     "flotilla-auth",
+    "flotilla-archive",
     "flotilla-vfs",
     "flotilla-session",
     "flotilla-net",

@@ -3,6 +3,7 @@
 //! A [`Cluster`] lets callers submit a command, read the state after a barrier, and watch for changes. No openraft,
 //! sled or tonic type appears here.
 
+mod archive;
 pub mod clock;
 pub mod lease;
 pub mod local;
@@ -12,6 +13,7 @@ pub mod voters;
 
 use std::sync::Arc;
 
+pub use archive::EventArchive;
 use async_trait::async_trait;
 pub use clock::{Clock, Clocks, SystemClock};
 use flotilla_model::{Command, CommandId, Effect, LogIndex, NodeId, Reply, RequestId, SessionId, State};
@@ -248,6 +250,12 @@ pub trait Cluster: Send + Sync + 'static {
         _question: LoginQuery,
         _deadline: std::time::Duration,
     ) -> Option<LoginReport> {
+        None
+    }
+
+    /// Calls [`EventArchive::answer`] on any node. Returns `None` if the node times out, is unreachable or runs an older
+    /// version.
+    async fn ask_archive(&self, _node: NodeId, _request: Vec<u8>, _deadline: std::time::Duration) -> Option<Vec<u8>> {
         None
     }
 

@@ -11,8 +11,8 @@ use tokio::sync::watch;
 
 use crate::login_monitor::{LoginQuery, LoginReport};
 use crate::{
-    ActiveTransfer, Clock, Cluster, LastRequest, Lease, NodeCallbacks, ProbeAnswer, StateChange, Status, SubmitError,
-    SubmitOutcome, SystemClock, Unavailable,
+    ActiveTransfer, Clock, Cluster, EventArchive, LastRequest, Lease, NodeCallbacks, ProbeAnswer, StateChange, Status,
+    SubmitError, SubmitOutcome, SystemClock, Unavailable,
 };
 
 /// A cluster that applies each command immediately, on the caller's thread.
@@ -29,6 +29,7 @@ pub struct LocalCluster {
     applied: watch::Sender<LogIndex>,
     lease: watch::Sender<Option<Arc<Lease>>>,
     callbacks: OnceLock<Arc<dyn NodeCallbacks>>,
+    archive: OnceLock<Arc<dyn EventArchive>>,
 }
 
 impl LocalCluster {
@@ -47,6 +48,7 @@ impl LocalCluster {
             applied: watch::Sender::new(0),
             lease: watch::Sender::new(None),
             callbacks: OnceLock::new(),
+            archive: OnceLock::new(),
         });
         cluster.apply(Command::InitCluster(InitCluster { cluster_id: "local".into() }));
         cluster.apply(Command::PutNode(PutNode {
@@ -59,6 +61,11 @@ impl LocalCluster {
         }));
         cluster.register();
         cluster
+    }
+
+    /// Feeds the retained events and all later ones to `archive`.
+    pub fn set_archive(&self, archive: Arc<dyn EventArchive>) {
+        self.archive.get_or_init(|| archive).append_window(&self.state());
     }
 
     /// Ends the node's epoch, if it has one, and registers again.
@@ -115,7 +122,11 @@ impl LocalCluster {
             wall: WallTime(wall),
             commands: vec![Envelope { id, actor: actor.into(), command }],
         };
+        let previous = state.last_event_hash();
         let applied = state.apply(index, &entry);
+        if let Some(archive) = self.archive.get() {
+            archive.append(previous, applied.events);
+        }
         let state = Arc::new(state);
         *last = index;
         self.state.store(Arc::clone(&state));

@@ -2,6 +2,8 @@
 //! behind when their leases ended.
 
 mod account;
+mod actions;
+mod activity;
 mod add_slot;
 mod admit_node;
 mod adopt_storage;
@@ -78,9 +80,9 @@ impl State {
 
     /// Applies an entry without commands, such as a Raft blank or a membership change. Such an entry has no timestamp,
     /// so the cleanup that follows every entry uses the time of the last event.
-    pub fn skip(&mut self, index: LogIndex) {
+    pub fn skip(&mut self, index: LogIndex) -> ApplyOutput {
         let (time, wall) = (self.meta.time, self.history.last_wall());
-        self.apply(index, &Entry { time, wall, commands: Vec::new() });
+        self.apply(index, &Entry { time, wall, commands: Vec::new() })
     }
 }
 

@@ -1,15 +1,17 @@
 //! The events of the public history. They are numbered without gaps and chained by hash.
 
+mod encoding;
+
 use serde::{Deserialize, Serialize};
 
 use crate::command::Note;
 use crate::{
-    AccountId, CutReason, Epoch, FieldChange, LogIndex, Name, NodeId, RecordKind, RunCounts, SessionId, StorageName,
-    Username, WallTime,
+    AccountId, CutReason, Epoch, FieldChange, KeyFingerprint, LogIndex, Name, NodeId, RecordKind, RunCounts, SessionId,
+    StorageName, Username, WallTime,
 };
 
 /// One event with its place in the history.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// The sequence number, from 1 and without gaps.
     pub number: u64,
@@ -17,8 +19,50 @@ pub struct Event {
     pub wall: WallTime,
     pub actor: String,
     pub fact: EventKind,
+    /// Further facts. Events from before feature level `FULL_HISTORY` have none.
+    pub details: Vec<Detail>,
     /// SHA-256 of the previous event's hash and this event's fields.
     pub hash: [u8; 32],
+}
+
+impl Event {
+    pub fn file(&self) -> Option<&crate::FileEvent> {
+        if let EventKind::File(file) = &self.fact { Some(file) } else { None }
+    }
+
+    /// Returns the role that the event's user had at the time.
+    pub fn role(&self) -> Option<&Name> {
+        let mut details = self.details.iter();
+        let stated = details.find_map(|detail| if let Detail::Role(role) = detail { Some(role) } else { None });
+        stated.or_else(|| self.file()?.role.as_ref())
+    }
+}
+
+/// An optional fact about an event. The stored variants of [`EventKind`] cannot take new fields, so those go here.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Detail {
+    /// The role of the event's user.
+    Role(Name),
+    /// The login method, such as `password`.
+    Method(String),
+    /// The key that logged in.
+    Key(KeyFingerprint),
+    KeyAdded(KeyFingerprint),
+    KeyRemoved(KeyFingerprint),
+    /// Why a file operation failed.
+    Reason(String),
+    /// The transfer was refused when the client opened the file.
+    Refused,
+    /// Whether a download was sent the last byte of its file.
+    ReachedEnd(bool),
+}
+
+impl Detail {
+    /// Creates a [`Detail::Reason`] of at most 512 bytes.
+    pub fn reason(error: impl ToString) -> Detail {
+        let text = error.to_string();
+        Detail::Reason(text[..text.floor_char_boundary(512)].to_owned())
+    }
 }
 
 /// The kind of an event, with its data.
@@ -137,14 +181,14 @@ pub enum EventKind {
         root: String,
         force: bool,
     },
-    /// An import run advanced. This replaces the creation and deletion events of the run's users.
+    /// An import run advanced.
     Import {
         source: Name,
         moment: RunTransition,
         counts: RunCounts,
     },
     File(Box<crate::FileEvent>),
-    /// A node dropped `count` file events, because it had more than it may write to the Raft log.
+    /// A node may have dropped `count` file events. This happens only below feature level `FULL_HISTORY`.
     FileEventsLost {
         count: u64,
     },
@@ -154,6 +198,76 @@ pub enum EventKind {
         from: String,
         to: String,
     },
+    /// A session was open when its node's lease ended, so the events of its last file operations may be missing.
+    FileEventsInDoubt {
+        session: SessionId,
+        username: Username,
+        /// The time of the session's login.
+        since: WallTime,
+    },
+    /// An import wrote a new user, who becomes visible at the run's [`RunTransition::Shown`].
+    UserImported {
+        username: Username,
+        source: Name,
+        changes: Vec<FieldChange>,
+    },
+    /// The undo of an import removed a user.
+    UserImportUndone {
+        username: Username,
+        source: Name,
+        changes: Vec<FieldChange>,
+    },
+    /// The hook call for the file event with the number `action` is no longer retried.
+    ActionGivenUp {
+        action: u64,
+        reason: String,
+    },
+    /// An administrator queued `count` given-up hook calls again.
+    ActionsResent {
+        count: u64,
+    },
+    /// An administrator removed `count` given-up hook calls from the list.
+    ActionsDismissed {
+        count: u64,
+    },
+}
+
+impl EventKind {
+    /// Returns the user that the event is about.
+    pub fn username(&self) -> Option<&Username> {
+        use EventKind::*;
+        match self {
+            UserCreated { username, .. }
+            | UserUpdated { username, .. }
+            | UserDeleted { username, .. }
+            | UserImported { username, .. }
+            | UserImportUndone { username, .. }
+            | SessionOpened { username, .. }
+            | SessionRefused { username, .. }
+            | SessionCut { username, .. }
+            | SessionClosed { username, .. }
+            | FileEventsInDoubt { username, .. }
+            | Move { username, .. } => Some(username),
+            File(file) => Some(&file.username),
+            _ => None,
+        }
+    }
+
+    /// Returns the changed fields of the event's record.
+    pub fn changes(&self) -> &[FieldChange] {
+        use EventKind::*;
+        match self {
+            UserCreated { changes, .. }
+            | UserUpdated { changes, .. }
+            | UserDeleted { changes, .. }
+            | UserImported { changes, .. }
+            | UserImportUndone { changes, .. }
+            | RecordCreated { changes, .. }
+            | RecordUpdated { changes, .. }
+            | RecordDeleted { changes, .. } => changes,
+            _ => &[],
+        }
+    }
 }
 
 /// The transition of a move that an event reports.

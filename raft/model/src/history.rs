@@ -5,21 +5,23 @@
 mod changes;
 mod homes;
 
-use std::ops::Bound;
+use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 pub(crate) use self::changes::Changes;
 pub(crate) use self::homes::{FormerHome, FormerHomes};
-use crate::event::EventKind;
-use crate::{Event, LogIndex, State, WallTime};
+use crate::event::{Detail, EventKind};
+use crate::{Event, FieldChange, LogIndex, State, WallTime};
 
 /// The maximum number of old events that appending one event evicts, counting recent events and long-retained
 /// administrative ones together. It is more than one, so that the history can shrink.
 const MAX_EVICTED: usize = 4;
+/// The total size of long field values at which events are evicted early. It applies to the window, and separately to
+/// the retained administrative events.
+const MAX_LONG_BYTES: usize = 32 << 20;
 
 /// The reason why events cannot be read from the requested position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -43,6 +45,8 @@ pub(crate) struct EventsBefore {
 pub(crate) struct History {
     pub before: EventsBefore,
     pub window: OrdMap<u64, Arc<Event>>,
+    /// The total size of the long field values in `window`.
+    long_bytes: usize,
     /// The administrative events that are too old for `window` but still retained. `None` until the cluster's feature
     /// level enables this.
     pub changes: Option<Changes>,
@@ -53,7 +57,7 @@ impl History {
     /// Starts retaining administrative events after they leave the window of recent events.
     pub fn keep_changes(&mut self) {
         let before = self.before;
-        self.changes.get_or_insert_with(|| Changes { before, ..Changes::default() });
+        self.changes.get_or_insert_with(|| Changes::after(before));
     }
 
     /// Returns the number and hash of the last event.
@@ -73,25 +77,33 @@ impl History {
         wall: WallTime,
         actor: &str,
         fact: EventKind,
+        details: Vec<Detail>,
         window: u64,
     ) -> (Arc<Event>, u64) {
         let last = self.last();
-        let mut event = Event { number: last.number + 1, index, wall, actor: actor.to_owned(), fact, hash: [0; 32] };
+        let mut event =
+            Event { number: last.number + 1, index, wall, actor: actor.to_owned(), fact, details, hash: [0; 32] };
         event.hash = event.chain(&last.hash);
         let event = Arc::new(event);
-        self.window.insert(event.number, Arc::clone(&event));
+        self.insert(Arc::clone(&event));
         (event, 1 + self.evict(window, wall))
+    }
+
+    pub fn insert(&mut self, event: Arc<Event>) {
+        self.long_bytes += long_bytes(&event);
+        self.window.insert(event.number, event);
     }
 
     fn evict(&mut self, window: u64, now: WallTime) -> u64 {
         let mut evicted = 0;
-        while self.window.len() as u64 > window.max(1) && evicted < MAX_EVICTED {
+        while (self.window.len() as u64 > window.max(1) || self.long_bytes > MAX_LONG_BYTES) && evicted < MAX_EVICTED {
             let Some((number, event)) = self.window.get_min() else { break };
             let number = *number;
             self.before = EventsBefore { number, hash: event.hash };
             if let Some(changes) = &mut self.changes {
                 changes.take(event);
             }
+            self.long_bytes -= long_bytes(event);
             self.window.remove(&number);
             evicted += 1;
         }
@@ -102,20 +114,19 @@ impl History {
     }
 }
 
-impl Event {
-    /// Computes this event's hash from its fields and the previous event's hash, `before`.
-    pub fn chain(&self, before: &[u8; 32]) -> [u8; 32] {
-        let fields = (self.number, self.index, self.wall, &self.actor, &self.fact);
-        let bytes =
-            postcard::to_extend(&fields, before.to_vec()).expect("facts hold no type that postcard cannot encode");
-        Sha256::digest(&bytes).into()
-    }
+/// Returns the total size of the event's long values.
+fn long_bytes(event: &Event) -> usize {
+    event.fact.changes().iter().map(FieldChange::long_bytes).sum()
 }
 
 impl State {
     /// Returns the number of the last event, or 0 before the first.
     pub fn last_event_number(&self) -> u64 {
         self.history.last().number
+    }
+
+    pub fn last_event_hash(&self) -> [u8; 32] {
+        self.history.last().hash
     }
 
     /// Returns the number of the last evicted event.
@@ -165,6 +176,12 @@ impl State {
             .or_else(|| older.and_then(|changes| changes.rows.range(..=number).next_back().map(|(_, event)| event)));
         let before = older.map_or(history.before, |changes| changes.before);
         found.map_or((before.number, before.hash), |event| (event.number, event.hash))
+    }
+
+    /// Returns the retained events with numbers in `range`. Before the window, only administrative events are retained.
+    pub fn events_in(&self, range: RangeInclusive<u64>) -> impl DoubleEndedIterator<Item = &Arc<Event>> {
+        let maps = self.history.changes.iter().map(|changes| &changes.rows).chain([&self.history.window]);
+        maps.flat_map(move |events| events.range(range.clone())).map(|(_, event)| event)
     }
 
     /// Returns the retained events after `number`, in order.

@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 8;
+pub const FEATURE_LEVEL: u32 = 9;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -48,3 +48,7 @@ pub const RECOUNTS: u32 = 8;
 pub const KEEPS_EDITS: u32 = 8;
 /// The history records restored storage markers (`Note::MarkerRestored`).
 pub const NOTES_MARKERS: u32 = 8;
+
+/// From this level on, events carry details and whole values, the state records each user's last activity, and no file
+/// event or hook call is dropped.
+pub const FULL_HISTORY: u32 = 9;

@@ -3,6 +3,8 @@
 //! Fields have the names that operators know, such as `username`, `max_sessions` and `quota_size`.
 
 pub mod account;
+mod action;
+mod activity;
 pub mod admin;
 pub mod answered;
 pub(crate) mod change;
@@ -20,6 +22,8 @@ pub mod user;
 mod user_fields;
 
 pub use account::*;
+pub use action::*;
+pub use activity::*;
 pub use admin::*;
 pub use answered::*;
 pub use change::FieldChange;

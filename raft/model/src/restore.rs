@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::command::PutNode;
+use crate::command::{Note, PutNode};
 use crate::index::Indices;
 use crate::table::Table;
 use crate::*;
@@ -13,7 +13,8 @@ impl State {
     ///
     /// Nodes with their leases and stored replies, sessions, moves and storage registrations are dropped. Reserved
     /// quota counts as used. Every account needs a scan, because files may have changed since the save. An account with
-    /// a limit accepts no upload until then.
+    /// a limit accepts no upload until then. Owed hook calls count as given up, because the saved cluster may have made
+    /// them since.
     ///
     /// `secrets` holds the re-encrypted secrets by name. All others are dropped.
     ///
@@ -42,6 +43,15 @@ impl State {
         state.uploads = Table::default();
         state.pending_actions = Table::default();
         state.moves = Table::default();
+        state.last_batches = Table::default();
+        let has_full_history = self.feature_level() >= level::FULL_HISTORY;
+        if has_full_history {
+            state.action_blocks = self.action_blocks.rewritten(|row| (row.set == ActionSet::GivenUp).then_some(*row));
+            for action in self.pending_actions().map(|row| row.number).chain(self.actions_in(ActionSet::Backlog, 0)) {
+                let block = state.block_with(ActionSet::GivenUp, action);
+                table::restore(&mut state, Arc::new(block));
+            }
+        }
         state.storages = Table::default();
         state.dead_epochs = Table::default();
         state.answered_numbers = Table::default();
@@ -51,8 +61,10 @@ impl State {
             Some(SealedSecret { sealed, revision: index, ..row.clone() })
         });
         state.indices = Indices { sessions_by_age: Default::default(), slots: Default::default(), ..state.indices };
-        let command = Command::PutNode(first);
-        let commands = vec![Envelope { id: CommandId::Unnumbered, actor: "restore".to_owned(), command }];
+        let saved = self.settings.iter().filter(|_| has_full_history);
+        let note = saved.map(|saved| Command::Note(Note::Restored { from: saved.cluster_id.clone() }));
+        let envelope = |command| Envelope { id: CommandId::Unnumbered, actor: "restore".to_owned(), command };
+        let commands = note.chain([Command::PutNode(first)]).map(envelope).collect();
         let applied = state.apply(index + 1, &Entry { time: state.meta.time, wall, commands });
         applied.replies.into_iter().collect::<Result<Vec<_>, _>>()?;
         Ok(state)

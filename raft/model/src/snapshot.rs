@@ -18,6 +18,8 @@ use crate::table::{self, Row};
 use crate::*;
 
 const V1: u8 = 1;
+/// The version of the header from feature level `FULL_HISTORY` on. It ends with a list of further row counts.
+const V2: u8 = 2;
 /// The size in bytes at which a chunk is closed. A row is at most 1 MiB minus this.
 const CHUNK: usize = 512 * 1024;
 const HEADER: u8 = 0;
@@ -30,13 +32,13 @@ const CHANGES: u8 = 18;
 /// The section with users' former homes.
 pub(crate) const HOMES: u8 = 19;
 const SECTIONS: usize = 24;
-/// The row count of each section, and the number of moves.
-type Rows = ([u64; SECTIONS], u64);
+/// The row counts of the first [`SECTIONS`] sections, and of the later ones.
+type Rows = ([u64; SECTIONS], Vec<u64>);
 
 /// An error in reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
-    #[error("snapshot version {0} is newer than this program knows (1): start a newer program on this data")]
+    #[error("snapshot version {0} is newer than this program knows (2): start a newer program on this data")]
     NewerVersion(u8),
     #[error("snapshot is damaged: {0}")]
     Damaged(#[from] postcard::Error),
@@ -49,8 +51,8 @@ struct Header {
     meta: Meta,
     settings: Option<Settings>,
     events_before: EventsBefore,
-    /// The row count of each section. The array has no room for the table of moves, which was added later, so that
-    /// count is appended after the header unless it is zero.
+    /// The row counts of the first sections. The counts of later sections follow the header. In version 1 that is only
+    /// the number of moves, unless it is zero.
     rows: [u64; SECTIONS],
 }
 
@@ -61,6 +63,9 @@ impl State {
         let mut header = Some(self.header());
         iter::from_fn(move || {
             if let Some(header) = header.take() {
+                if self.feature_level() >= level::FULL_HISTORY {
+                    return Some(encoded(vec![V2, HEADER], &(header, self.later_rows())));
+                }
                 let (chunk, moves) = (encoded(vec![V1, HEADER], &header), self.moves.len() as u64);
                 return Some(if moves == 0 { chunk } else { encoded(chunk, &moves) });
             }
@@ -91,6 +96,13 @@ impl State {
             events_before: self.history.before,
             rows: self.section_rows(),
         }
+    }
+
+    /// Returns the row counts of the sections from [`SECTIONS`] on, without trailing zeros.
+    fn later_rows(&self) -> Vec<u64> {
+        let tables = [self.moves.len(), self.activities.len(), self.action_blocks.len(), self.last_batches.len()];
+        let used = tables.iter().rposition(|len| *len > 0).map_or(0, |last| last + 1);
+        tables[..used].iter().map(|len| *len as u64).collect()
     }
 
     fn section_rows(&self) -> [u64; SECTIONS] {
@@ -159,6 +171,9 @@ impl State {
             .chain(rows_of::<Folder>(self))
             .chain(rows_of::<Role>(self))
             .chain(rows_of::<Move>(self))
+            .chain(rows_of::<Activity>(self))
+            .chain(rows_of::<ActionBlock>(self))
+            .chain(rows_of::<BatchId>(self))
     }
 }
 
@@ -180,28 +195,29 @@ pub struct Restore {
 impl Restore {
     /// Decodes the next chunk.
     pub fn chunk(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
-        let (section, rows) = match chunk {
-            [V1, section, rows @ ..] => (*section, rows),
-            [version, ..] if *version > V1 => return Err(SnapshotError::NewerVersion(*version)),
+        let (version, section, rows) = match chunk {
+            [version @ V1, section, rows @ ..] | [version @ V2, section @ HEADER, rows @ ..] => {
+                (*version, *section, rows)
+            }
+            [version, ..] if *version > V2 => return Err(SnapshotError::NewerVersion(*version)),
             _ => return Err(SnapshotError::Misplaced("a chunk has no valid version and section")),
         };
         if (section == HEADER) != self.expected.is_none() {
             return Err(SnapshotError::Misplaced("the header must come first, once"));
         }
-        self.rows(section, rows)
+        if section == HEADER { self.header(version, rows) } else { self.rows(section, rows) }
     }
 
     /// Returns the state. Fails unless all rows that the header counts have arrived.
     pub fn finish(self) -> Result<State, SnapshotError> {
         match self.expected {
-            Some(expected) if expected == (self.state.section_rows(), self.state.moves.len() as u64) => Ok(self.state),
+            Some(expected) if expected == (self.state.section_rows(), self.state.later_rows()) => Ok(self.state),
             _ => Err(SnapshotError::Misplaced("rows are missing")),
         }
     }
 
     fn rows(&mut self, section: u8, rows: &[u8]) -> Result<(), SnapshotError> {
         match section {
-            HEADER => self.header(rows),
             Node::TABLE => self.table::<Node>(rows),
             User::TABLE => self.table::<User>(rows),
             Session::TABLE => self.table::<Session>(rows),
@@ -212,14 +228,12 @@ impl Restore {
             AnsweredRequest::TABLE => self.table::<AnsweredRequest>(rows),
             AnsweredNumber::TABLE => self.table::<AnsweredNumber>(rows),
             DeadEpoch::TABLE => self.table::<DeadEpoch>(rows),
-            EVENTS => each(rows, |event: Event| _ = self.state.history.window.insert(event.number, Arc::new(event))),
-            CHANGES_BEFORE => {
-                each(rows, |before| self.state.history.changes = Some(Changes { before, ..Changes::default() }))
-            }
+            EVENTS => each(rows, |event: Event| self.state.history.insert(Arc::new(event))),
+            CHANGES_BEFORE => each(rows, |before| self.state.history.changes = Some(Changes::after(before))),
             CHANGES => {
                 let changes = self.state.history.changes.as_mut();
                 let changes = changes.ok_or(SnapshotError::Misplaced("changes come before their start marker"))?;
-                each(rows, |event: Event| _ = changes.rows.insert(event.number, Arc::new(event)))
+                each(rows, |event: Event| changes.insert(Arc::new(event)))
             }
             HOMES => each(rows, |row: FormerHome| self.state.history.homes.put(row)),
             MarkedRequest::TABLE => self.table::<MarkedRequest>(rows),
@@ -232,17 +246,24 @@ impl Restore {
             Folder::TABLE => self.table::<Folder>(rows),
             Role::TABLE => self.table::<Role>(rows),
             Move::TABLE => self.table::<Move>(rows),
+            Activity::TABLE => self.table::<Activity>(rows),
+            ActionBlock::TABLE => self.table::<ActionBlock>(rows),
+            BatchId::TABLE => self.table::<BatchId>(rows),
             _ => Err(SnapshotError::Misplaced("a section is unknown")),
         }
     }
 
-    fn header(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
+    fn header(&mut self, version: u8, bytes: &[u8]) -> Result<(), SnapshotError> {
         let (header, rest) = postcard::take_from_bytes::<Header>(bytes)?;
-        let moves = if rest.is_empty() { 0 } else { postcard::from_bytes(rest)? };
+        let later = match version {
+            V1 if rest.is_empty() => Vec::new(),
+            V1 => vec![postcard::from_bytes(rest)?],
+            _ => postcard::from_bytes(rest)?,
+        };
         self.state.meta = header.meta;
         self.state.settings = header.settings.map(Arc::new);
         self.state.history.before = header.events_before;
-        self.expected = Some((header.rows, moves));
+        self.expected = Some((header.rows, later));
         Ok(())
     }
 

@@ -34,6 +34,9 @@ pub struct State {
     pub(crate) uploads: Table<Uploads>,
     pub(crate) pending_actions: Table<PendingAction>,
     pub(crate) moves: Table<Move>,
+    pub(crate) activities: Table<Activity>,
+    pub(crate) action_blocks: Table<ActionBlock>,
+    pub(crate) last_batches: Table<BatchId>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }
@@ -59,7 +62,7 @@ pub struct ApplyOutput {
     pub index: LogIndex,
     /// One reply per command of the entry, in order.
     pub replies: Vec<Reply>,
-    pub events: Vec<Event>,
+    pub events: Vec<Arc<Event>>,
     pub effects: Vec<Effect>,
     /// The number of rows that the log entry wrote, or read for a write. It includes the cleanup of ended node leases,
     /// and is at most 20,000 for up to 256 commands.

@@ -171,3 +171,6 @@ row!(Origin, 14, origins, Username, |row| row.username.clone(), indexed by Indic
 row!(crate::PendingAction, 15, pending_actions, u64, |row| row.number);
 row!(MarkedRequest, 16, marked_requests, RequestId, |row| row.id);
 row!(crate::Move, 24, moves, Username, |row| row.username.clone());
+row!(crate::Activity, 25, activities, Username, |row| row.username.clone());
+row!(crate::ActionBlock, 26, action_blocks, (crate::ActionSet, u64), |row| (row.set, row.first));
+row!(crate::BatchId, 27, last_batches, NodeId, |row| row.node);

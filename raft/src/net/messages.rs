@@ -51,6 +51,7 @@ pub enum ManageRequest {
     /// Queries the node's records of refused logins and banned clients.
     Door(LoginQuery),
     Storages(StorageRequest),
+    Archive(Vec<u8>),
 }
 
 /// The response to a [`ManageRequest`] request.
@@ -66,6 +67,7 @@ pub enum ManageResponse {
     LastRequests(Vec<LastRequest>),
     Door(LoginReport),
     Storages(Vec<String>),
+    Archive(Vec<u8>),
 }
 
 /// The gRPC metadata key for the [`StoreStart`] in an append response. The value identifies the responding process.

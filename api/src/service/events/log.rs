@@ -49,7 +49,7 @@ impl Service {
 /// values. Secrets in `event` are already redacted.
 fn log_change(event: &Event) {
     let (actor, source) = split_actor(&event.actor);
-    let EventText { kind, object_type, object_name, changes, details } = EventText::of(&event.fact);
+    let EventText { kind, object_type, object_name, changes, details } = EventText::of(event);
     let details = details.iter().map(|(name, text)| format!("{name}: {text}"));
     let changes: Vec<String> = changes.iter().map(before_and_after).chain(details).collect();
     let changes = changes.join("; ");

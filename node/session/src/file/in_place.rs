@@ -222,8 +222,8 @@ impl OpenFile for InPlaceFile {
         Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
     }
 
-    fn note_read(&self, bytes: usize) {
-        self.transfer.note_read(&self.mount, bytes);
+    fn note_read(&self, offset: u64, bytes: usize) {
+        self.transfer.note_read(&self.mount, offset, bytes);
     }
 
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
@@ -236,7 +236,7 @@ impl OpenFile for InPlaceFile {
             .read(offset, len, &work.guard)
             .await
             .map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
-        self.transfer.note_read(&self.mount, data.len());
+        self.transfer.note_read(&self.mount, offset, data.len());
         Ok(data)
     }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::ActiveTransfer;
+use flotilla_model::event::Detail;
 use flotilla_model::{FileEvent, FileStatus, FileVerb};
 use flotilla_vfs::{File, NoGuard};
 use tokio::time::Instant;
@@ -24,6 +25,10 @@ pub(crate) struct Transfer {
     is_edit: bool,
     via: RequestSource,
     started: Instant,
+    /// The size of a stored file when it was opened for a download.
+    size: Option<u64>,
+    /// The offset after the last byte that was sent.
+    read_through: AtomicU64,
     read: AtomicU64,
     written: AtomicU64,
     /// The error of the first failed READ. It is saved for the transfer's report, because the client's CLOSE still
@@ -40,6 +45,8 @@ impl Transfer {
             is_edit: false,
             via: RequestSource::current(),
             started: Instant::now(),
+            size: None,
+            read_through: AtomicU64::new(0),
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
             read_error: OnceLock::new(),
@@ -51,7 +58,14 @@ impl Transfer {
         Transfer { is_edit, ..self }
     }
 
-    pub fn note_read(&self, mount: &Mount, bytes: usize) {
+    pub fn of_size(self, size: u64) -> Self {
+        Transfer { size: Some(size), ..self }
+    }
+
+    pub fn note_read(&self, mount: &Mount, offset: u64, bytes: usize) {
+        if bytes > 0 {
+            self.read_through.fetch_max(offset + bytes as u64, Ordering::Relaxed);
+        }
         self.read.fetch_add(bytes as u64, Ordering::Relaxed);
         if self.via != RequestSource::Command {
             mount.session.note_downloaded(bytes as u64);
@@ -120,11 +134,14 @@ impl Transfer {
         if let Some((file, _)) = written.filter(|_| outcome.is_ok()) {
             event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
         }
+        let reason =
+            read_error.map(|error| Detail::reason(error)).or_else(|| outcome.as_ref().err().map(Detail::reason));
+        let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
+        let details = reason.into_iter().chain(reached_end).collect();
         let reported = if self.skips_hook.load(Ordering::Relaxed) {
-            mount.session.record(event);
-            Ok(())
+            mount.session.record(event, details).await
         } else {
-            mount.session.report(event).await
+            mount.session.report(event, details).await
         };
         let error = outcome.as_ref().and(reported.as_ref()).err().map(ToString::to_string);
         self.log(mount, &logged, read_error.cloned().or(error));

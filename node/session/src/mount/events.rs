@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use flotilla_model::event::Detail;
 use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
 use flotilla_vfs::InodeName;
 
@@ -66,6 +67,37 @@ impl Mount {
         config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
     }
 
+    /// Logs a refused OPEN, and adds it to the history. The hook is not called, because no transfer has begun.
+    pub(crate) async fn report_refusal(&self, verb: FileVerb, path: &VPath, error: &FileError) {
+        let (session, via) = (&self.session, RequestSource::current());
+        // The job keeps the session open until the event is queued.
+        let job = session.connection.job();
+        if via == RequestSource::Command || session.check().is_err() {
+            return;
+        }
+        tracing::info!(
+            sender = "open_refused",
+            operation = verb.name(),
+            remote_addr = %session.connection.remote(),
+            username = %session.username,
+            file_path = self.file_path(path),
+            virtual_path = path.to_log_string(),
+            connection_id = %session.id,
+            protocol = session.protocol(via),
+            %error,
+            "open refused"
+        );
+        metrics::counter!("flotilla_opens_refused_total", "operation" => verb.name()).increment(1);
+        let event = FileEvent { status: error.status(), ..self.event(verb, via, Some(path)) };
+        // The client gets the refusal even if the session ends meanwhile.
+        let _ = session.record(event, vec![Detail::Refused, Detail::reason(error)]).await;
+        drop(job);
+        let delay = session.services.refusals.delay(&session.username);
+        if !delay.is_zero() {
+            let _ = tokio::time::timeout(delay, session.connection.gate().closed()).await;
+        }
+    }
+
     pub(crate) async fn report_removal(&self, path: &VPath, size: u64) -> Result<(), FileError> {
         self.log_command(
             &self.session.sender(FileVerb::Delete),
@@ -73,7 +105,10 @@ impl Mount {
             Line { path: Some(path), ..Line::default() },
         );
         self.session
-            .report(FileEvent { size, ..self.event(FileVerb::Delete, RequestSource::current(), Some(path)) })
+            .report(
+                FileEvent { size, ..self.event(FileVerb::Delete, RequestSource::current(), Some(path)) },
+                Vec::new(),
+            )
             .await
     }
 
@@ -105,7 +140,7 @@ impl Mount {
             RequestSource::current(),
             Line { path: Some(path), target, ..Line::default() },
         );
-        self.session.report(event).await
+        self.session.report(event, Vec::new()).await
     }
 
     pub(crate) fn file_path(&self, path: &VPath) -> String {

@@ -103,6 +103,15 @@ impl Mount {
         work: &Work,
         file: Arc<dyn File>,
     ) -> Result<(ReadOnly<dyn File>, InodeHandle), FileError> {
+        Ok(self.note_inode_and_size(work, file).await?.0)
+    }
+
+    /// Like [`Self::note_inode`], and also returns the file's size.
+    pub(crate) async fn note_inode_and_size(
+        &self,
+        work: &Work,
+        file: Arc<dyn File>,
+    ) -> Result<((ReadOnly<dyn File>, InodeHandle), u64), FileError> {
         let here = self.session.services.open_inodes.enter(self.account_id, self.session.epoch(), file.inode());
         let stat = file.stat(&work.guard).await.map_err(|error| self.failure(error))?;
         if stat.links == 0 {
@@ -112,6 +121,6 @@ impl Mount {
         if work.makes_a_file.swap(false, Ordering::Relaxed) && stat.size == 0 {
             here.inode().set_created_locally();
         }
-        Ok((ReadOnly::new(file), here))
+        Ok(((ReadOnly::new(file), here), stat.size))
     }
 }

@@ -38,8 +38,18 @@ impl Session {
         // Wait for captured files that are still being measured. Their credits belong to this session.
         self.connection.jobs_done().await;
         self.log_end(reason);
-        home.leave_account().await;
+        // The session is closed only after its events, so the history knows whose events a crash may have lost.
+        tokio::join!(self.flush_events(), home.leave_account());
         metrics::gauge!("flotilla_sessions").decrement(1.0);
+    }
+
+    /// Waits until the session's file events are in the Raft log, or the cluster has ended the node's epoch.
+    async fn flush_events(&self) {
+        let mut applied = self.services.cluster.applied();
+        tokio::select! {
+            () = self.services.journal.logged(self.last_event.load(Ordering::Relaxed)) => {}
+            _ = applied.wait_for(|_| !self.state().epoch_alive(self.id.node, self.id.epoch)) => {}
+        }
     }
 
     /// Returns the bytes uploaded and the bytes downloaded.

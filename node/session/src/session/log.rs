@@ -37,17 +37,18 @@ impl Session {
         Arc::new(LeaseGuard(Arc::clone(&self.lease)))
     }
 
+    pub(super) async fn lease_ends(&self) {
+        while !self.lease.is_dead() {
+            sleep(Duration::from_millis(100)).await;
+        }
+    }
+
     /// Submits a command until it is answered. An error means that the lease is over and the outcome is unknown.
     pub(crate) async fn submit(&self, command: Command) -> Result<SubmitOutcome, FileError> {
-        let lease_ends = async {
-            while !self.lease.is_dead() {
-                sleep(Duration::from_millis(100)).await;
-            }
-        };
         let retried = RetriedCommand::new(&self.lease, command, RetryPolicy::Endless);
         let submitted = tokio::select! {
             biased;
-            () = lease_ends => Err(flotilla_cluster::RetryError::Over),
+            () = self.lease_ends() => Err(flotilla_cluster::RetryError::Over),
             submitted = self.services.cluster.submit_with_retry(retried, drop) => submitted,
         };
         submitted.map_err(|why| FileError::SessionOver(why.to_string()))

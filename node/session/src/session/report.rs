@@ -1,11 +1,16 @@
 //! Reports a session's file operations to the node's log, the history and the operator's hook (protocol section 12).
 
-use flotilla_model::command::FilesCommand;
+use std::sync::atomic::Ordering;
+
+use flotilla_model::command::{FileReport, FilesCommand};
+use flotilla_model::event::Detail;
+use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb};
 
 use super::Session;
 use crate::actions::{self, HookCall};
 use crate::files::{FileError, OpenFlags};
+use crate::journal::MAX_QUEUED;
 use crate::mount::Line;
 use crate::path::VPath;
 
@@ -42,7 +47,7 @@ impl Session {
 
     /// Reports a file event to the operator's hook and the event history. Call it before replying to the client, so
     /// that by then the hook has run or its call is queued in the Raft log.
-    pub(crate) async fn report(&self, mut event: FileEvent) -> Result<(), FileError> {
+    pub(crate) async fn report(&self, mut event: FileEvent, mut details: Vec<Detail>) -> Result<(), FileError> {
         let (config, action) = (&self.services.config, event.verb.name());
         let mut outcome = Ok(());
         match config.actions.as_ref().filter(|actions| actions.on.contains(action)) {
@@ -54,21 +59,48 @@ impl Session {
                 let can_refuse = (event.verb, event.status) == (FileVerb::Upload, FileStatus::Ok);
                 if !agrees && can_refuse && actions.sync.contains(action) {
                     (event.status, outcome) = (FileStatus::Failed, Err(FileError::RefusedByHook));
+                    details.push(Detail::reason(FileError::RefusedByHook));
                 }
+            }
+            Some(_) if self.state().feature_level() >= FULL_HISTORY => {
+                return self.enqueue(FileReport { event, details, owes_action: true }).await;
             }
             Some(_) => match self.submit(Command::Files(FilesCommand::Owe(Box::new(event.clone())))).await?.reply {
                 Ok(_) => return Ok(()),
                 Err(refusal) => _ = actions::record(action, &event, Err(refusal.to_string())),
             },
         }
-        self.record(event);
-        outcome
+        outcome.and(self.record(event, details).await)
     }
 
-    /// Adds an event to the history.
-    pub(crate) fn record(&self, event: FileEvent) {
-        if self.services.config.file_events && self.log_supports_uploads() {
-            self.services.journal.add(event);
+    /// Adds an event to the history, without calling the hook.
+    pub(crate) async fn record(&self, event: FileEvent, details: Vec<Detail>) -> Result<(), FileError> {
+        if !self.services.config.file_events || !self.log_supports_uploads() {
+            return Ok(());
+        }
+        self.enqueue(FileReport { event, details, owes_action: false }).await
+    }
+
+    /// Queues an event, and waits until the client may be answered.
+    async fn enqueue(&self, report: FileReport) -> Result<(), FileError> {
+        let is_strict = report.owes_action || self.services.config.strict_events;
+        let position = self.services.journal.add(report);
+        self.last_event.fetch_max(position, Ordering::Relaxed);
+        self.await_event(if is_strict { position } else { position.saturating_sub(MAX_QUEUED) }).await
+    }
+
+    /// Waits until the journal has logged the event at `position`. Fails if the node loses its lease first.
+    async fn await_event(&self, position: u64) -> Result<(), FileError> {
+        tokio::select! {
+            biased;
+            () = self.services.journal.logged(position) => {}
+            () = self.lease_ends() => {}
+        }
+        // Below feature level `FULL_HISTORY`, the journal passes over a batch whose lease has ended.
+        if position > 0 && self.lease.is_dead() {
+            Err(FileError::SessionOver(flotilla_cluster::RetryError::Over.to_string()))
+        } else {
+            Ok(())
         }
     }
 
@@ -85,7 +117,7 @@ impl Session {
         }
         let event = home.event(FileVerb::SshCommand, RequestSource::Command, path);
         // The error is ignored, because a session that is over sends nothing more.
-        let _ = self.report(FileEvent { command: command.to_owned(), status, ..event }).await;
+        let _ = self.report(FileEvent { command: command.to_owned(), status, ..event }, Vec::new()).await;
     }
 
     /// Returns the `sender` field for a file operation's log line. The field names the operation, as in SFTPGo's logs.

@@ -30,8 +30,24 @@ pub(super) async fn run(
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     let (mount, path) = session.resolve(path)?;
-    let changes = flags.write || flags.append || flags.create;
-    if changes {
+    let opened = open_with_hooks(&mount, &path, flags, attributes).await;
+    if let Err(error) = &opened {
+        mount.report_refusal(if changes(flags) { FileVerb::Upload } else { FileVerb::Download }, &path, error).await;
+    }
+    opened
+}
+
+fn changes(flags: OpenFlags) -> bool {
+    flags.write || flags.append || flags.create
+}
+
+async fn open_with_hooks(
+    mount: &Mount,
+    path: &VPath,
+    flags: OpenFlags,
+    attributes: SetStat,
+) -> Result<Arc<dyn OpenFile>, FileError> {
+    if changes(flags) {
         mount.call_pre_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
     }
     if flags.read || !(flags.write || flags.append) {
@@ -40,7 +56,7 @@ pub(super) async fn run(
     match open(&mount, path.clone(), flags, attributes).await {
         Err(FileError::NotFound) if flags.create && mount.config().create_missing_folders => {
             make_dir::with_parents(&mount, path.parent()).await?;
-            open(&mount, path, flags, attributes).await
+            open(mount, path.clone(), flags, attributes).await
         }
         opened => opened,
     }

@@ -36,7 +36,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
     if was == spec {
         return Ok(answer(scope, before, BTreeSet::new()));
     }
-    let changes = change::changes(Some(&was.fields()), Some(&spec.fields()));
+    let changes = scope.changes(Some(&was.fields()), Some(&spec.fields()));
     let mut after = changed(scope, before, spec);
     if after.home != before.home {
         root::forget_filesystem(scope, before);
@@ -44,7 +44,8 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
     let mut nodes = cut(scope, before, &mut after);
     scope.put(after.clone());
     nodes.extend(account::user_changed(scope, Some(before), Some(&after)));
-    scope.event(EventKind::UserUpdated { username: after.username.clone(), changes });
+    let keys = super::activity::keys_changed(scope, before, &after);
+    scope.event_with(EventKind::UserUpdated { username: after.username.clone(), changes }, after.role.as_ref(), keys);
     scope.effect(Effect::User(after.username.clone()));
     Ok(answer(scope, &after, nodes))
 }

@@ -31,13 +31,16 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &CloseSession
 
 fn closed(scope: &mut Scope<'_>, row: &Session, command: &CloseSession) {
     account::session_closed(scope, row);
-    scope.event(EventKind::SessionClosed {
-        session: row.id,
-        username: row.username.clone(),
-        reason: validate::shortened(&command.reason, 256),
-        bytes_uploaded: command.bytes_uploaded,
-        bytes_downloaded: command.bytes_downloaded,
-    });
+    scope.session_event(
+        row,
+        EventKind::SessionClosed {
+            session: row.id,
+            username: row.username.clone(),
+            reason: validate::shortened(&command.reason, 256),
+            bytes_uploaded: command.bytes_uploaded,
+            bytes_downloaded: command.bytes_downloaded,
+        },
+    );
     scope.effect(Effect::Session(row.id));
 }
 

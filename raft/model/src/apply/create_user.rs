@@ -8,7 +8,7 @@ use crate::{CommandOutput, Effect, ImportRefusal, Refusal, Reply, User, UserSpec
 pub(super) fn apply(scope: &mut Scope<'_>, command: &CreateUser) -> Reply {
     let username = command.username.clone();
     write(scope, &username, command.spec.clone())?;
-    let changes = change::changes(None, Some(&command.spec.fields()));
+    let changes = scope.changes(None, Some(&command.spec.fields()));
     scope.event(EventKind::UserCreated { username: username.clone(), changes });
     scope.effect(Effect::User(username));
     Ok(CommandOutput::Revision(scope.index))

@@ -20,7 +20,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteToken) -> Reply {
         TokenKind::ApiKey { id, .. } => (RecordKind::ApiKey, id.to_string()),
         _ => (RecordKind::Token, name),
     };
-    scope.event(EventKind::RecordDeleted { kind, name, changes: changes(Some(&row.fields()), None) });
+    scope.event(EventKind::RecordDeleted { kind, name, changes: scope.changes(Some(&row.fields()), None) });
     scope.effect(Effect::Settings);
     Ok(CommandOutput::Revision(scope.index))
 }

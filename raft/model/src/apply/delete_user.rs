@@ -10,13 +10,14 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     let username = user.username.clone();
     cut::report_all(scope, &username, CutReason::UserDeleted);
     scope.remove::<User>(&username);
+    scope.remove::<crate::Activity>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
     moves::user_deleted(scope, &username);
     let mut nodes: std::collections::BTreeSet<_> = scope.state.nodes_of_user(&username).into_iter().collect();
     nodes.extend(account::user_changed(scope, Some(&user), None));
-    let changes = change::changes(Some(&user.spec().fields()), None);
-    scope.event(EventKind::UserDeleted { username: username.clone(), changes });
+    let changes = scope.changes(Some(&user.spec().fields()), None);
+    scope.event_with(EventKind::UserDeleted { username: username.clone(), changes }, user.role.as_ref(), Vec::new());
     scope.effect(Effect::User(username));
     let revision = scope.index;
     Ok(if nodes.is_empty() {

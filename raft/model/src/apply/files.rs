@@ -1,14 +1,14 @@
-//! Appends file events to the history, and assigns each pending hook call to one live node (protocol section 12).
+//! Appends file events to the history (protocol section 12).
 
-use super::Scope;
-use crate::command::{FilesCommand, MAX_FILE_EVENTS, MAX_PENDING_ACTIONS};
-use crate::event::EventKind;
-use crate::{CommandOutput, FileEvent, PendingAction, Refusal, Reply};
+use super::{Scope, actions, activity, validate};
+use crate::command::{FileReport, FilesCommand, MAX_BATCH, MAX_FILE_EVENTS, MAX_PENDING_ACTIONS};
+use crate::event::{Detail, EventKind};
+use crate::{BatchId, CommandOutput, FileEvent, PendingAction, Refusal, Reply};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &FilesCommand) -> Reply {
     match command {
         FilesCommand::Tell { events, lost } => {
-            events.iter().take(MAX_FILE_EVENTS).for_each(|event| emit_event(scope, event));
+            events.iter().take(MAX_FILE_EVENTS).for_each(|event| emit_event(scope, event, Vec::new()));
             if *lost > 0 {
                 scope.event(EventKind::FileEventsLost { count: *lost });
             }
@@ -17,24 +17,44 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &FilesCommand) -> Reply {
             return Err(Refusal::Invalid(format!("actions: {MAX_PENDING_ACTIONS} are waiting already")));
         }
         FilesCommand::Owe(event) => {
-            emit_event(scope, event);
-            let (number, runner) = (scope.state.last_event_number(), (event.session.node, event.session.epoch));
-            scope.put(PendingAction { number, runner, event: (**event).clone() });
+            emit_event(scope, event, Vec::new());
+            actions::owe(scope, event);
         }
-        FilesCommand::Adopt { action, runner } => {
-            let is_orphan = |pending: &PendingAction| !scope.state.epoch_alive(pending.runner.0, pending.runner.1);
-            if let Some(pending) = scope.get::<PendingAction>(action).filter(|pending| is_orphan(pending)) {
-                scope.put(PendingAction { runner: *runner, ..PendingAction::clone(&pending) });
-            }
-        }
+        FilesCommand::Adopt { action, runner } => actions::adopt(scope, *action, *runner),
         FilesCommand::Done { action } => _ = scope.remove::<PendingAction>(action),
+        _ if command.item_count() > MAX_BATCH => {
+            return Err(validate::invalid("batch", format_args!("more than {MAX_BATCH} entries")));
+        }
+        FilesCommand::Record { batch, reports } => record(scope, *batch, reports)?,
+        FilesCommand::Load(loaded) => actions::load(scope, loaded),
+        FilesCommand::GiveUp { actions, reason } => actions::give_up(scope, actions, reason),
+        FilesCommand::Resend(numbers) => actions::resend(scope, numbers),
+        FilesCommand::Dismiss(numbers) => actions::dismiss(scope, numbers),
     }
     Ok(CommandOutput::Nothing)
 }
 
+fn record(scope: &mut Scope<'_>, batch: BatchId, reports: &[FileReport]) -> Result<(), Refusal> {
+    let BatchId { node, epoch, .. } = batch;
+    scope.state.node(node).ok_or(Refusal::NodeNotFound { node })?;
+    match scope.get::<BatchId>(&node) {
+        Some(last) if *last == batch => return Ok(()),
+        Some(last) if *last > batch => return Err(Refusal::StaleEpoch { node, epoch }),
+        _ => scope.put(batch),
+    }
+    for FileReport { event, details, owes_action } in reports {
+        emit_event(scope, event, details.clone());
+        activity::file_used(scope, event);
+        if *owes_action {
+            actions::owe(scope, event);
+        }
+    }
+    Ok(())
+}
+
 /// Appends a file event. Its actor is the user, not the reporting node.
-fn emit_event(scope: &mut Scope<'_>, event: &FileEvent) {
+fn emit_event(scope: &mut Scope<'_>, event: &FileEvent, details: Vec<Detail>) {
     let node = std::mem::replace(&mut scope.actor, format!("user {} from {}", event.username, event.address));
-    scope.event(EventKind::File(Box::new(event.clone())));
+    scope.event_with(EventKind::File(Box::new(event.clone())), None, details);
     scope.actor = node;
 }

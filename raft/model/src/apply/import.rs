@@ -88,8 +88,7 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     }
 }
 
-/// Stores the import source's record, and emits one event for the whole import. An event per user would flood the
-/// history.
+/// Stores the import source's record, and emits an event for the whole run.
 fn store_and_report(scope: &mut Scope<'_>, source: Source, moment: RunTransition) -> Reply {
     scope.event(EventKind::Import { source: source.name.clone(), moment, counts: source.counts });
     scope.put(source);

@@ -50,7 +50,7 @@ pub(super) fn put<S: RecordRules>(scope: &mut Scope<'_>, command: &Put<S>) -> Re
     if spec == before.spec {
         return Ok(CommandOutput::Revision(before.revision));
     }
-    let field_changes = changes(Some(&before.spec.fields()), Some(&spec.fields()));
+    let field_changes = scope.changes(Some(&before.spec.fields()), Some(&spec.fields()));
     S::cascade(scope, &command.name, &before.spec, Some(&spec));
     let (revision, updated_at) = (scope.index, scope.wall.0);
     scope.put(Record { revision, updated_at, spec, ..Record::clone(&before) });
@@ -61,7 +61,7 @@ pub(super) fn put<S: RecordRules>(scope: &mut Scope<'_>, command: &Put<S>) -> Re
 
 fn create<S: RecordRules>(scope: &mut Scope<'_>, command: &Put<S>) {
     let (name, index, now) = (command.name.clone(), scope.index, scope.wall.0);
-    let field_changes = changes(None, Some(&command.spec.fields()));
+    let field_changes = scope.changes(None, Some(&command.spec.fields()));
     let spec = command.spec.clone();
     scope.put(Record { name, incarnation: index, revision: index, created_at: now, updated_at: now, spec });
     scope.event(EventKind::RecordCreated { kind: S::KIND, name: command.name.to_string(), changes: field_changes });
@@ -83,7 +83,7 @@ pub(super) fn delete<S: RecordRules>(scope: &mut Scope<'_>, command: &Delete) ->
     }
     S::cascade(scope, &command.name, &row.spec, None);
     scope.remove::<Record<S>>(&command.name);
-    scope.event(EventKind::RecordDeleted { kind, name, changes: changes(Some(&row.spec.fields()), None) });
+    scope.event(EventKind::RecordDeleted { kind, name, changes: scope.changes(Some(&row.spec.fields()), None) });
     scope.effect(Effect::Settings);
     Ok(CommandOutput::Revision(scope.index))
 }

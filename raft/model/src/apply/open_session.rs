@@ -95,10 +95,11 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
         first_grant: None,
     };
     session.first_grant = account::session_opened(scope, &session, command.ahead);
+    let details = super::activity::logged_in(scope, user, &session);
     scope.put(session);
     debug_assert!(user.max_sessions == 0 || scope.state.slots_in_use(&user.username) <= user.max_sessions);
     let (username, remote) = (command.username.clone(), command.remote.clone());
-    scope.event(EventKind::SessionOpened { session: id, username, remote });
+    scope.event_with(EventKind::SessionOpened { session: id, username, remote }, user.role.as_ref(), details);
     scope.effect(Effect::Session(id));
 }
 

@@ -67,7 +67,7 @@ fn write(scope: &mut Scope<'_>, command: &PutApiKey, hash: [u8; 32], before: Opt
         updated_at: now,
         revision,
     };
-    let field_changes = changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
+    let field_changes = scope.changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
     if field_changes.is_empty()
         && let Some(before) = before
     {

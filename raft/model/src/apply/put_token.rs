@@ -35,7 +35,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PutToken) -> Reply {
         updated_at: now,
         revision,
     };
-    let field_changes = changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
+    let field_changes = scope.changes(before.as_ref().map(|row| row.fields()).as_ref(), Some(&after.fields()));
     scope.put(after);
     scope.event(match before {
         Some(_) => EventKind::RecordUpdated { kind, name, changes: field_changes },

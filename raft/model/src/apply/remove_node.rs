@@ -58,5 +58,6 @@ fn check_quorum_remains(scope: &Scope<'_>, row: &Node, lost: bool) -> Result<(),
 /// Deletes a node's row. Ids are never reused, so an assigned id without a row identifies a removed node.
 pub(super) fn forget(scope: &mut Scope<'_>, node: NodeId) {
     scope.remove::<Node>(&node);
+    scope.remove::<crate::BatchId>(&node);
     scope.effect(Effect::Node(node));
 }

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::event::EventKind;
+use crate::change::{self, FieldChange, Fields};
+use crate::event::{Detail, EventKind};
+use crate::level::FULL_HISTORY;
 use crate::table::{self, Meter, Row};
-use crate::{ApplyOutput, Effect, Entry, Event, LogIndex, LogTime, Reply, Settings, State, WallTime};
+use crate::{ApplyOutput, Effect, Entry, Event, LogIndex, LogTime, Name, Reply, Settings, State, WallTime};
 
 /// Once a log entry has touched this many rows, its remaining commands save work by terminating all of a user's
 /// sessions at once instead of one by one.
@@ -20,7 +22,7 @@ pub(super) struct Scope<'a> {
     pub actor: String,
     /// Whether new events are discarded. This is set during bulk changes that emit one summary event instead.
     is_quiet: bool,
-    events: Vec<Event>,
+    events: Vec<Arc<Event>>,
     effects: Vec<Effect>,
 }
 
@@ -68,16 +70,42 @@ impl<'a> Scope<'a> {
         done
     }
 
-    /// Appends an event to the public history.
+    pub fn has_full_history(&self) -> bool {
+        self.state.feature_level() >= FULL_HISTORY
+    }
+
+    /// Returns the fields of a record that differ, for an event.
+    pub fn changes(&self, before: Option<&Fields>, after: Option<&Fields>) -> Vec<FieldChange> {
+        change::changes(before, after, self.state.feature_level())
+    }
+
+    /// Appends an event to the public history. An event about a user gets that user's current role.
     pub fn event(&mut self, fact: EventKind) {
+        let role = fact.username().and_then(|username| self.state.users.get(username)?.role.clone());
+        self.event_with(fact, role.as_ref(), Vec::new());
+    }
+
+    /// Appends an event about a session. It gets no role if the user's name now belongs to another user.
+    pub fn session_event(&mut self, session: &crate::Session, fact: EventKind) {
+        let user = self.state.users.get(&session.username).filter(|user| user.incarnation == session.incarnation);
+        let role = user.and_then(|user| user.role.clone());
+        self.event_with(fact, role.as_ref(), Vec::new());
+    }
+
+    /// Appends an event that the admins of `role` may see.
+    pub fn event_with(&mut self, fact: EventKind, role: Option<&Name>, mut details: Vec<Detail>) {
         if self.is_quiet {
             return;
         }
+        details.extend(role.cloned().map(Detail::Role));
+        if !self.has_full_history() {
+            details = Vec::new();
+        }
         let window = self.state.settings.as_ref().map_or(1, |settings| settings.event_window);
-        let (event, rows) = self.state.history.append(self.index, self.wall, &self.actor, fact, window);
+        let (event, rows) = self.state.history.append(self.index, self.wall, &self.actor, fact, details, window);
         self.meter.write(12, &event.number, Some(&event.hash));
         self.meter.touch(rows - 1);
-        self.events.push(Event::clone(&event));
+        self.events.push(event);
     }
 
     pub fn effect(&mut self, effect: Effect) {

@@ -7,7 +7,7 @@ use crate::event::EventKind;
 use crate::{DeadEpoch, Session, SessionId};
 
 /// The maximum number of sessions of ended node leases that are deleted after one log entry. Each deletion touches up
-/// to eight rows.
+/// to 13 rows.
 const SLICE: usize = 256;
 /// If a log entry has touched more rows than this, the cleanup of ended node leases waits for a later entry.
 const BUSY_ROWS: u64 = 16_000;
@@ -41,11 +41,19 @@ fn sweep_sessions(scope: &mut Scope<'_>, dead: &DeadEpoch, at_most: usize) -> us
 
 fn closed(scope: &mut Scope<'_>, dead: &DeadEpoch, row: &Session) {
     account::session_swept(scope, row);
-    scope.event(EventKind::SessionClosed {
-        session: row.id,
-        username: row.username.clone(),
-        reason: dead.end.text().to_owned(),
-        bytes_uploaded: 0,
-        bytes_downloaded: 0,
-    });
+    // A node closes a session only after it has logged the session's file events (protocol rule 12.1).
+    if scope.has_full_history() {
+        let (username, since) = (row.username.clone(), row.opened_wall);
+        scope.session_event(row, EventKind::FileEventsInDoubt { session: row.id, username, since });
+    }
+    scope.session_event(
+        row,
+        EventKind::SessionClosed {
+            session: row.id,
+            username: row.username.clone(),
+            reason: dead.end.text().to_owned(),
+            bytes_uploaded: 0,
+            bytes_downloaded: 0,
+        },
+    );
 }

@@ -25,8 +25,11 @@ const RECORD: u64 = 66;
 const TOKENS: u64 = 3 * 128;
 /// The default bound on the rows that a small command touches, including indices and events.
 const FEW: u64 = 40;
+/// The number of rows touched by one file event or action: two events, the user's activity and two action rows.
+const FILE_ITEM: u64 = 3 + 2 * EVENT;
 
 // The most expensive commands whose cost grows with their item count.
+const _: () = assert!(ONCE + FEW + FILE_ITEM * super::MAX_BATCH as u64 <= COMMAND_ROWS);
 const _: () = assert!(ONCE + ACCOUNT * MAX_SETTLED_ACCOUNTS as u64 <= COMMAND_ROWS);
 const _: () = assert!(ONCE + FEW + SECRET * MAX_SECRETS as u64 <= COMMAND_ROWS);
 
@@ -69,7 +72,7 @@ impl Command {
             | Command::PutRole(_)
             | Command::DeleteRole(_) => FEW + RECORD,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,
-            Command::Files(super::FilesCommand::Tell { events, .. }) => FEW + EVENT * events.len() as u64,
+            Command::Files(command) => FEW + FILE_ITEM * command.item_count() as u64,
             // This reads every node.
             Command::AdmitNode(_) => FEW + MAX_NODES as u64,
             _ => FEW,

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{LogIndex, Name, PasswordDigest, UserSpec, Username};
 
-/// The maximum number of users in one [`RunStep::Stage`]. Each touches 19 rows.
-pub const MAX_STAGED_USERS: usize = 100;
+/// The maximum number of users in one [`RunStep::Stage`]. Each touches 24 rows.
+pub const MAX_STAGED_USERS: usize = 80;
 
 /// Begins an import run, or returns the existing run of the same plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

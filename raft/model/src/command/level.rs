@@ -2,7 +2,7 @@
 //! differently.
 
 use super::{Command, UserChange, is_argon2id};
-use crate::level::{BARE_FOLDERS, FILESYSTEMS, IMPORTS, MOVES};
+use crate::level::{BARE_FOLDERS, FILESYSTEMS, FULL_HISTORY, IMPORTS, MOVES};
 use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 
 /// The required level and the feature that requires it, or `None` if every version accepts the command.
@@ -18,6 +18,9 @@ impl Command {
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
             Command::WithFilesystem(_) => Some((FILESYSTEMS, "a user's own storage")),
+            Command::Files(super::FilesCommand::Resend(_) | super::FilesCommand::Dismiss(_)) => {
+                Some((FULL_HISTORY, "the list of given-up actions"))
+            }
             Command::Move(_) => Some((MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))

@@ -60,6 +60,10 @@ pub enum Note {
     MarkerRestored {
         storage: String,
     },
+    /// The cluster was restored from a backup of the cluster `from`, whose history ends before this event.
+    Restored {
+        from: String,
+    },
 }
 
 /// Issues a login token after the admin's password was verified.

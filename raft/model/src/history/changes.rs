@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::EventsBefore;
+use super::{EventsBefore, MAX_LONG_BYTES, long_bytes};
 use crate::event::EventKind;
 use crate::{CutReason, Event, RecordKind, Token, WallTime};
 
@@ -22,25 +22,38 @@ pub(crate) struct Changes {
     /// evicted before this list was created.
     pub before: EventsBefore,
     pub rows: OrdMap<u64, Arc<Event>>,
+    /// The total size of the long field values in `rows`.
+    long_bytes: usize,
 }
 
 impl Changes {
+    pub fn after(before: EventsBefore) -> Self {
+        Changes { before, ..Changes::default() }
+    }
+
+    pub fn insert(&mut self, event: Arc<Event>) {
+        self.long_bytes += long_bytes(&event);
+        self.rows.insert(event.number, event);
+    }
+
     /// Receives an event that is leaving the window of recent events, and retains it if it records an administrative
     /// change.
     pub fn take(&mut self, event: &Arc<Event>) {
         if event.fact.is_change() {
-            self.rows.insert(event.number, Arc::clone(event));
+            self.insert(Arc::clone(event));
         }
     }
 
     /// Evicts the oldest change if it has expired or there are too many. Returns whether it did.
     pub fn evict_one(&mut self, now: WallTime) -> bool {
         let Some((number, event)) = self.rows.get_min() else { return false };
-        if self.rows.len() <= MAX_CHANGES && now.0.saturating_sub(event.wall.0) < RETENTION_MS {
+        let has_room = self.rows.len() <= MAX_CHANGES && self.long_bytes <= MAX_LONG_BYTES;
+        if has_room && now.0.saturating_sub(event.wall.0) < RETENTION_MS {
             return false;
         }
         let number = *number;
         self.before = EventsBefore { number, hash: event.hash };
+        self.long_bytes -= long_bytes(event);
         self.rows.remove(&number);
         true
     }
@@ -64,7 +77,11 @@ impl EventKind {
             | StorageAdopted { .. }
             | Import { .. }
             | Move { .. }
+            | ActionsResent { .. }
+            | ActionsDismissed { .. }
             | Noted(_) => true,
+            // The run's own events stand for these, so that a large import does not evict all other changes.
+            UserImported { .. } | UserImportUndone { .. } => false,
             // A logout is not a change, because any admin can cause one per login.
             RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_generated_name(name),
             SessionCut { reason, .. } => *reason == CutReason::Killed,
@@ -76,6 +93,8 @@ impl EventKind {
             | AdminLoggedIn { .. }
             | File(_)
             | FileEventsLost { .. }
+            | FileEventsInDoubt { .. }
+            | ActionGivenUp { .. }
             | AccountScanned { .. }
             | ScanGivenUp { .. }
             | AccountMarked { .. }

@@ -5,10 +5,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::level::FULL_HISTORY;
 use crate::{Filters, MemberOf, Membership, Mount, Name, Permission, Root, Status, Username};
 
 /// The length in bytes at which a value is truncated.
-const MAX_VALUE_BYTES: usize = 512;
+const MAX_VALUE_BYTES: usize = 64 << 10;
+/// The same length below feature level [`FULL_HISTORY`].
+const SHORT_VALUE_BYTES: usize = 512;
 const REDACTED: &str = "\"[redacted";
 
 /// A field's value before and after a change. An empty string means that the record did not exist.
@@ -19,11 +22,29 @@ pub struct FieldChange {
     pub after: String,
 }
 
+impl FieldChange {
+    /// The end of a truncated value. No whole JSON value ends like this.
+    pub const CUT: &str = "…";
+
+    /// Returns the total size of the values that lower feature levels would have truncated.
+    pub(crate) fn long_bytes(&self) -> usize {
+        [self.before.len(), self.after.len()].into_iter().filter(|len| *len > SHORT_VALUE_BYTES + Self::CUT.len()).sum()
+    }
+}
+
+impl crate::UserSpec {
+    /// Returns the fields that are set, as the event of the user's creation would show them.
+    pub fn as_changes(&self) -> Vec<FieldChange> {
+        changes(None, Some(&self.fields()), FULL_HISTORY)
+    }
+}
+
 /// A record's field names with their JSON values. They still contain secrets, so only [`changes`] may read them.
 pub(crate) type Fields = Vec<(&'static str, String)>;
 
 /// Returns the fields that differ. For a new or deleted record, these are the fields that are set.
-pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>) -> Vec<FieldChange> {
+pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>, level: u32) -> Vec<FieldChange> {
+    let max_bytes = if level >= FULL_HISTORY { MAX_VALUE_BYTES } else { SHORT_VALUE_BYTES };
     let value = |fields: Option<&Fields>, at: usize| fields.map_or_else(String::new, |fields| fields[at].1.clone());
     let named = before.or(after).into_iter().flatten().enumerate();
     let rows = named.map(|(at, (field, _))| (field, value(before, at), value(after, at)));
@@ -31,8 +52,8 @@ pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>) -> Vec<Fi
     differing
         .map(|(field, before, after)| FieldChange {
             field: (*field).to_owned(),
-            before: shortened(before),
-            after: shortened(after),
+            before: shortened(before, max_bytes),
+            after: shortened(after, max_bytes),
         })
         .collect()
 }
@@ -42,14 +63,14 @@ fn is_unset(shown: &str) -> bool {
     matches!(shown, "" | "0" | "\"\"" | "[]" | "{}" | "null" | "false")
 }
 
-fn shortened(text: String) -> String {
+fn shortened(text: String, max_bytes: usize) -> String {
     if text.starts_with(REDACTED) {
         return format!("{REDACTED}]\"");
     }
-    if text.len() <= MAX_VALUE_BYTES {
+    if text.len() <= max_bytes {
         return text;
     }
-    format!("{}…", &text[..text.floor_char_boundary(MAX_VALUE_BYTES)])
+    [&text[..text.floor_char_boundary(max_bytes)], FieldChange::CUT].concat()
 }
 
 /// Tags a secret field value, so that [`changes`] can compare it but redacts it in the output.

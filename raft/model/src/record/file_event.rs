@@ -1,4 +1,4 @@
-//! Users' file operations, and the pending actions that they trigger (protocol section 12).
+//! Users' file operations (protocol section 12).
 
 use std::sync::Arc;
 
@@ -67,18 +67,11 @@ pub struct FileEvent {
     pub at_ms: u64,
 }
 
-/// A hook call that has not completed yet.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PendingAction {
-    /// The number in the event history of the file event that triggered this hook call.
-    pub number: u64,
-    pub runner: (NodeId, Epoch),
-    pub event: FileEvent,
-}
-
-impl State {
-    /// Returns the pending actions, oldest first.
-    pub fn pending_actions(&self) -> impl ExactSizeIterator<Item = &Arc<PendingAction>> {
-        self.pending_actions.rows()
-    }
+/// The id of a node's batch of file events. Each batch has a greater id than the one before. The state retains each
+/// node's last id, so that a batch is applied once even if it is repeated under a new lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct BatchId {
+    pub node: NodeId,
+    pub epoch: Epoch,
+    pub sequence: u64,
 }

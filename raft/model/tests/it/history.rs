@@ -62,7 +62,7 @@ fn a_refused_login_is_told_but_a_stale_one_is_not() {
     world.create("demo", UserSpec { max_sessions: 1, ..spec("demo") });
     world.open(1, "demo").unwrap();
     world.open(1, "demo").unwrap_err();
-    assert!(matches!(&world.last.events[..], [Event { fact: EventKind::SessionRefused { .. }, .. }]));
+    assert!(matches!(&world.last.events[..], [event] if matches!(event.fact, EventKind::SessionRefused { .. })));
     let (id, stale) = (world.id(1), world.open_command("demo"));
     world.update("demo", UserPatch { public_keys: Some(vec![]), ..UserPatch::default() }).unwrap();
     assert!(matches!(world.run_as(id, stale), Err(Refusal::UserChanged { .. })));

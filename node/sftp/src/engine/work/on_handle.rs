@@ -134,6 +134,6 @@ pub(in crate::engine) fn read_cached(
             Err(failure) => return Some(Err(failure)),
         }
     }
-    file.note_read(out.len() - DATA_HEADER);
+    file.note_read(offset, out.len() - DATA_HEADER);
     Some(Ok(if out.len() == DATA_HEADER { reply::end_of_file(id) } else { reply::finish_data(out) }))
 }

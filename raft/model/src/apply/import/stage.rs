@@ -4,11 +4,16 @@
 use super::preview::spec_to_store;
 use crate::apply::{Scope, create_user, validate};
 use crate::command::{ImportedUser, MAX_STAGED_USERS};
+use crate::event::EventKind;
 use crate::{CommandOutput, Origin, Refusal, Reply, Source};
 
+/// The maximum number of users in one step below feature level `FULL_HISTORY`, where they get no events.
+const MAX_WITHOUT_EVENTS: usize = 100;
+
 pub(super) fn users(scope: &mut Scope<'_>, mut source: Source, users: &[ImportedUser]) -> Reply {
-    if users.len() > MAX_STAGED_USERS {
-        return Err(validate::invalid("users", format_args!("more than {MAX_STAGED_USERS}")));
+    let most = if scope.has_full_history() { MAX_STAGED_USERS } else { MAX_WITHOUT_EVENTS };
+    if users.len() > most {
+        return Err(validate::invalid("users", format_args!("more than {most}")));
     }
     let stopped = users.iter().find_map(|user| {
         let why = stage_user(scope, &mut source, user).err()?;
@@ -23,7 +28,11 @@ fn stage_user(scope: &mut Scope<'_>, source: &mut Source, user: &ImportedUser) -
         return Ok(());
     }
     let spec = spec_to_store(scope.state, user)?;
+    let changes = scope.has_full_history().then(|| spec.as_changes());
     scope.without_events(|scope| create_user::write(scope, &user.username, spec))?;
+    if let Some(changes) = changes {
+        scope.event(EventKind::UserImported { username: user.username.clone(), source: source.name.clone(), changes });
+    }
     scope.put(Origin {
         username: user.username.clone(),
         source: source.name.clone(),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::apply::{Scope, account, change_user, delete_user};
 use crate::command::DeleteUser;
-use crate::event::RunTransition;
+use crate::event::{EventKind, RunTransition};
 use crate::{CommandOutput, ImportState, Origin, Phase, Reply, Source, UndoRecord, User};
 
 /// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
@@ -51,7 +51,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     let user = scope.get::<User>(&origin.username).filter(|user| user.revision == origin.revision);
     let done = user.and_then(|user| match &origin.before {
         _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
-        before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, &user),
+        before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, source, &user),
         Some(before) => restore_user(scope, origin, &user, if all { before.made_by_hand()? } else { before }),
         None => None,
     });
@@ -69,13 +69,25 @@ fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> Comm
     scope.remove::<User>(&user.username);
     scope.without_events(|scope| account::user_changed(scope, Some(user), None));
     source.counts.hidden -= 1;
+    report_removal(scope, source, user);
     CommandOutput::Nothing
 }
 
-fn delete(scope: &mut Scope<'_>, user: &User) -> Option<CommandOutput> {
+fn delete(scope: &mut Scope<'_>, source: &Source, user: &User) -> Option<CommandOutput> {
     scope.remove::<Origin>(&user.username);
     let delete = DeleteUser { username: user.username.clone(), expected_revision: None };
-    scope.without_events(|scope| delete_user::apply(scope, &delete)).ok()
+    let done = scope.without_events(|scope| delete_user::apply(scope, &delete)).ok()?;
+    report_removal(scope, source, user);
+    Some(done)
+}
+
+fn report_removal(scope: &mut Scope<'_>, source: &Source, user: &User) {
+    if scope.has_full_history() {
+        let changes = scope.changes(Some(&user.spec().fields()), None);
+        let fact =
+            EventKind::UserImportUndone { username: user.username.clone(), source: source.name.clone(), changes };
+        scope.event_with(fact, user.role.as_ref(), Vec::new());
+    }
 }
 
 fn restore_user(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &UndoRecord) -> Option<CommandOutput> {

@@ -1,11 +1,15 @@
 //! Renders events as text.
 
-use flotilla_model::FieldChange;
+use flotilla_model::{Event, FieldChange, FileStatus};
+mod path;
+
 use flotilla_model::command::Note;
-use flotilla_model::event::{EventKind, MoveTransition, RunTransition};
+use flotilla_model::event::{Detail, EventKind, MoveTransition, RunTransition};
+
+pub use self::path::{path, path_bytes};
 
 /// The text fields that describe an event.
-pub(super) struct EventText {
+pub struct EventText {
     pub kind: String,
     pub object_type: &'static str,
     pub object_name: String,
@@ -14,7 +18,33 @@ pub(super) struct EventText {
 }
 
 impl EventText {
-    pub fn of(fact: &EventKind) -> EventText {
+    pub fn of(event: &Event) -> EventText {
+        let mut text = EventText { changes: event.fact.changes().to_vec(), ..Self::of_kind(&event.fact) };
+        text.details.extend(event.role().map(|role| ("role", role.to_string())));
+        for detail in &event.details {
+            match detail {
+                Detail::Role(_) => {}
+                Detail::Method(method) => text.add("method", method),
+                Detail::Key(key) => text.add("key", key),
+                Detail::KeyAdded(key) => text.add("keys_added", key),
+                Detail::KeyRemoved(key) => text.add("keys_removed", key),
+                Detail::Reason(reason) => text.add("reason", reason),
+                Detail::Refused => text.kind = text.kind.replace("_failed", "_refused"),
+                Detail::ReachedEnd(has_reached) => text.add("reached_end", has_reached),
+            }
+        }
+        text
+    }
+
+    /// Adds a detail. The values of a repeated name are separated by spaces.
+    fn add(&mut self, name: &'static str, value: &dyn std::fmt::Display) {
+        match self.details.iter_mut().find(|(known, _)| *known == name) {
+            Some((_, values)) => values.push_str(&format!(" {value}")),
+            None => self.details.push((name, value.to_string())),
+        }
+    }
+
+    fn of_kind(fact: &EventKind) -> EventText {
         use EventKind::*;
         let event_text =
             |kind: &str, object_type, name: &dyn ToString, details: Vec<(&'static str, String)>| EventText {
@@ -24,8 +54,7 @@ impl EventText {
                 changes: Vec::new(),
                 details,
             };
-        let changed =
-            |event_text: EventText, changes: &Vec<FieldChange>| EventText { changes: changes.clone(), ..event_text };
+
         match fact {
             ClusterInitialised { cluster_id } => event_text("cluster_initialised", "cluster", cluster_id, vec![]),
             NodeAdded { node, name } => event_text("node_added", "node", node, vec![("name", name.clone())]),
@@ -33,9 +62,9 @@ impl EventText {
             JoinTokenMade => event_text("join_token_made", "cluster", &"", vec![]),
             NodeUp { node, epoch } => event_text("node_up", "node", node, vec![("epoch", epoch.to_string())]),
             NodeDown { node, epoch } => event_text("node_down", "node", node, vec![("epoch", epoch.to_string())]),
-            UserCreated { username, changes } => changed(event_text("user_created", "user", username, vec![]), changes),
-            UserUpdated { username, changes } => changed(event_text("user_updated", "user", username, vec![]), changes),
-            UserDeleted { username, changes } => changed(event_text("user_deleted", "user", username, vec![]), changes),
+            UserCreated { username, .. } => event_text("user_created", "user", username, vec![]),
+            UserUpdated { username, .. } => event_text("user_updated", "user", username, vec![]),
+            UserDeleted { username, .. } => event_text("user_deleted", "user", username, vec![]),
             SessionOpened { session, username, remote } => {
                 let details = vec![("username", username.to_string()), ("remote_address", remote.clone())];
                 event_text("session_opened", "session", session, details)
@@ -58,14 +87,14 @@ impl EventText {
                 event_text("session_closed", "session", session, details)
             }
             SecretChanged { name } => event_text("secret_changed", "secret", name, vec![]),
-            RecordCreated { kind, name, changes } => {
-                changed(event_text(&format!("{}_created", kind.word()), kind.word(), name, vec![]), changes)
+            RecordCreated { kind, name, .. } => {
+                event_text(&format!("{}_created", kind.word()), kind.word(), name, vec![])
             }
-            RecordUpdated { kind, name, changes } => {
-                changed(event_text(&format!("{}_updated", kind.word()), kind.word(), name, vec![]), changes)
+            RecordUpdated { kind, name, .. } => {
+                event_text(&format!("{}_updated", kind.word()), kind.word(), name, vec![])
             }
-            RecordDeleted { kind, name, changes } => {
-                changed(event_text(&format!("{}_deleted", kind.word()), kind.word(), name, vec![]), changes)
+            RecordDeleted { kind, name, .. } => {
+                event_text(&format!("{}_deleted", kind.word()), kind.word(), name, vec![])
             }
             AdminLoggedIn { admin, expires_at } => {
                 event_text("admin_logged_in", "admin", admin, vec![("expires_at", expires_at.to_string())])
@@ -127,21 +156,46 @@ impl EventText {
                 event_text(kind, "user", username, details)
             }
             File(event) => {
-                let text = |path: &[u8]| String::from_utf8_lossy(path).into_owned();
                 let mut details = vec![
                     ("username", event.username.to_string()),
                     ("status", (event.status as u8).to_string()),
-                    ("target", text(&event.target)),
+                    ("target", path(&event.target)),
                     ("command", event.command.clone()),
                     ("size", event.size.to_string()),
                     ("elapsed_ms", event.elapsed_ms.to_string()),
                     ("protocol", event.protocol.clone()),
                     ("address", event.address.clone()),
                     ("session", event.session.to_string()),
+                    ("home", event.home.to_string()),
+                    ("ended_at", event.at_ms.to_string()),
                 ];
                 details.retain(|(_, value)| !value.is_empty());
-                let failed = if event.status == flotilla_model::FileStatus::Ok { "" } else { "_failed" };
-                event_text(&format!("{}{failed}", event.verb.name()), "file", &text(&event.path), details)
+                let failed = if event.status == FileStatus::Ok { "" } else { "_failed" };
+                event_text(&format!("{}{failed}", event.verb.name()), "file", &path(&event.path), details)
+            }
+            FileEventsInDoubt { session, username, since } => {
+                let details = vec![
+                    ("username", username.to_string()),
+                    ("node", session.node.to_string()),
+                    ("since", since.to_string()),
+                ];
+                event_text("file_events_in_doubt", "session", session, details)
+            }
+            UserImported { username, source, .. } => {
+                event_text("user_imported", "user", username, vec![("source", source.to_string())])
+            }
+            UserImportUndone { username, source, .. } => {
+                event_text("user_import_undone", "user", username, vec![("source", source.to_string())])
+            }
+            ActionGivenUp { action, reason } => {
+                event_text("action_given_up", "action", action, vec![("reason", reason.clone())])
+            }
+            ActionsResent { count } => event_text("actions_resent", "cluster", &"", vec![("count", count.to_string())]),
+            ActionsDismissed { count } => {
+                event_text("actions_dismissed", "cluster", &"", vec![("count", count.to_string())])
+            }
+            Noted(Note::Restored { from }) => {
+                event_text("cluster_restored", "cluster", &"", vec![("from", from.clone())])
             }
             FileEventsLost { count } => {
                 event_text("file_events_lost", "cluster", &"", vec![("count", count.to_string())])

@@ -1,0 +1,131 @@
+//! Selects events by user, file, kind, outcome, address and time.
+
+use std::net::{IpAddr, SocketAddr};
+
+use flotilla_model::event::{Detail, EventKind};
+use flotilla_model::{Event, FileStatus, rights};
+use serde::{Deserialize, Serialize};
+
+use crate::{place, text};
+
+/// An event filter. An event must meet all conditions, and a field at its default sets none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventFilter {
+    pub username: String,
+    /// The role that the event's user had at the time.
+    pub role: String,
+    /// A file, or a folder and everything below it, as [`text::path`] shows it.
+    pub path: String,
+    /// A file's name without its folder. `*`, `?` and `[…]` make it a pattern.
+    pub name: String,
+    /// Any of these kinds. A file operation's kind, such as `upload`, includes its failures and refusals.
+    pub kinds: Vec<String>,
+    pub outcome: Option<Outcome>,
+    /// The address of the client or admin.
+    pub address: Option<IpAddr>,
+    /// The start of the time range, in ms since 1970. The end, `until_time`, is exclusive.
+    pub from_time: u64,
+    pub until_time: u64,
+    /// Selects only administrative changes.
+    pub changes_only: bool,
+    /// Any of these exact places on a storage, each as `STORAGE/HOME/PATH`.
+    pub places: Vec<Vec<u8>>,
+}
+
+/// How a file operation or a login ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    Ok,
+    /// Any failure, including the two below.
+    Failed,
+    Refused,
+    QuotaExceeded,
+}
+
+impl Outcome {
+    pub(crate) fn matches(self, event: &Event) -> bool {
+        let (status, is_refused) = match &event.fact {
+            EventKind::File(file) => (file.status, event.details.contains(&Detail::Refused)),
+            EventKind::SessionOpened { .. } => (FileStatus::Ok, false),
+            EventKind::SessionRefused { .. } => (FileStatus::Failed, true),
+            _ => return false,
+        };
+        match self {
+            Outcome::Ok => status == FileStatus::Ok,
+            Outcome::Failed => status != FileStatus::Ok,
+            Outcome::Refused => is_refused,
+            Outcome::QuotaExceeded => status == FileStatus::QuotaExceeded,
+        }
+    }
+}
+
+impl EventFilter {
+    pub fn matches(&self, event: &Event) -> bool {
+        self.overlaps(event.wall.0, event.wall.0)
+            && (self.username.is_empty() || event.fact.username().is_some_and(|name| name.as_str() == self.username))
+            && (self.role.is_empty() || event.role().is_some_and(|role| role.as_str() == self.role))
+            && (!self.changes_only || event.fact.is_change())
+            && self.outcome.is_none_or(|outcome| outcome.matches(event))
+            && self.address.is_none_or(|wanted| address(event) == Some(wanted.to_canonical()))
+            && self.matches_file(event)
+            && (self.kinds.is_empty() || kinds(event).any(|kind| self.kinds.contains(&kind)))
+    }
+
+    /// Returns whether the time range includes any moment from `earliest` through `latest`.
+    pub(crate) fn overlaps(&self, earliest: u64, latest: u64) -> bool {
+        latest >= self.from_time && (self.until_time == 0 || earliest < self.until_time)
+    }
+
+    pub(crate) fn has_pattern(&self) -> bool {
+        self.name.contains(['*', '?', '['])
+    }
+
+    /// Returns the longest text that every name matching the pattern must contain.
+    pub(crate) fn literal(&self) -> &str {
+        let plain = self.name.split(['[', '\\']).next().unwrap_or_default();
+        plain.split(['*', '?', char::REPLACEMENT_CHARACTER]).max_by_key(|part| part.len()).unwrap_or_default()
+    }
+
+    fn matches_file(&self, event: &Event) -> bool {
+        if self.path.is_empty() && self.name.is_empty() && self.places.is_empty() {
+            return true;
+        }
+        let Some(file) = event.file() else { return false };
+        [&file.path, &file.target].into_iter().any(|path| {
+            self.is_below(path)
+                && (self.name.is_empty() || place::names(path).last().is_some_and(|name| self.is_named(name)))
+                && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::of(&file.home, path)))
+        })
+    }
+
+    fn is_below(&self, path: &[u8]) -> bool {
+        let mut names = place::names(path);
+        place::names(self.path.as_bytes()).all(|wanted| names.next().is_some_and(|name| is_same(wanted, name)))
+    }
+
+    fn is_named(&self, name: &[u8]) -> bool {
+        is_same(self.name.as_bytes(), name) || self.has_pattern() && rights::fits(&self.name, name)
+    }
+}
+
+/// Returns whether the typed text is the file name, as it is or as it is shown.
+fn is_same(typed: &[u8], name: &[u8]) -> bool {
+    typed == name || typed.contains(&b'\\') && text::path_bytes(typed) == name
+}
+
+/// Returns the kinds under which a filter finds the event.
+pub(crate) fn kinds(event: &Event) -> impl Iterator<Item = String> {
+    let verb = event.file().map(|file| file.verb.name().to_owned());
+    let is_plain = event.file().is_some_and(|file| file.status == FileStatus::Ok);
+    verb.into_iter().chain((!is_plain).then(|| text::EventText::of(event).kind))
+}
+
+/// Returns the address of the client or admin that caused the event.
+pub(crate) fn address(event: &Event) -> Option<IpAddr> {
+    let text = match &event.fact {
+        EventKind::SessionOpened { remote, .. } | EventKind::SessionRefused { remote, .. } => remote,
+        _ => event.actor.rsplit_once(" from ")?.1,
+    };
+    let address = text.parse().or_else(|_| text.parse().map(|socket: SocketAddr| socket.ip()));
+    address.ok().map(|address: IpAddr| address.to_canonical())
+}

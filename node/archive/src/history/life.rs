@@ -1,0 +1,188 @@
+//! Follows one file through the history: over renames of it and of its folders, and across the users who see it.
+//!
+//! A life begins when the file's name comes into use. It ends when the file is removed or another is renamed over it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flotilla_model::{FileEvent, FileStatus, FileVerb, State, Username};
+
+use super::{Gap, History};
+use crate::{ChainedEvent, EventFilter, Numbers, Search, place, text};
+
+const MAX_EVENTS: usize = 1_000;
+const MAX_SEARCHES: usize = 100;
+const PAGE_EVENTS: usize = 100;
+
+/// The events of one file, in the order in which they happened.
+#[derive(Debug, Default)]
+pub struct FileLife {
+    pub events: Vec<ChainedEvent>,
+    pub missing: Vec<Gap>,
+    /// Whether the file has more events than these.
+    pub is_cut: bool,
+}
+
+/// The effect of an operation on a place.
+#[derive(PartialEq)]
+enum Effect {
+    None,
+    Used,
+    /// The file was renamed to another place, or removed.
+    Left(Option<Vec<u8>>),
+    /// A file was renamed here from another place.
+    Arrived(Vec<u8>),
+}
+
+impl History {
+    /// Returns the life of the last file that the filter's user had at its path before `until_time`. Only the events of
+    /// the filter's role are followed.
+    pub async fn file_life(&self, state: &Arc<State>, filter: EventFilter) -> FileLife {
+        let EventFilter { username, role, path, until_time, .. } = filter;
+        let (events, life) = Default::default();
+        let mut tracer = Tracer { history: self, state, role, searches: 0, events, life };
+        if let Some(place) = tracer.locate(username, path, until_time).await {
+            tracer.trace(place, until_time).await;
+        }
+        let mut events = Vec::from_iter(tracer.events.into_values());
+        // Nodes log in batches, so the numbers order only the events of one node.
+        events.sort_by_key(|event| event.file().map(|file| file.at_ms));
+        FileLife { events, ..tracer.life }
+    }
+}
+
+struct Tracer<'a> {
+    history: &'a History,
+    state: &'a Arc<State>,
+    role: String,
+    searches: usize,
+    events: BTreeMap<u64, ChainedEvent>,
+    life: FileLife,
+}
+
+impl Tracer<'_> {
+    /// Returns the place of a user's path, in the home where the user last used it, or else in its current home.
+    async fn locate(&mut self, username: String, path: String, until_time: u64) -> Option<Vec<u8>> {
+        let user = Username::parse(&username).ok().and_then(|username| self.state.user(&username));
+        let user = user
+            .filter(|user| self.role.is_empty() || user.role.as_ref().is_some_and(|role| role.as_str() == self.role));
+        let bytes = text::path_bytes(path.as_bytes());
+        let used =
+            self.find(EventFilter { username, path, until_time, ..Default::default() }, 1..=u64::MAX, true).await;
+        let home = used.first().and_then(|event| event.file()).map(|file| &file.home);
+        Some(place::of(home.or(user.map(|user| &user.home))?, &bytes))
+    }
+
+    async fn trace(&mut self, place: Vec<u8>, until_time: u64) {
+        let kinds = [FileVerb::Upload, FileVerb::Rename, FileVerb::Delete].map(|verb| verb.name().to_owned()).into();
+        let filter = EventFilter { places: with_folders(&place), kinds, until_time, ..Default::default() };
+        let changes = self.find(filter, 1..=u64::MAX, true).await;
+        let changes = changes
+            .iter()
+            .filter_map(|event| Some((event.file().filter(|file| file.status == FileStatus::Ok)?, event.number)));
+        // The file was at the place right after the event `start`.
+        let start = match changes.max_by_key(|(file, number)| (file.at_ms, *number)) {
+            Some((file, number)) if matches!(effect(file, &place), Effect::Left(_)) => number - 1,
+            Some((_, number)) => number,
+            None => self.state.last_event_number(),
+        };
+        let is_known =
+            self.follow(place.clone(), start + 1..=u64::MAX, false).await | self.follow(place, 1..=start, true).await;
+        if !is_known {
+            self.events.clear();
+        }
+    }
+
+    /// Follows the file from a place, forwards or backwards. Returns whether any event named the file itself rather
+    /// than one of its folders.
+    async fn follow(&mut self, mut place: Vec<u8>, mut numbers: Numbers, backwards: bool) -> bool {
+        let mut is_known = false;
+        'search: loop {
+            let filter = EventFilter { places: with_folders(&place), ..Default::default() };
+            let events = self.find(filter, numbers.clone(), backwards).await;
+            for event in &events {
+                numbers = if backwards { 1..=event.number - 1 } else { event.number + 1..=u64::MAX };
+                let Some(file) = event.file() else { continue };
+                let effect = effect(file, &place);
+                match effect {
+                    Effect::None => continue,
+                    Effect::Left(_) if backwards => return is_known,
+                    _ => self.events.insert(event.number, event.clone()),
+                };
+                is_known |= names(file, &place);
+                let (left, next) = match effect {
+                    Effect::Arrived(from) if backwards => (from.clone(), Some(from)),
+                    Effect::Arrived(_) => (place, None),
+                    Effect::Left(to) => (place, to),
+                    _ => continue,
+                };
+                self.add_late(left, event.number, file.at_ms).await;
+                let Some(next) = next else { return is_known };
+                place = next;
+                continue 'search;
+            }
+            if events.len() < PAGE_EVENTS {
+                return is_known;
+            }
+        }
+    }
+
+    /// Adds the transfers that began before the file left a place, but were logged after the event `number`.
+    async fn add_late(&mut self, place: Vec<u8>, number: u64, left_at: u64) {
+        let later =
+            self.find(EventFilter { places: vec![place], ..Default::default() }, number + 1..=u64::MAX, false).await;
+        let is_late = |file: &FileEvent| match file.verb {
+            FileVerb::Download => file.at_ms.saturating_sub(file.elapsed_ms) < left_at,
+            verb => verb == FileVerb::Upload && file.at_ms < left_at,
+        };
+        self.events.extend(
+            later.into_iter().filter(|event| event.file().is_some_and(is_late)).map(|event| (event.number, event)),
+        );
+    }
+
+    async fn find(&mut self, filter: EventFilter, numbers: Numbers, newest_first: bool) -> Vec<ChainedEvent> {
+        self.searches += 1;
+        self.life.is_cut |= self.searches > MAX_SEARCHES || self.events.len() >= MAX_EVENTS;
+        if self.life.is_cut {
+            return Vec::new();
+        }
+        let filter = EventFilter { role: self.role.clone(), ..filter };
+        let page = self.history.collect(self.state, Search { filter, numbers, newest_first, limit: PAGE_EVENTS }).await;
+        self.life.missing.extend(page.missing);
+        self.life.missing.sort_by_key(|gap| gap.first);
+        self.life.missing.dedup();
+        page.events
+    }
+}
+
+/// Returns a place and the places of all folders above it.
+fn with_folders(place: &[u8]) -> Vec<Vec<u8>> {
+    (1..=place.len())
+        .filter(|end| place.get(*end).is_none_or(|byte| *byte == b'/'))
+        .map(|end| place[..end].to_vec())
+        .collect()
+}
+
+/// Returns whether the operation's path or target is exactly this place.
+fn names(file: &FileEvent, place: &[u8]) -> bool {
+    place::paths(file).any(|path| place::of(&file.home, path) == place)
+}
+
+fn effect(file: &FileEvent, place: &[u8]) -> Effect {
+    let (path, target) = (place::of(&file.home, &file.path), place::of(&file.home, &file.target));
+    let moved = |from: &[u8], to: &[u8]| {
+        place
+            .strip_prefix(from)
+            .filter(|rest| rest.first().is_none_or(|byte| *byte == b'/'))
+            .map(|rest| [to, rest].concat())
+    };
+    match (file.verb, file.status) {
+        (FileVerb::Rename, FileStatus::Ok) if path != target => {
+            let left = moved(&path, &target).map(|to| Effect::Left(Some(to)));
+            left.or_else(|| moved(&target, &path).map(Effect::Arrived)).unwrap_or(Effect::None)
+        }
+        (FileVerb::Delete, FileStatus::Ok) if path == place => Effect::Left(None),
+        _ if names(file, place) => Effect::Used,
+        _ => Effect::None,
+    }
+}

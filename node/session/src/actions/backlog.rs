@@ -1,0 +1,70 @@
+//! Takes on the actions that no live node is responsible for: those of ended epochs, and those in the backlog.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_archive::History;
+use flotilla_model::command::{FilesCommand, MAX_BATCH, MAX_PENDING_ACTIONS};
+use flotilla_model::{ActionSet, Epoch, NodeId, PendingAction, State};
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::Actions;
+use crate::journal::{batch_budget, submit};
+
+const IDLE_PAUSE: Duration = Duration::from_millis(200);
+/// How long the backlog's oldest event may be missing from all archives before its action is given up. Newer actions
+/// wait behind it meanwhile.
+const MISSING_TIME: Duration = Duration::from_secs(60);
+
+impl Actions {
+    pub(super) async fn load_backlog(&self, history: &History) {
+        let (cluster, mut missing_since) = (&*history.cluster, None);
+        loop {
+            let commands = match (self.runner(cluster), cluster.state()) {
+                (Some(runner), state) => {
+                    let loaded = load(history, &state, runner, &mut missing_since).await;
+                    adoptions(&state, runner).chain(loaded).collect()
+                }
+                _ => Vec::new(),
+            };
+            if commands.is_empty() {
+                sleep(IDLE_PAUSE).await;
+            }
+            join_all(commands.into_iter().map(|command| submit(cluster, command))).await;
+            tokio::task::yield_now().await;
+        }
+    }
+}
+
+fn adoptions(state: &State, runner: (NodeId, Epoch)) -> impl Iterator<Item = FilesCommand> {
+    let is_orphan = move |of: (NodeId, Epoch)| of != runner && !state.epoch_alive(of.0, of.1);
+    let orphans = state.pending_actions().filter(move |pending| is_orphan(pending.runner));
+    orphans.take(MAX_BATCH).map(move |pending| FilesCommand::Adopt { action: pending.number, runner })
+}
+
+/// Returns the command that deals with the oldest actions of the backlog, once there is room for a batch.
+async fn load(
+    history: &History,
+    state: &Arc<State>,
+    runner: (NodeId, Epoch),
+    missing_since: &mut Option<Instant>,
+) -> Option<FilesCommand> {
+    if state.pending_actions().len() + MAX_BATCH > MAX_PENDING_ACTIONS {
+        return None;
+    }
+    let (mut loaded, mut missing, mut fits) = (Vec::new(), Vec::new(), batch_budget());
+    for number in Vec::from_iter(state.actions_in(ActionSet::Backlog, 0).take(MAX_BATCH)) {
+        match history.get(state, number).await.and_then(|event| event.file().cloned()) {
+            Some(event) if fits(&event) => loaded.push(PendingAction { number, runner, event }),
+            Some(_) => break,
+            None => missing.push(number),
+        }
+    }
+    if missing.is_empty() {
+        *missing_since = None;
+    } else if missing_since.get_or_insert_with(Instant::now).elapsed() >= MISSING_TIME {
+        return Some(FilesCommand::GiveUp { actions: missing, reason: "no reachable archive has its event".into() });
+    }
+    (!loaded.is_empty()).then_some(FilesCommand::Load(loaded))
+}
