@@ -2,6 +2,7 @@
 //!
 //! A run is valid only if no checker reports a violation or leaves a question undecided.
 
+pub mod archive;
 pub mod cluster;
 pub mod feed;
 pub mod files;

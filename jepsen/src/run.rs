@@ -18,7 +18,7 @@ use crate::history::{Kind, Operation, Record, Recorder, pair};
 use crate::nemesis::{self, Fault};
 use crate::probe::Machine;
 use crate::stall::{Meter, STALL};
-use crate::workload::{FinalViolation, Phase, Workload, World};
+use crate::workload::{FinalViolation, Phase, Workload, World, archive};
 
 /// How long clients may take to finish their last operations at the end of a run. This is the longest operation timeout
 /// plus a margin.
@@ -175,9 +175,9 @@ async fn drive(plan: &Plan, faults: Vec<Fault>, world: &Arc<World>) -> Result<()
             }
         }
     }
-    compare_states(world).await;
+    let (archives, ()) = tokio::join!(archive::settle(world), compare_states(world));
     world.fleet.measure().await;
-    Ok(())
+    archives.context("reading the history after the recovery")
 }
 
 async fn nemesis_after_calm(world: Arc<World>, faults: Vec<Fault>) {

@@ -1,5 +1,6 @@
 //! The workloads, whose clients send requests and record them with the replies. The checkers evaluate the records.
 
+pub mod archive;
 mod balanced;
 pub mod events;
 mod exclusive;

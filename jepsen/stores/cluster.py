@@ -123,7 +123,12 @@ class Cluster(Processes):
 
     def all_written(self):
         """Returns the contents of all logs and data folders."""
-        return b"".join(file.read_bytes() for file in self.folder.rglob("*") if file.is_file())
+        def read(file):
+            try:
+                return file.read_bytes()
+            except FileNotFoundError:  # the archive's journal comes and goes
+                return b""
+        return b"".join(read(file) for file in self.folder.rglob("*") if file.is_file())
 
 
 class User:

@@ -15,7 +15,7 @@ pub use faults::{ALL_TAKEN, Disturbance, FAULTS, HOLDER, disturbances};
 use anyhow::Result;
 
 use super::linear::Budget;
-use super::{Findings, JUDGED_AT_REST, cluster, users};
+use super::{Findings, JUDGED_AT_REST, archive, cluster, users};
 use crate::history::{Operation, Record, pair};
 
 /// The name of the history records which report that the run could not continue, or that the cluster did not recover.
@@ -94,6 +94,7 @@ pub fn check_history(records: &[Record], budget: Budget) -> Result<Vec<Findings>
         let findings = min(balanced::of(records, &operations), "uploads stored", 20);
         all.push(min(findings, "uploads judged for slots", 5));
     }
+    all.extend(archive::check(records, &operations));
     Ok(all)
 }
 

@@ -15,8 +15,9 @@ use crate::net::Place;
 const FAILS_WITHIN: Duration = Duration::from_secs(20);
 /// The events that a node logs when it abandons a file after a failed sync, instead of exiting.
 ///
-/// The file is either an incoming snapshot or a new copy of the Raft log. The node later retries with a new file.
-const ABANDONED_FILE_EVENTS: [&str; 2] = ["snapshot_not_received", "log_move_failed"];
+/// The file is an incoming snapshot, a new copy of the Raft log or a part of the archive. The node retries later.
+const ABANDONED_FILE_EVENTS: [&str; 4] =
+    ["snapshot_not_received", "log_move_failed", "the archive cannot be written", "the archive's upkeep failed"];
 
 /// The grace period after a full disk is emptied. If the node exits within this period, the exit is still attributed to
 /// the full disk.

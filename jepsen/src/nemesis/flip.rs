@@ -51,14 +51,16 @@ impl Nemesis {
 
 /// Flips one to four bits in one file under `data`, and returns a description of each flip.
 ///
-/// It usually picks the largest file, which holds the Raft log. Only non-zero bytes are changed, because that file is
-/// preallocated with zeros.
+/// It favours the archive and the largest other file, which holds the Raft log. Only non-zero bytes are changed,
+/// because the log is preallocated with zeros.
 fn flip(data: &Path, random: &mut StdRng) -> Result<Vec<String>> {
     let mut files = Vec::new();
     collect(data, &mut files)?;
     let size = |file: &&PathBuf| file.metadata().map_or(0, |meta| meta.len());
-    let log = if random.random_ratio(3, 5) { files.iter().max_by_key(size) } else { None };
-    let file = log.or_else(|| files.choose(random)).context("no file to flip a bit of")?;
+    let in_archive = random.random_ratio(1, 3);
+    let largest = files.iter().filter(|file| file.starts_with(data.join("history")) == in_archive).max_by_key(size);
+    let favoured = largest.filter(|_| random.random_ratio(3, 4));
+    let file = favoured.or_else(|| files.choose(random)).context("no file to flip a bit of")?;
     let mut bytes = std::fs::read(file)?;
     let used: Vec<usize> = (0..bytes.len()).filter(|at| bytes[*at] != 0).collect();
     let mut flipped = Vec::new();

@@ -58,8 +58,8 @@ async fn upload(world: &World, address: std::net::SocketAddr, path: &str, size: 
             Ok(session) => {
                 let process = world.recorder.process();
                 let id = process << 20;
-                let open =
-                    world.recorder.invoke(process, "W10.put", json!({"path": path, "content": id, "size": size}));
+                let asked = json!({"user": USER, "path": path, "content": id, "size": size});
+                let open = world.recorder.invoke(process, "W10.put", asked);
                 let ended = ssh::upload(&session, path, &content(id, size), None, STEP).await;
                 ended.close(open);
                 if let ChangeOutcome::Failed(text) | ChangeOutcome::Unknown(text) = &ended {

@@ -26,6 +26,8 @@ const MAX_RETRIES: usize = 40;
 const END_WITHIN: Duration = Duration::from_secs(58);
 /// The name of a folder that the workload creates last. Every subscriber must receive the event for that creation.
 const END: &str = "w6-end";
+/// The number of events that each node lists at the end. They reach beyond the state's window, into the archive.
+const PAGED_EVENTS: u64 = 10_500;
 
 pub async fn run(world: Arc<World>) {
     let mut tasks: Vec<_> = (0..FOLLOWERS)
@@ -46,27 +48,31 @@ pub async fn run(world: Arc<World>) {
     futures::future::join_all(tasks).await;
 }
 
-/// Fetches all retained events from each node, page by page, and records them in the history.
+/// Fetches the newest events from each node, page by page, and records them in the history.
 pub async fn settle(world: &World) -> Result<()> {
     for node in world.fleet.places() {
-        let name = format!("pages of node {node}");
-        let mut after = 0;
+        let (name, bounds) = (format!("pages of node {node}"), page(world, node, 0, 1).await?);
+        let number = |name: &'static str| bounds[name].as_u64().context(name);
+        let mut after = number("compacted_through")?.max(number("last")?.saturating_sub(PAGED_EVENTS));
+        world.recorder.observe("W6.subscribe", json!({"name": name, "after": after}));
         loop {
-            let path = format!("/api/v2/events?since={after}&limit=1000");
-            let page = world.fleet.admin(node).get(&path, Duration::from_secs(10)).await;
-            let page = page.map_err(|error| anyhow::anyhow!("{path} through node {node}: {error}"))?;
-            ensure!(page.status == 200, "{path} through node {node}: {} {}", page.status, page.body);
-            if after == 0 {
-                let through = page.body["compacted_through"].as_u64().context("compacted_through")?;
-                world.recorder.observe("W6.subscribe", json!({"name": name, "after": 0, "compacted_to": through + 1}));
-            }
-            let Some(last) = page.body["events"].as_array().and_then(|events| events.last()) else { break };
+            let page = page(world, node, after, 1_000).await?;
+            let Some(last) = page["events"].as_array().and_then(|events| events.last()) else { break };
             after = last["number"].as_u64().unwrap_or(u64::MAX);
-            let events: Vec<Value> = page.body["events"].as_array().into_iter().flatten().map(event_record).collect();
+            let events: Vec<Value> = page["events"].as_array().into_iter().flatten().map(event_record).collect();
             world.recorder.observe("W6.events", json!({"name": name, "events": events}));
         }
     }
     Ok(())
+}
+
+/// Returns a node's page of the events after the number `since`.
+pub(super) async fn page(world: &World, node: usize, since: u64, limit: usize) -> Result<Value> {
+    let path = format!("/api/v2/events?since={since}&limit={limit}");
+    let page = world.fleet.admin(node).get(&path, Duration::from_secs(10)).await;
+    let page = page.map_err(|error| anyhow::anyhow!("{path} through node {node}: {error}"))?;
+    ensure!(page.status == 200, "{path} through node {node}: {} {}", page.status, page.body);
+    Ok(page.body)
 }
 
 /// Converts an event to its form in a history: number, hash, id and log index.

@@ -92,14 +92,14 @@ async fn one_client(world: &World, files: &Files, number: u64) {
 /// Uploads a file, and returns whether the outcome is known.
 async fn put(world: &World, process: u64, session: &Sftp, node: usize, path: &str, what: (u64, usize)) -> bool {
     let (id, size) = what;
-    let asked = json!({"path": path, "content": id, "size": size, "node": node});
+    let asked = json!({"user": USER, "path": path, "content": id, "size": size, "node": node});
     let open = world.recorder.invoke(process, "W5.put", asked);
     let ended = ssh::upload(session, path, &content(id, size), None, STEP).await;
     close(open, &ended)
 }
 
 async fn remove(world: &World, process: u64, session: &Sftp, node: usize, path: &str) -> bool {
-    let open = world.recorder.invoke(process, "W5.remove", json!({"path": path, "node": node}));
+    let open = world.recorder.invoke(process, "W5.remove", json!({"user": USER, "path": path, "node": node}));
     close(open, &ssh::remove(session, path, STEP).await)
 }
 
@@ -110,7 +110,7 @@ fn close(open: crate::history::OpenOperation, ended: &ChangeOutcome) -> bool {
 }
 
 async fn read(world: &World, process: u64, session: &Sftp, node: usize, path: &str) -> Result<()> {
-    let open = world.recorder.invoke(process, "W5.read", json!({"path": path, "node": node}));
+    let open = world.recorder.invoke(process, "W5.read", json!({"user": USER, "path": path, "node": node}));
     match ssh::read(session, path, STEP).await {
         Ok(seen) => {
             open.ok(json!({"saw": recognise(seen.as_deref())}));

@@ -1,5 +1,6 @@
 //! Tests each checker with histories that must pass and histories that must fail.
 
+mod archive;
 mod cluster;
 mod feed;
 mod files;

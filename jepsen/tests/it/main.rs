@@ -17,6 +17,7 @@ mod exhaustion;
 mod faults;
 mod freeze;
 mod grpc;
+mod history;
 mod import;
 mod life;
 mod life_drain;

@@ -120,11 +120,19 @@ fn unnoticed(restart: &Value) -> bool {
 }
 
 /// Checks how a node reacted to flipped bits in its files. If it exited, its error message must mention the damage.
+/// Damage to the archive is no reason to exit.
 ///
 /// Other checks cover a node that keeps running, whether it is unharmed or rejected by its peers.
 fn flipped(operation: &Operation, findings: &mut Findings) {
     let said = operation.answer["said"].as_str().unwrap_or_default();
     let refused = operation.answer["refused"] == true;
+    if operation.answer["flipped"][0].as_str().is_some_and(|file| file.starts_with("history/")) {
+        findings.count("damaged archives", 1);
+        if refused {
+            findings.violated("H-survives", operation.returned, format!("a damaged archive ended its node: {said}"));
+        }
+        return;
+    }
     let what = match (refused, operation.answer["ready"] == true) {
         (true, _) => "damaged files that the node refused",
         (false, false) => "damaged files with which the node did not become ready",

@@ -10,6 +10,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use super::{Client, PRIVATE_FOLDER, STEP, World, ssh};
+use crate::check::archive::UNANSWERED;
 use crate::content::content;
 
 /// How long an upload stays open before it is interrupted. This is long enough for the server to keep it for resuming.
@@ -44,9 +45,16 @@ async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize
         let is_last = turn > 0 && client.random.random_ratio(2, 3);
         match timeout(STEP, resume(client, path, whole, is_last)).await {
             Ok(Ok(from)) if is_last => return Some(from),
-            _ if client.world.stopping() => break,
-            _ => _ = client.world.pause(Duration::from_millis(200)).await,
+            _ if is_last => {
+                let upload = json!({"user": client.user, "path": path, "size": whole.len()});
+                client.world.recorder.observe(UNANSWERED, upload);
+            }
+            _ => {}
         }
+        if client.world.stopping() {
+            break;
+        }
+        client.world.pause(Duration::from_millis(200)).await;
     }
     None
 }
