@@ -1,7 +1,8 @@
 //! Tests that imported users appear atomically, steps are idempotent, and an undo restores the former users.
 
 use flotilla_model::command::*;
-use flotilla_model::level::{FEATURE_LEVEL, IMPORTS};
+use flotilla_model::event::EventKind;
+use flotilla_model::level::{FEATURE_LEVEL, FULL_HISTORY, IMPORTS};
 use flotilla_model::*;
 
 use crate::world::{World, kept, name, open_many, spec};
@@ -19,8 +20,9 @@ fn user(username: &str) -> ImportedUser {
     ImportedUser { username: name(username), spec, password: Some([1; 16]) }
 }
 
+/// Returns a step with as many users as the levels below `FULL_HISTORY` accept.
 fn batch(number: usize) -> RunStep {
-    RunStep::Stage((0..MAX_STAGED_USERS).map(|at| user(&format!("u{number}-{at}"))).collect())
+    RunStep::Stage((0..100).map(|at| user(&format!("u{number}-{at}"))).collect())
 }
 
 impl World {
@@ -227,4 +229,26 @@ fn a_user_that_was_taken_over_is_put_back_after_any_number_of_runs() {
     world.import(&[], vec![with("fourth")]);
     world.undo(true);
     assert_eq!(world.specs(), by_hand);
+}
+
+#[test]
+fn each_imported_user_has_an_event_and_so_has_its_undo() {
+    let mut world = world();
+    world.run(Command::RaiseFeatureLevel(FULL_HISTORY)).unwrap();
+    world.begin(1, MAX_STAGED_USERS as u64).unwrap();
+    assert!(matches!(world.step(batch(0)), Err(Refusal::Invalid(_))));
+    let users = Vec::from_iter((0..MAX_STAGED_USERS).map(|at| user(&format!("u{at:02}"))));
+    for step in [RunStep::Stage(users.clone()), RunStep::Stage(users.clone()), RunStep::Show, RunStep::Finish] {
+        world.step(step).unwrap();
+    }
+    world.undo(false);
+    let facts = world.state.events_after(0).unwrap().map(|event| &event.fact);
+    let facts = Vec::from_iter(facts.filter(|fact| fact.username().is_some()));
+    assert_eq!(facts.len(), 2 * users.len());
+    for (at, ImportedUser { username, spec, .. }) in users.into_iter().enumerate() {
+        let undone = facts[MAX_STAGED_USERS + at];
+        assert!(matches!(undone, EventKind::UserImportUndone { .. }) && undone.username() == Some(&username));
+        assert_eq!(*facts[at], EventKind::UserImported { username, source: kept("old"), changes: spec.as_changes() });
+    }
+    assert!(!format!("{facts:?}").contains(OLD_HASH));
 }

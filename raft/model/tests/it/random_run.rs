@@ -2,6 +2,7 @@
 //! reordered and batched.
 
 mod driver;
+mod files;
 mod generate;
 mod judge;
 

@@ -79,6 +79,6 @@ fn a_snapshot_without_one_of_its_chunks_is_refused() {
 
 #[test]
 fn a_snapshot_of_a_newer_version_is_refused_by_name() {
-    let Err(error) = State::from_snapshot([[2_u8, 0]]) else { panic!("a newer snapshot was read") };
+    let Err(error) = State::from_snapshot([[3_u8, 0]]) else { panic!("a newer snapshot was read") };
     assert!(error.to_string().contains("newer program"), "{error}");
 }
