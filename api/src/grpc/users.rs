@@ -93,8 +93,12 @@ impl GrpcAdapter {
     fn user_message(&self, state: &State, user: &User) -> v1::User {
         let account = state.account(user.account).map(std::sync::Arc::as_ref);
         let filesystem = self.service.filesystem_shown(state, &user.username).map(|shown| shown.to_string());
+        let activity = state.activity(&user.username);
         v1::User {
             filesystem: filesystem.unwrap_or_default(),
+            last_login: activity.last_login,
+            last_upload: activity.last_upload,
+            keys_last_used: activity.keys.iter().map(|(key, time)| (key.to_string(), *time)).collect(),
             ..convert::user(user, account, self.service.home_dir(&user.home))
         }
     }

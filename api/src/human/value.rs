@@ -40,12 +40,18 @@ fn format_number(name: &str, number: u64) -> String {
         _ if LIMITS.contains(&name) && number == 0 => "unlimited".to_owned(),
         _ if name.ends_with("bandwidth") => format!("{number} KB/s"),
         _ if name.ends_with("_size") => size::display(number),
-        _ if name.ends_with("_at") || name.ends_with("_date") => match number {
+        _ if is_time(name) => match number {
             0 => "-".to_owned(),
             ms => date::display(ms),
         },
         _ => number.to_string(),
     }
+}
+
+/// Returns whether the field holds a time. A field that is named by a key's fingerprint holds the key's last use.
+fn is_time(name: &str) -> bool {
+    let is_activity = ["last_login", "last_upload", "last_used"].contains(&name) || name.starts_with("SHA256:");
+    is_activity || name.ends_with("_at") || name.ends_with("_date")
 }
 
 /// Replaces characters that are invisible, move the cursor or change the text direction.

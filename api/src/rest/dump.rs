@@ -21,7 +21,6 @@ use super::document::{Operation, OperationPart};
 use super::extract::QueryParams;
 use super::json::{Nothing, UserShown};
 use super::shape::JsonRecord;
-use super::users::shown as user_shown;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::service::{Caller, Service};
@@ -194,7 +193,7 @@ fn users(
             text.push(',');
         }
         let body = WithHash {
-            record: user_shown(service, state, row),
+            record: UserShown::of(service, state, row),
             password: row.password_hash.clone().unwrap_or_default(),
         };
         text.push_str(&serde_json::to_string(&body).expect("strings, numbers and maps of strings are JSON"));

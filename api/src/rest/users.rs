@@ -17,9 +17,9 @@ use crate::error::ApiError;
 use crate::service::users::{CreatedUser, OmittedFields, UserFilter};
 use crate::service::{Caller, Service};
 
-/// Builds a user's response body, including its quota usage.
+/// Builds a user's response body, including its quota usage and activity.
 pub(super) fn shown(service: &Service, state: &flotilla_model::State, user: &User) -> UserShown {
-    UserShown::of(service, state, user)
+    UserShown::of(service, state, user).with_activity(state.activity(&user.username))
 }
 
 #[derive(Default, Deserialize, JsonSchema)]

@@ -50,6 +50,11 @@ async fn cut_uploads_are_resumed_through_another_node_without_a_wrong_byte() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_upload_frees_its_quota_and_is_not_resumed_onto_the_old_file() {
+    play(&Lab::start(1).await.unwrap(), "remove_kept", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_links_scp_and_checksums_are_counted_judged_and_told() {
     let lab = Lab::start(2).await.unwrap();
     for part in ["replacing", "extensions", "by_scp", "bad_scp", "commands", "rights", "events"] {

@@ -233,6 +233,9 @@ pub(super) fn to_json(user: &v1::User) -> Value {
         "additional_info": user.additional_info,
         "created_at": user.created_at,
         "updated_at": user.updated_at,
+        "last_login": user.last_login,
+        "last_upload": user.last_upload,
+        "keys_last_used": user.keys_last_used,
         "revision": user.revision,
     })
 }

@@ -1,9 +1,10 @@
 //! The payload of a hook call, as JSON or as environment variables.
 
-use std::ffi::OsString;
-use std::os::unix::ffi::OsStringExt;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_session::OpenFlags;
 use flotilla_session::actions::HookCall;
 use rustix::fs::OFlags;
@@ -60,8 +61,8 @@ impl HookPayload {
 
     pub fn json(&self) -> String {
         let texts = self.texts.iter().filter(|(_, text)| !text.is_empty());
-        let texts = texts.map(|(name, text)| (*name, Value::from(text.to_string_lossy())));
-        texts.chain(self.numbers.map(|(name, number)| (name, number.into()))).collect::<Value>().to_string()
+        let texts = texts.flat_map(|(name, text)| json_fields(name, text));
+        texts.chain(self.numbers.map(|(name, number)| (name.into(), number.into()))).collect::<Value>().to_string()
     }
 
     pub fn variables(&self, product: &str) -> impl Iterator<Item = (String, OsString)> {
@@ -70,6 +71,20 @@ impl HookPayload {
             "action" => (format!("{product}_ACTION"), value),
             _ => (format!("{product}_ACTION_{}", name.replace("target_path", "target").to_uppercase()), value),
         })
+    }
+}
+
+/// Returns the JSON fields for one text.
+///
+/// A text that is not UTF-8 is escaped as in the history. That could also be a valid file name, so its bytes follow in
+/// the field `NAME_base64`.
+fn json_fields(name: &str, text: &OsStr) -> Vec<(String, Value)> {
+    match text.to_str() {
+        Some(text) => vec![(name.into(), text.into())],
+        None => vec![
+            (name.into(), flotilla_archive::text::path(text.as_bytes()).into()),
+            (format!("{name}_base64"), BASE64_STANDARD.encode(text.as_bytes()).into()),
+        ],
     }
 }
 
@@ -82,4 +97,21 @@ fn bits(flags: OpenFlags) -> u64 {
     bits.set(OFlags::TRUNC, flags.truncate);
     bits.set(OFlags::EXCL, flags.exclusive);
     bits.bits().into()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn names_that_are_not_utf8_stay_distinct_and_others_stay_unchanged() {
+        let sent = |name: &[u8]| Value::from_iter(json_fields("path", OsStr::from_bytes(name)));
+        assert_eq!(sent(b"/\xff"), json!({"path": r"/\xff", "path_base64": "L/8="}));
+        assert_eq!(sent(b"/\xfe"), json!({"path": r"/\xfe", "path_base64": "L/4="}));
+        for name in [r"/\xff", "/é\u{fffd}"] {
+            assert_eq!(sent(name.as_bytes()), json!({"path": name}));
+        }
+    }
 }

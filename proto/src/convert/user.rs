@@ -38,6 +38,10 @@ pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: Stri
         used_quota_files: used.files.unsigned_abs(),
         created_at: user.created_at,
         updated_at: user.updated_at,
+        // The activity is not part of the record.
+        last_login: 0,
+        last_upload: 0,
+        keys_last_used: Default::default(),
     }
 }
 

@@ -140,5 +140,6 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::WithFilesystem(command) => filesystem::apply(scope, command),
         Command::Move(command) => moves::apply(scope, id, command),
         Command::Files(command) => files::apply(scope, command),
+        Command::RemoveUpload(command) => account::remove_upload(scope, command),
     }
 }

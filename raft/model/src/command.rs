@@ -112,4 +112,5 @@ pub enum Command {
     Files(FilesCommand),
     WithFilesystem(WithFilesystem),
     Move(MoveCommand),
+    RemoveUpload(RemoveUpload),
 }

@@ -230,6 +230,13 @@ pub enum EventKind {
     ActionsDismissed {
         count: u64,
     },
+    /// An administrator removed an interrupted upload of `size` bytes.
+    UploadRemoved {
+        username: Username,
+        /// The file name that the upload was meant for, without its folder.
+        name: Vec<u8>,
+        size: u64,
+    },
 }
 
 impl EventKind {
@@ -247,6 +254,7 @@ impl EventKind {
             | SessionCut { username, .. }
             | SessionClosed { username, .. }
             | FileEventsInDoubt { username, .. }
+            | UploadRemoved { username, .. }
             | Move { username, .. } => Some(username),
             File(file) => Some(&file.username),
             _ => None,

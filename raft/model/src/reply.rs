@@ -267,4 +267,6 @@ pub enum AccountRefusal {
     UploadTaken,
     #[error("the room of the file cannot be lent now")]
     NotLent,
+    #[error("a session may still write the upload: end the session, or start or remove its node if that is down")]
+    UploadInUse,
 }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// The user fields that the server sets. They are ignored in requests.
-pub(crate) const OUTPUT_ONLY: [&str; 17] = [
+pub(crate) const OUTPUT_ONLY: [&str; 19] = [
     "id",
     "has_password",
     "used_quota_size",
@@ -18,6 +18,8 @@ pub(crate) const OUTPUT_ONLY: [&str; 17] = [
     "used_upload_data_transfer",
     "used_download_data_transfer",
     "last_login",
+    "last_upload",
+    "keys_last_used",
     "created_at",
     "updated_at",
     "first_download",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Filters, MemberOf, Membership, Permission, State, Status, User};
+use flotilla_model::{Activity, Filters, MemberOf, Membership, Permission, State, Status, User};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -45,6 +45,15 @@ pub(crate) struct UserShown {
     total_data_transfer: u64,
     created_at: u64,
     updated_at: u64,
+    /// The last login, in milliseconds since 1970. Absent if none is recorded.
+    #[serde(skip_serializing_if = "is_zero")]
+    last_login: u64,
+    /// The last successful upload, in milliseconds since 1970. Absent if none is recorded.
+    #[serde(skip_serializing_if = "is_zero")]
+    last_upload: u64,
+    /// The last login with each key, by its SHA-256 fingerprint. Keys without a recorded use are absent.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    keys_last_used: BTreeMap<String, u64>,
     #[serde(skip_serializing_if = "String::is_empty")]
     description: String,
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -88,6 +97,9 @@ impl UserShown {
             total_data_transfer: 0,
             created_at: user.created_at,
             updated_at: user.updated_at,
+            last_login: 0,
+            last_upload: 0,
+            keys_last_used: BTreeMap::new(),
             description: user.description.clone(),
             additional_info: user.additional_info.clone(),
             groups: user.groups.iter().map(membership_shown).collect(),
@@ -96,6 +108,12 @@ impl UserShown {
             filesystem: own.unwrap_or_default(),
             revision: user.revision,
         }
+    }
+
+    /// Adds the user's activity. Dumps omit it, because earlier versions refuse to load fields that they do not know.
+    pub(crate) fn with_activity(self, Activity { last_login, last_upload, keys, .. }: Activity) -> UserShown {
+        let keys_last_used = keys.iter().map(|(key, time)| (key.to_string(), *time)).collect();
+        UserShown { last_login, last_upload, keys_last_used, ..self }
     }
 }
 

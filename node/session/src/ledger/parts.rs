@@ -6,9 +6,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_model::command::AccountCommand;
+use flotilla_model::command::{AccountCommand, RecountCause};
+use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{Account, AccountId, Epoch, State};
-use flotilla_vfs::{GuardRef, Storage, VfsError, VfsResult};
+use flotilla_vfs::{GuardRef, NoGuard, Storage, VfsError, VfsResult};
 
 use super::Inner;
 
@@ -51,9 +52,7 @@ impl Inner {
     /// file that an up-to-date state does not list is an orphan.
     pub(super) async fn remove_unnoted_parts(&self, row: &Account, guard: &GuardRef) -> VfsResult<()> {
         let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
-        let is_unnoted = |file: &String| {
-            self.cluster.state().noted_uploads(row.id).iter().all(|noted| noted.file != *file || !noted.has_file())
-        };
+        let is_unnoted = |file: &String| !is_noted(&self.cluster.state(), row.id, file);
         let mut files = parts.list(guard).await?;
         if !files.iter().any(is_unnoted) {
             return Ok(());
@@ -66,4 +65,23 @@ impl Inner {
         }
         Ok(())
     }
+
+    /// Requests another scan if an upload was removed or expired during the scan that began in the state `before`. That
+    /// scan has counted the upload's partial file, and has cleared the request to delete it.
+    pub(super) async fn rescan_for_dropped_parts(&self, before: &State, row: &Account) -> VfsResult<()> {
+        let now = self.cluster.state();
+        if now.feature_level() < FULL_HISTORY || now.noted_uploads(row.id) == before.noted_uploads(row.id) {
+            return Ok(());
+        }
+        let Some(parts) = self.storage_of(row).await?.parts(row.id.0) else { return Ok(()) };
+        if parts.list(&NoGuard::shared()).await?.iter().any(|file| !is_noted(&now, row.id, file)) {
+            let cause = RecountCause::UncreditedRemoval;
+            self.submit_unnumbered(AccountCommand::Recount { account: row.id, cause }).await;
+        }
+        Ok(())
+    }
+}
+
+fn is_noted(state: &State, account: AccountId, file: &str) -> bool {
+    state.noted_uploads(account).iter().any(|noted| noted.file == file && noted.has_file())
 }

@@ -191,7 +191,11 @@ impl Inner {
         let Some(lease) = self.cluster.lease().filter(|lease| !lease.is_dead()) else { return };
         let Some(row) = state.account(account).filter(|row| state.wants_scan(row)) else { return };
         let begun = Instant::now();
-        if let Err(error) = self.scan(&state, row, lease).await {
+        let scanned = async {
+            self.scan(&state, row, lease).await?;
+            self.rescan_for_dropped_parts(&state, row).await
+        };
+        if let Err(error) = scanned.await {
             tracing::debug!(account = account.0, %error, "scan has to wait");
         } else if !self.cluster.state().account(account).is_some_and(|row| row.marked) {
             return;

@@ -14,7 +14,7 @@ use crate::cli::user_fields::key_lines;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum KeyCommand {
-    /// Lists a user's keys with their fingerprints.
+    /// Lists a user's keys with their fingerprints and their last use.
     List { username: String },
     /// Adds the public keys in a file, one per line as in authorized_keys.
     #[command(after_help = "Example:\n  flotilla user key add partner new.pub")]
@@ -31,8 +31,12 @@ pub(super) async fn run(client: &Client, command: KeyCommand) -> Result<Output, 
     match command {
         KeyCommand::List { username } => {
             let user = super::get(client, username).await?;
-            let row = |line: &String| json!({"fingerprint": fingerprint(line), "key": line});
-            Ok(Output::many(&["fingerprint", "key"], user.public_keys.iter().map(row).collect()))
+            let row = |line: &String| {
+                let fingerprint = fingerprint(line);
+                let last_used = user.keys_last_used.get(&fingerprint).unwrap_or(&0);
+                json!({"fingerprint": fingerprint, "key": line, "last_used": last_used})
+            };
+            Ok(Output::many(&["fingerprint", "key", "last_used"], user.public_keys.iter().map(row).collect()))
         }
         KeyCommand::Add { username, file } => {
             let added = key_lines(&file)?;

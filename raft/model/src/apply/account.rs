@@ -25,6 +25,7 @@ mod update;
 mod wait_over;
 
 pub(super) use moved::{check_idle_and_fenced, hand_over};
+pub(super) use noted::remove_upload;
 pub(crate) use presence::MAX_ENDED;
 pub(super) use presence::{may_open, session_closed, session_opened, session_swept, user_changed};
 use update::{Sender, edit};

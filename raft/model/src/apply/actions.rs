@@ -5,7 +5,7 @@ use crate::ActionSet::{self, Backlog, GivenUp};
 use crate::command::MAX_PENDING_ACTIONS;
 use crate::event::EventKind;
 use crate::table::Row;
-use crate::{ActionBlock, Epoch, FileEvent, NodeId, PendingAction};
+use crate::{ActionBlock, CommandOutput, Epoch, FileEvent, NodeId, PendingAction};
 
 /// The number of action blocks at which a new action needs an old block's room. They take about 25 MB.
 const MAX_BLOCKS: usize = 250_000;
@@ -51,19 +51,21 @@ pub(super) fn give_up(scope: &mut Scope<'_>, actions: &[u64], reason: &str) {
     }
 }
 
-pub(super) fn resend(scope: &mut Scope<'_>, actions: &[u64]) {
+pub(super) fn resend(scope: &mut Scope<'_>, actions: &[u64]) -> CommandOutput {
     let taken = Vec::from_iter(actions.iter().filter(|action| take(scope, GivenUp, **action)));
     taken.iter().for_each(|action| add(scope, Backlog, **action));
     if !taken.is_empty() {
         scope.event(EventKind::ActionsResent { count: taken.len() as u64 });
     }
+    if taken.len() == actions.len() { CommandOutput::Revision(scope.index) } else { CommandOutput::Nothing }
 }
 
-pub(super) fn dismiss(scope: &mut Scope<'_>, actions: &[u64]) {
+pub(super) fn dismiss(scope: &mut Scope<'_>, actions: &[u64]) -> CommandOutput {
     let count = actions.iter().filter(|action| take(scope, GivenUp, **action)).count() as u64;
     if count > 0 {
         scope.event(EventKind::ActionsDismissed { count });
     }
+    if count == actions.len() as u64 { CommandOutput::Revision(scope.index) } else { CommandOutput::Nothing }
 }
 
 fn has_room(scope: &Scope<'_>) -> bool {

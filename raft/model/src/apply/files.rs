@@ -22,14 +22,15 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &FilesCommand) -> Reply {
         }
         FilesCommand::Adopt { action, runner } => actions::adopt(scope, *action, *runner),
         FilesCommand::Done { action } => _ = scope.remove::<PendingAction>(action),
+        _ if !scope.has_full_history() => return Err(validate::invalid("command", "the feature level is too low")),
         _ if command.item_count() > MAX_BATCH => {
             return Err(validate::invalid("batch", format_args!("more than {MAX_BATCH} entries")));
         }
         FilesCommand::Record { batch, reports } => record(scope, *batch, reports)?,
         FilesCommand::Load(loaded) => actions::load(scope, loaded),
         FilesCommand::GiveUp { actions, reason } => actions::give_up(scope, actions, reason),
-        FilesCommand::Resend(numbers) => actions::resend(scope, numbers),
-        FilesCommand::Dismiss(numbers) => actions::dismiss(scope, numbers),
+        FilesCommand::Resend(numbers) => return Ok(actions::resend(scope, numbers)),
+        FilesCommand::Dismiss(numbers) => return Ok(actions::dismiss(scope, numbers)),
     }
     Ok(CommandOutput::Nothing)
 }

@@ -43,9 +43,9 @@ pub enum FilesCommand {
         actions: Vec<u64>,
         reason: String,
     },
-    /// Moves given-up actions to the backlog. Other numbers are ignored.
+    /// Moves given-up actions to the backlog. Other numbers are ignored, and then the reply has no revision.
     Resend(Vec<u64>),
-    /// Forgets given-up actions. Other numbers are ignored.
+    /// Forgets given-up actions. Other numbers are ignored, and then the reply has no revision.
     Dismiss(Vec<u64>),
 }
 

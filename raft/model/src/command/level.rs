@@ -21,6 +21,7 @@ impl Command {
             Command::Files(super::FilesCommand::Resend(_) | super::FilesCommand::Dismiss(_)) => {
                 Some((FULL_HISTORY, "the list of given-up actions"))
             }
+            Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
             Command::Move(_) => Some((MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))

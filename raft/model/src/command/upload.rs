@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Amount, CreditedInode, UploadTarget};
+use crate::{Amount, CreditedInode, Name, UploadTarget, Username};
 
 /// A session's change to the replicated record (the note) of a resumable upload.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -56,4 +56,14 @@ pub enum LoanStep {
 pub enum UploadCommand {
     Note { file: String, step: NoteStep },
     Loan { file: CreditedInode, step: LoanStep },
+}
+
+/// An administrator's removal of an interrupted upload. The scan that follows deletes its partial file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveUpload {
+    pub username: Username,
+    /// The name of the partial file.
+    pub file: String,
+    /// The role that the user must have, if the administrator is restricted to one.
+    pub role: Option<Name>,
 }

@@ -23,7 +23,7 @@ pub(crate) struct Changes {
     pub before: EventsBefore,
     pub rows: OrdMap<u64, Arc<Event>>,
     /// The total size of the long field values in `rows`.
-    long_bytes: usize,
+    pub long_bytes: usize,
 }
 
 impl Changes {
@@ -79,6 +79,7 @@ impl EventKind {
             | Move { .. }
             | ActionsResent { .. }
             | ActionsDismissed { .. }
+            | UploadRemoved { .. }
             | Noted(_) => true,
             // The run's own events stand for these, so that a large import does not evict all other changes.
             UserImported { .. } | UserImportUndone { .. } => false,

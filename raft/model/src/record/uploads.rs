@@ -118,6 +118,11 @@ impl State {
         self.uploads.get(&account).map_or(&[], |row| &row.noted)
     }
 
+    /// Returns the account's unexpired uploads that have data to resume from. Some may still be running.
+    pub fn resumable_uploads(&self, account: AccountId) -> impl Iterator<Item = &NotedUpload> {
+        self.noted_uploads(account).iter().filter(move |noted| noted.length > 0 && !self.is_expired(account, noted))
+    }
+
     pub fn loans(&self, account: AccountId) -> &[Loan] {
         self.uploads.get(&account).map_or(&[], |row| &row.loans)
     }

@@ -3,10 +3,12 @@
 //! The record of such an upload is called a note, and its partial file a part.
 
 use super::update::AccountUpdate;
-use crate::command::NoteStep;
+use super::{Scope, edit};
+use crate::command::{NoteStep, RemoveUpload};
+use crate::event::EventKind;
 use crate::level::REPLACEMENTS;
 use crate::reply::{AccountOutput, AccountRefusal};
-use crate::{LogTime, NotedUpload, Session, UploadTarget};
+use crate::{CommandOutput, LogTime, NotedUpload, Refusal, Reply, Session, UploadTarget};
 
 /// The maximum number of resumable uploads that one account tracks, running and interrupted ones together.
 const MAX_NOTED: usize = 64;
@@ -112,4 +114,27 @@ pub(super) fn expire(update: &mut AccountUpdate<'_>) -> Result<AccountOutput, Ac
         update.mark("an interrupted upload was not resumed in time");
     }
     Ok(AccountOutput::Nothing)
+}
+
+/// Discards the partial file of an interrupted upload, and requests the scan that deletes it and frees its quota.
+///
+/// The note stays, so that a resuming client does not append to an old file of that name (protocol rule 11.7).
+pub(in crate::apply) fn remove_upload(scope: &mut Scope<'_>, command: &RemoveUpload) -> Reply {
+    let RemoveUpload { username, file, role } = command;
+    let user = scope.state.user(username).filter(|user| role.is_none() || user.role == *role);
+    let account = user.ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?.account;
+    let kept = scope.state.resumable_uploads(account).find(|noted| noted.file == *file && noted.username == *username);
+    let kept = kept.cloned().ok_or_else(|| Refusal::NameNotFound { name: format!("upload {file} of {username}") })?;
+    edit(scope, account, |update| {
+        if !update.state().is_at_rest(account, &kept) {
+            return Err(AccountRefusal::UploadInUse);
+        }
+        update.uploads.noted.iter_mut().filter(|noted| **noted == kept).for_each(|noted| noted.drop_part(false));
+        let NotedUpload { username, target, length, .. } = kept;
+        update.events.push(EventKind::UploadRemoved { username, name: target.name, size: length });
+        update.row.asked = true;
+        update.mark("an administrator removed an interrupted upload");
+        Ok(AccountOutput::Nothing)
+    })?;
+    Ok(CommandOutput::Revision(scope.index))
 }

@@ -1,0 +1,108 @@
+//! The REST handlers for `/actions`, which list, resend and dismiss hook calls.
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::State;
+use flotilla_proto::admin::v1;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
+use super::reply::{JsonResponse, Message, done};
+use super::{ErrorResponse, RequestIdHeader};
+use crate::error::ApiError;
+use crate::service::actions::{ActionChange, ActionSelection};
+use crate::service::users::MAX_PAGE;
+use crate::service::{Caller, Service};
+
+/// A hook call. Only `id` and `state` are filled if no reachable node has its event.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Action")]
+struct ActionShown {
+    /// The number of the file event. The hook gets the same id.
+    id: u64,
+    #[schemars(extend("enum" = ["pending", "backlog", "given_up"]))]
+    state: String,
+    /// The file operation, such as `upload`.
+    action: String,
+    username: String,
+    /// The path as the user sees it, escaped as in events.
+    path: String,
+    /// When the operation ended, in milliseconds since 1970.
+    timestamp: u64,
+}
+
+impl From<v1::Action> for ActionShown {
+    fn from(v1::Action { id, state, action, username, path, timestamp }: v1::Action) -> Self {
+        ActionShown { id, state, action, username, path, timestamp }
+    }
+}
+
+/// A page of hook calls, oldest first. It may be short although more follow.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ActionPage")]
+pub(super) struct PageShown {
+    actions: Vec<ActionShown>,
+    /// The `after` of the next page, or 0 on the last page.
+    next_after: u64,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct ListQuery {
+    /// Only the given-up actions.
+    given_up: bool,
+    /// Only actions with a greater id.
+    after: u64,
+    /// The page size, from 1 to 500. The default is 100.
+    limit: Option<usize>,
+}
+
+/// A selection of given-up actions, by either `ids` or `all`.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[schemars(rename = "ActionSelection")]
+pub(super) struct SelectionBody {
+    /// At most 100,000. If one of them is not given up, the request fails and changes nothing.
+    ids: Vec<u64>,
+    /// Selects the oldest 100,000. A warning says if more are left.
+    all: bool,
+}
+
+impl FromJsonBody for SelectionBody {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(body)
+    }
+}
+
+pub(super) async fn list(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    QueryParams(ListQuery { given_up, after, limit }): QueryParams<ListQuery>,
+) -> Result<JsonResponse<PageShown>, ErrorResponse> {
+    let page = service.actions(&caller, given_up, after, limit.unwrap_or(100).clamp(1, MAX_PAGE)).await?;
+    let actions = page.actions.into_iter().map(ActionShown::from).collect();
+    Ok(JsonResponse::at(page.log_index, PageShown { actions, next_after: page.next_after.unwrap_or(0) }))
+}
+
+pub(super) async fn resend(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    JsonBody(SelectionBody { ids, all }): JsonBody<SelectionBody>,
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
+    let (id, selection) = (id_header.request_id, ActionSelection { ids, all });
+    Ok(done(&service.change_actions(&caller, id, ActionChange::Resend, selection).await?, "Actions queued"))
+}
+
+pub(super) async fn dismiss(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    JsonBody(SelectionBody { ids, all }): JsonBody<SelectionBody>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    let (id, selection) = (id_header.request_id, ActionSelection { ids, all });
+    Ok(done(&service.change_actions(&caller, id, ActionChange::Dismiss, selection).await?, "Actions dismissed"))
+}
