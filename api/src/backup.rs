@@ -1,6 +1,7 @@
 //! The backup file, which both the REST API and the command line write.
 
 pub mod file;
+pub mod history;
 pub mod seal;
 #[cfg(test)]
 mod tests;

@@ -6,7 +6,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use flotilla_api::backup::file::FileReader;
+use flotilla_api::backup::history::{Coverage, HistoryReader};
 use flotilla_api::backup::seal::BackupKey;
+use flotilla_archive::ChainedEvent;
 use flotilla_model::State;
 use flotilla_model::snapshot::Restore;
 
@@ -22,7 +24,7 @@ pub fn load_key(file: &Path) -> Result<BackupKey> {
     })
 }
 
-/// Reads a whole backup and verifies its state against the manifest.
+/// Reads a backup's state and verifies it against the manifest.
 pub fn read_state(reader: &mut FileReader) -> Result<State> {
     let mut restore = Restore::default();
     let (mut bar, size) = (ProgressBar::new("backup"), reader.size());
@@ -40,4 +42,30 @@ pub fn read_state(reader: &mut FileReader) -> Result<State> {
         "damaged: its content does not match its manifest"
     );
     Ok(state)
+}
+
+/// Reads the history after `state`, if the backup has one. What `take` got must be discarded if this fails.
+pub fn read_history(
+    reader: &mut FileReader,
+    state: &State,
+    mut take: impl FnMut(&[ChainedEvent]) -> Result<()>,
+) -> Result<Option<Coverage>> {
+    if !reader.manifest.with_history {
+        return Ok(None);
+    }
+    let mut history = HistoryReader::new(state);
+    let (mut bar, size) = (ProgressBar::new("history"), reader.size());
+    while let Some(chunk) = reader.chunk()? {
+        bar.bytes("reading", reader.bytes_read(), size);
+        take(&history.chunk(&chunk)?)?;
+    }
+    history.finish().map(Some)
+}
+
+/// Returns a note for the operator on each range of events that a backup lacks.
+pub fn gap_notes(coverage: &Coverage) -> impl Iterator<Item = String> {
+    coverage
+        .missing
+        .iter()
+        .map(|gap| format!("the backup lacks events {} to {}: no reachable node had them", gap.start(), gap.end()))
 }

@@ -3,6 +3,8 @@
 //! Frames are `kind, length (u32 LE), bytes`. The manifest is never encrypted. With a key, each other frame is sealed
 //! with ChaCha20-Poly1305. The nonce is the frame's number, and the manifest and the kind are authenticated. So no
 //! frame can be dropped, reordered or taken from another file.
+//!
+//! A backup with history has format 2. The history's chunks follow the state's trailer, and end with a second trailer.
 
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::Path;
@@ -15,6 +17,7 @@ use sha2::{Digest, Sha256};
 use super::seal::{BackupKey, Sealer};
 
 const MAGIC: &[u8] = b"flotilla-backup 1\n";
+const MAGIC_WITH_HISTORY: &[u8] = b"flotilla-backup 2\n";
 const MANIFEST: u8 = 1;
 const CHUNK: u8 = 2;
 const END: u8 = 3;
@@ -42,6 +45,15 @@ pub struct Manifest {
     pub secrets: Vec<String>,
     /// The hexadecimal salt for deriving the file's key from the backup key. `None` if the file is not encrypted.
     pub salt: Option<String>,
+    /// Whether the history follows the state. Format 1 does not have this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_history: bool,
+}
+
+impl Manifest {
+    fn magic(&self) -> &'static [u8] {
+        if self.with_history { MAGIC_WITH_HISTORY } else { MAGIC }
+    }
 }
 
 impl From<&v1::BackupManifest> for Manifest {
@@ -55,6 +67,7 @@ impl From<&v1::BackupManifest> for Manifest {
             users: from.users,
             secrets: from.secrets.clone(),
             salt: None,
+            with_history: from.with_history,
         }
     }
 }
@@ -64,13 +77,15 @@ impl From<&v1::BackupManifest> for Manifest {
 struct Trailer {
     chunks: u64,
     bytes: u64,
-    /// The hexadecimal SHA-256 of all the backup's data chunks, concatenated and unencrypted.
+    /// The hexadecimal SHA-256 of all chunks before this trailer, concatenated and unencrypted.
     sha256: String,
 }
 
 /// Writes a backup, chunk by chunk.
 pub struct Writer<W: Write> {
     out: W,
+    /// Whether the backup has a history that has not begun yet.
+    is_history_ahead: bool,
     sealer: Option<Sealer>,
     sum: Sha256,
     chunks: u64,
@@ -84,11 +99,11 @@ impl<W: Write> Writer<W> {
         let mut out = out;
         manifest.salt = key.map(|_| super::seal::new_salt());
         let json = serde_json::to_vec(&manifest)?;
-        out.write_all(MAGIC)?;
+        out.write_all(manifest.magic())?;
         write_frame(&mut out, MANIFEST, &json)?;
         let sealer =
             key.map(|key| Sealer::new(key, manifest.salt.as_deref().unwrap_or_default(), &json)).transpose()?;
-        Ok(Writer { out, sealer, sum: Sha256::new(), chunks: 0, bytes: 0 })
+        Ok(Writer { out, is_history_ahead: manifest.with_history, sealer, sum: Sha256::new(), chunks: 0, bytes: 0 })
     }
 
     pub fn chunk(&mut self, chunk: &[u8]) -> Result<()> {
@@ -97,13 +112,28 @@ impl<W: Write> Writer<W> {
         self.frame(CHUNK, chunk.to_vec())
     }
 
+    /// Writes a chunk of the history. The first one ends the state.
+    pub fn history_chunk(&mut self, chunk: &[u8]) -> Result<()> {
+        self.begin_history()?;
+        self.chunk(chunk)
+    }
+
     /// Writes the trailer, without which the file counts as truncated. Returns the output and the chunk and byte
     /// counts.
     pub fn finish(mut self) -> Result<(W, u64, u64)> {
-        let end = Trailer { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
-        self.frame(END, serde_json::to_vec(&end)?)?;
+        self.begin_history()?;
+        self.trailer()?;
         self.out.flush()?;
         Ok((self.out, self.chunks, self.bytes))
+    }
+
+    fn begin_history(&mut self) -> Result<()> {
+        if std::mem::take(&mut self.is_history_ahead) { self.trailer() } else { Ok(()) }
+    }
+
+    fn trailer(&mut self) -> Result<()> {
+        let end = Trailer { chunks: self.chunks, bytes: self.bytes, sha256: hex::encode(self.sum.clone().finalize()) };
+        self.frame(END, serde_json::to_vec(&end)?)
     }
 
     fn frame(&mut self, kind: u8, mut bytes: Vec<u8>) -> Result<()> {
@@ -125,6 +155,7 @@ pub fn create(file: &Path) -> Result<BufWriter<std::fs::File>> {
 pub struct Reader<R: Read> {
     input: R,
     pub manifest: Manifest,
+    is_history_ahead: bool,
     sealer: Option<Sealer>,
     sum: Sha256,
     chunks: u64,
@@ -155,10 +186,12 @@ impl<R: Read> Reader<R> {
     pub fn new(mut input: R, key: Option<&BackupKey>) -> Result<Self> {
         let mut magic = [0; MAGIC.len()];
         let read = input.read_exact(&mut magic);
-        ensure!(read.is_ok() && magic == MAGIC, "not a Flotilla backup, or written by a newer version");
+        let is_known = magic == MAGIC || magic == MAGIC_WITH_HISTORY;
+        ensure!(read.is_ok() && is_known, "not a Flotilla backup, or written by a newer version");
         let (kind, json) = read_frame(&mut input)?;
         ensure!(kind == MANIFEST, "damaged: the manifest does not come first");
         let manifest: Manifest = serde_json::from_slice(&json).context("damaged: the manifest cannot be read")?;
+        ensure!(magic == manifest.magic(), "damaged: the manifest is of another format");
         let sealer = match (&manifest.salt, key) {
             (Some(salt), Some(key)) => Some(Sealer::new(key, salt, &json)?),
             (None, Some(_)) => bail!(
@@ -167,7 +200,15 @@ impl<R: Read> Reader<R> {
             ),
             (_, None) => None,
         };
-        Ok(Reader { input, manifest, sealer, sum: Sha256::new(), chunks: 0, bytes: 0 })
+        Ok(Reader {
+            input,
+            is_history_ahead: manifest.with_history,
+            manifest,
+            sealer,
+            sum: Sha256::new(),
+            chunks: 0,
+            bytes: 0,
+        })
     }
 
     /// Returns false if the backup is encrypted and no key was given.
@@ -175,8 +216,8 @@ impl<R: Read> Reader<R> {
         self.manifest.salt.is_none() || self.sealer.is_some()
     }
 
-    /// Returns the next chunk of the saved state. After the last chunk, verifies the backup's checksum, checks that the
-    /// file ends there, and returns `None`.
+    /// Returns the next chunk of the saved state. After the last chunk, verifies the checksum and returns `None`. If
+    /// the backup has a history, further calls return its chunks in the same way. The file must end after that.
     pub fn chunk(&mut self) -> Result<Option<Vec<u8>>> {
         ensure!(self.is_readable(), "it is encrypted: give its key with --key-file");
         let (kind, mut bytes) = read_frame(&mut self.input)?;
@@ -197,7 +238,8 @@ impl<R: Read> Reader<R> {
                     sha256: hex::encode(self.sum.clone().finalize()),
                 };
                 ensure!(end == found, "damaged: the checksum over its content is wrong");
-                ensure!(self.input.read(&mut [0])? == 0, "damaged: unexpected data after its end");
+                let goes_on = std::mem::take(&mut self.is_history_ahead);
+                ensure!(goes_on || self.input.read(&mut [0])? == 0, "damaged: unexpected data after its end");
                 Ok(None)
             }
             _ => bail!("damaged: a frame of kind {kind}"),

@@ -1,8 +1,16 @@
 //! Tests of the backup file format: round trips, and detection of corruption.
 
 use std::io::Cursor;
+use std::sync::Arc;
+
+use flotilla_archive::{ChainedEvent, History, Search};
+use flotilla_cluster::{Cluster, LocalCluster};
+use flotilla_model::Command;
+use flotilla_model::command::Note;
+use flotilla_model::level::FEATURE_LEVEL;
 
 use super::file::{Manifest, Reader, Writer};
+use super::history::{Coverage, HistoryReader, encode};
 use super::seal::BackupKey;
 
 fn manifest() -> Manifest {
@@ -15,6 +23,7 @@ fn manifest() -> Manifest {
         users: 2,
         secrets: vec!["ssh-host-keys".into()],
         salt: None,
+        with_history: false,
     }
 }
 
@@ -94,6 +103,50 @@ fn sealed_frames_cannot_change_places_or_files() {
     let head = one.len() - 3 * (5 + 16) - 17 - end_length(&one);
     let mixed = [&one[..head], &other[head..]].concat();
     assert!(read(&mixed, Some(&key)).is_err());
+}
+
+#[test]
+fn only_a_backup_with_history_has_the_new_format_and_its_history_cannot_be_cut_off() {
+    let plain = String::from_utf8_lossy(&written(None)).into_owned();
+    assert!(plain.starts_with("flotilla-backup 1\n") && !plain.contains("history"), "{plain}");
+    for key in [None, Some(&BackupKey::new([7; 32]))] {
+        let mut writer = Writer::new(Vec::new(), Manifest { with_history: true, ..manifest() }, key).unwrap();
+        writer.chunk(b"state").unwrap();
+        writer.history_chunk(b"events").unwrap();
+        let (mut bytes, ..) = writer.finish().unwrap();
+        let parts = |bytes: &[u8]| {
+            let mut reader = Reader::new(bytes, key)?;
+            anyhow::Ok([reader.chunk()?, reader.chunk()?, reader.chunk()?, reader.chunk()?])
+        };
+        assert_eq!(parts(&bytes).unwrap(), [Some(b"state".to_vec()), None, Some(b"events".to_vec()), None]);
+        assert_eq!(bytes.windows(6).any(|window| window == b"events"), key.is_none());
+        assert!((0..bytes.len()).all(|length| parts(&bytes[..length]).is_err()));
+        bytes["flotilla-backup ".len()] = b'1';
+        assert!(parts(&bytes).is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_history_must_lead_to_the_saved_state_and_its_gaps_are_named() {
+    let cluster = LocalCluster::start();
+    cluster.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.unwrap();
+    for records in 0..5 {
+        cluster.apply(Command::Note(Note::DumpLoaded { records })).reply.unwrap();
+    }
+    let state = cluster.state();
+    let last = state.last_event_number();
+    let mut events = History { cluster, archive: None }.collect(&state, Search::of(1..=last)).await.events;
+    let check = |events: &[ChainedEvent]| {
+        let mut reader = HistoryReader::new(&state);
+        assert_eq!(reader.chunk(&encode(events).concat())?, events);
+        reader.finish()
+    };
+    assert_eq!(check(&events).unwrap(), Coverage { events: last, missing: vec![] });
+    let with_gaps = [&events[1..2], &events[4..]].concat();
+    assert_eq!(check(&with_gaps).unwrap(), Coverage { events: last - 3, missing: vec![1..=1, 3..=4] });
+    assert!(check(&events[..4]).unwrap_err().to_string().contains("ends at event 4"));
+    Arc::make_mut(&mut events.last_mut().unwrap().event).actor = "another".into();
+    assert!(check(&events).unwrap_err().to_string().contains("does not belong"));
 }
 
 /// Returns the length of the last frame, including its header.

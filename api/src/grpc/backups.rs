@@ -12,8 +12,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller, request_id};
-use crate::error::ApiError;
-use crate::service::backups::manifest;
+use crate::error::{ApiError, Code};
 
 /// The number of backup messages buffered for a slow client. Each has at most 1 MiB.
 const BUFFERED_PARTS: usize = 4;
@@ -26,19 +25,16 @@ impl Backups for GrpcAdapter {
         &self,
         request: Request<v1::SaveBackupRequest>,
     ) -> Result<Response<Self::SaveBackupStream>, Status> {
-        let state = self.service.backup(&caller(&request)?).await?;
+        let backup = self.service.backup(&caller(&request)?, request.get_ref().with_history).await?;
         let (parts, stream) = mpsc::channel(BUFFERED_PARTS);
-        let index = state.applied_index();
+        let index = backup.state.applied_index();
         // Encoding is CPU-bound. It stops when the reader disconnects.
         tokio::task::spawn_blocking(move || {
-            let send = |part| parts.blocking_send(Ok(v1::SaveBackupResponse { part: Some(part) }));
-            let (mut chunks, mut bytes) = (0, 0);
-            send(Part::Manifest(manifest(&state)))?;
-            for chunk in state.to_snapshot() {
-                (chunks, bytes) = (chunks + 1, bytes + chunk.len() as u64);
-                send(Part::Chunk(chunk))?;
+            let send = |part| anyhow::Ok(parts.blocking_send(Ok(v1::SaveBackupResponse { part: Some(part) }))?);
+            if let Err(error) = send(Part::Manifest(backup.manifest())).and_then(|()| backup.send(send)) {
+                let error = ApiError::new(Code::Internal, format!("the history cannot be saved: {error:#}"));
+                let _ = parts.blocking_send(Err(error.into()));
             }
-            send(Part::End(v1::BackupEnd { chunks, bytes }))
         });
         Ok(answer(index, ReceiverStream::new(stream)))
     }

@@ -1,38 +1,95 @@
-//! A consistent snapshot of the replicated state, for backups.
+//! A consistent snapshot of the replicated state and its history, for backups.
 
 use std::sync::Arc;
 
+use flotilla_archive::{ChainedEvent, History, Search};
 use flotilla_model::State;
 use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::save_backup_response::Part;
+use tokio::sync::mpsc;
 
 use super::{Caller, Service, wall_ms};
 use crate::access::Verb;
+use crate::backup::history::{self, HistoryReader};
 use crate::error::ApiError;
+
+/// A backup that is ready to be sent.
+pub struct Backup {
+    pub state: Arc<State>,
+    /// The pages of the history, if it was requested.
+    pages: Option<mpsc::Receiver<Vec<ChainedEvent>>>,
+}
 
 impl Service {
     /// Returns a snapshot of the replicated state to back up. It includes every change acknowledged before this call.
-    pub async fn backup(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
+    pub async fn backup(&self, caller: &Caller, with_history: bool) -> Result<Backup, ApiError> {
         caller.authorize(Verb::SaveBackup)?;
         let state = self.state(false).await?;
         tracing::info!(
             sender = "backup",
             caller = caller.name,
             log_index = state.applied_index(),
+            with_history,
             "a backup was begun"
         );
-        Ok(state)
+        Ok(Backup { pages: with_history.then(|| read_pages(self.history.clone(), Arc::clone(&state))), state })
     }
 }
 
-/// Describes a backup of `state` that is taken now.
-pub(crate) fn manifest(state: &State) -> v1::BackupManifest {
-    v1::BackupManifest {
-        cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
-        log_index: state.applied_index(),
-        state_hash: state.hash().to_vec(),
-        saved_at: wall_ms(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        users: state.user_count() as u64,
-        secrets: state.secrets().map(|secret| secret.name.clone()).collect(),
+impl Backup {
+    /// Describes the backup as taken now.
+    pub(crate) fn manifest(&self) -> v1::BackupManifest {
+        let state = &self.state;
+        v1::BackupManifest {
+            cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
+            log_index: state.applied_index(),
+            state_hash: state.hash().to_vec(),
+            saved_at: wall_ms(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            users: state.user_count() as u64,
+            secrets: state.secrets().map(|secret| secret.name.clone()).collect(),
+            with_history: self.pages.is_some(),
+        }
     }
+
+    /// Passes each part after the manifest to `send`. It blocks. The history is checked as a restore checks it, so that
+    /// a backup that could not be restored fails now.
+    pub(crate) fn send(self, mut send: impl FnMut(Part) -> anyhow::Result<()>) -> anyhow::Result<()> {
+        let mut end = v1::BackupEnd::default();
+        let mut counted = |chunk: Vec<u8>| {
+            (end.chunks, end.bytes) = (end.chunks + 1, end.bytes + chunk.len() as u64);
+            chunk
+        };
+        for chunk in self.state.to_snapshot() {
+            send(Part::Chunk(counted(chunk)))?;
+        }
+        let Some(mut pages) = self.pages else { return send(Part::End(end)) };
+        let mut reader = HistoryReader::new(&self.state);
+        for chunk in std::iter::from_fn(|| pages.blocking_recv()).flat_map(|events| history::encode(&events)) {
+            reader.chunk(&chunk)?;
+            send(Part::History(counted(chunk)))?;
+        }
+        let coverage = reader.finish()?;
+        for (first, last) in coverage.missing.into_iter().map(|gap| gap.into_inner()) {
+            tracing::warn!(sender = "backup", first, last, "the backup lacks events that no reachable node has");
+            end.missing.push(v1::BackupGap { first, last });
+        }
+        send(Part::End(v1::BackupEnd { events: coverage.events, ..end }))
+    }
+}
+
+/// Reads the history up to the state's last event, one page ahead of the receiver, until that is dropped.
+fn read_pages(history: History, state: Arc<State>) -> mpsc::Receiver<Vec<ChainedEvent>> {
+    let (sender, pages) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let mut rest = 1..=state.last_event_number();
+        while !rest.is_empty()
+            && let Ok(slot) = sender.reserve().await
+        {
+            let page = history.search(&state, Search::of(rest)).await;
+            slot.send(page.events);
+            rest = page.rest;
+        }
+    });
+    pages
 }

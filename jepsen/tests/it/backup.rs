@@ -10,7 +10,7 @@ use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::lab::{Lab, binary};
 use flotilla_jepsen::rest::Rest;
 use rustix::process::Signal;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::watch;
 
 const SOON: Duration = Duration::from_secs(20);
@@ -26,6 +26,11 @@ async fn flotilla(lab: &Lab, arguments: &[&str]) -> (bool, String) {
         .unwrap();
     let text = [output.stdout, output.stderr].concat();
     (output.status.success(), String::from_utf8_lossy(&text).into_owned())
+}
+
+/// Parses the JSON that stands before a command's notes.
+fn first_json(text: &str) -> Value {
+    serde_json::Deserializer::from_str(text).into_iter().next().and_then(Result::ok).expect(text)
 }
 
 fn key(file: &Path, digits: &str) -> String {
@@ -57,12 +62,14 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     let file = lab.folder().join("state.backup");
     let file = file.to_str().unwrap();
     let right = key(&lab.folder().join("backup.key"), "a5");
-    let (ok, text) = flotilla(&lab, &["backup", "save", file, "--key-file", &right]).await;
+    let (ok, text) = flotilla(&lab, &["backup", "save", file, "--key-file", &right, "--with-history"]).await;
     assert!(ok, "{text}");
     let (ok, text) = flotilla(&lab, &["backup", "save", file]).await;
     assert!(!ok && text.contains("state.backup"), "an existing file is not overwritten: {text}");
     let (ok, text) = flotilla(&lab, &["-o", "json", "backup", "inspect", file, "--key-file", &right]).await;
     assert!(ok && text.contains("\"checked\": true") && text.contains("\"users\": 2"), "{text}");
+    let saved = first_json(&text)["history"].clone();
+    assert_eq!(saved["gaps"], json!([]), "{text}");
     let (ok, text) = flotilla(&lab, &["-o", "json", "backup", "inspect", file]).await;
     assert!(ok && text.contains("\"checked\": false") && text.contains("--key-file"), "{text}");
     let wrong = key(&lab.folder().join("wrong.key"), "5a");
@@ -89,8 +96,20 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     let with_an_older_key = restore.map(|word| if word == old_key { wrong.as_str() } else { word });
     let (ok, text) = flotilla(&lab, &with_an_older_key).await;
     assert!(!ok && text.contains("`cluster remove` makes a new cluster key"), "a copy from before a removal: {text}");
+    let history = new.join("data/history");
+    std::fs::create_dir_all(&history).unwrap();
+    let (ok, text) = flotilla(&lab, &restore).await;
+    assert!(!ok && text.contains("not empty"), "an earlier history is refused: {text}");
+    std::fs::remove_dir(&history).unwrap();
+    let whole = std::fs::read(file).unwrap();
+    std::fs::write(file, &whole[..whole.len() - 1]).unwrap();
+    let (ok, text) = flotilla(&lab, &restore).await;
+    assert!(!ok && text.contains("cut off") && !history.exists(), "a damaged history leaves nothing: {text}");
+    std::fs::write(file, whole).unwrap();
     let (ok, text) = flotilla(&lab, &restore).await;
     assert!(ok && text.contains("restored 2 users"), "{text}");
+    let (ok, text) = flotilla(&lab, &["-o", "json", "events", "verify", history.to_str().unwrap()]).await;
+    assert!(ok && first_json(&text)["events"] == saved["events"], "{text}");
     let (ok, text) = flotilla(&lab, &restore).await;
     assert!(!ok && text.contains("data"), "a second restore into the same folder is refused: {text}");
 
@@ -110,6 +129,9 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     });
     ready.await.unwrap_or_else(|error| panic!("{error:#}\n{}", tail()));
     assert_eq!(host_key(lab.sftp_port(1)), keys_before, "broken promise P7: clients notice nothing");
+
+    let (_, text) = flotilla(&lab, &["-o", "json", "events", "--kind", "cluster_restored"]).await;
+    assert_eq!(first_json(&text)[0]["number"], saved["events"].as_u64().unwrap() + 1, "the old history ends here");
 
     // The saved admin token works, no session is open, and the requested scan makes the usage exact.
     let rest = lab.rest(1).unwrap();

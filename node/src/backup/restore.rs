@@ -1,16 +1,17 @@
 //! `flotilla backup restore`: creates a one-node cluster from a backup.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
-use flotilla_api::backup::file;
+use flotilla_api::backup::file::{self, FileReader};
+use flotilla_archive::Store;
 use flotilla_model::command::PutNode;
 use flotilla_model::{NodeId, State, WallTime};
 use flotilla_raft::pki;
 
-use super::{load_key, read_state};
+use super::{gap_notes, load_key, read_history, read_state};
 use crate::bootstrap::{CA_KEY, HOST_KEYS};
 use crate::config::ConfigArgs;
 use crate::confirm::confirm;
@@ -75,9 +76,12 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         cluster_keys,
         bootstrap: None,
     };
-    owner::run(data, || {
+    let history = owner::run(data, || {
+        // This refuses a folder that is not empty, so no earlier history can mix with the saved one.
         flotilla_raft::restore_folder(&raft, &restored).context("making the data folder")?;
-        Identity::write(data, &new)
+        let history = restore_history(&mut reader, &state, data).inspect_err(|_| empty_again(data));
+        let history = history.with_context(|| format!("restoring the history of {}", arguments.file.display()))?;
+        Identity::write(data, &new).map(|()| history)
     })?;
     let first = format!(
         "restored {} users as of log index {} into cluster {cluster_id}; start it with: {}",
@@ -89,7 +93,24 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         "limited accounts accept no uploads until their automatic scan has finished; a storage that carries the old \
          cluster's marker (.flotilla/marker) is refused until you remove that file"
             .to_owned();
-    Ok([vec![first], notes, vec![storages]].concat())
+    Ok([vec![first], history, notes, vec![storages]].concat())
+}
+
+/// Writes the backup's history, if it has one, into the archive in `data`. Returns notes for the operator.
+fn restore_history(reader: &mut FileReader, state: &State, data: &Path) -> Result<Vec<String>> {
+    let store = Store::open(&data.join(flotilla_archive::FOLDER));
+    let Some(coverage) = read_history(reader, state, |events| Ok(store.append(events)?))? else {
+        return Ok(Vec::new());
+    };
+    let restored = format!("restored {} events, up to event {}", coverage.events, state.last_event_number());
+    Ok([restored].into_iter().chain(gap_notes(&coverage)).collect())
+}
+
+/// Removes what a failed restore has written into a data folder that was empty, so that it can be tried again.
+fn empty_again(data: &Path) {
+    for entry in std::fs::read_dir(data).into_iter().flatten().flatten() {
+        let _ = std::fs::remove_file(entry.path()).or_else(|_| std::fs::remove_dir_all(entry.path()));
+    }
 }
 
 /// The cluster's secrets by name, each encrypted with the cluster key.

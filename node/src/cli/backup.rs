@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use flotilla_api::backup::file::{self, Manifest};
+use flotilla_api::backup::history::Coverage;
 use flotilla_api::backup::seal::BackupKey;
 use flotilla_model::State;
 use flotilla_proto::admin::v1;
@@ -16,7 +17,7 @@ use super::failure::CliError;
 use super::output::Output;
 use super::progress::ProgressBar;
 use crate::backup::restore::{self, RestoreArgs};
-use crate::backup::{load_key, read_state};
+use crate::backup::{gap_notes, load_key, read_history, read_state};
 
 /// The timeout for each message of the backup stream.
 const PART_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(60);
@@ -32,6 +33,9 @@ pub enum BackupCommand {
         /// `openssl rand -hex 32`.
         #[arg(long)]
         key_file: Option<PathBuf>,
+        /// Includes the whole history. By default only the recent events and the changes by admins are saved.
+        #[arg(long)]
+        with_history: bool,
     },
     /// Verifies a backup and summarizes its contents. Needs no cluster.
     Inspect {
@@ -46,7 +50,9 @@ pub enum BackupCommand {
 
 pub(super) async fn run(command: BackupCommand, globals: &Globals) -> Result<Output, CliError> {
     match command {
-        BackupCommand::Save { file, key_file } => save(&Client::connect(globals).await?, &file, key_file).await,
+        BackupCommand::Save { file, key_file, with_history } => {
+            save(&Client::connect(globals).await?, &file, key_file, with_history).await
+        }
         BackupCommand::Inspect { file, key_file } => inspect(&file, key_file.as_deref()).map_err(failed),
         BackupCommand::Restore(arguments) => {
             let notes = restore::run(&arguments).map_err(failed)?;
@@ -60,16 +66,17 @@ fn failed(error: anyhow::Error) -> CliError {
 }
 
 /// Saves a backup to `file`. Removes the file on failure.
-async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>) -> Result<Output, CliError> {
+async fn save(client: &Client, file: &Path, key_file: Option<PathBuf>, with_history: bool) -> Result<Output, CliError> {
     let key = key_file.as_deref().map(load_key).transpose().map_err(failed)?;
     let out = file::create(file).map_err(failed)?;
-    match receive(client, out, key.as_ref()).await {
-        Ok((manifest, bytes)) => {
+    match receive(client, out, key.as_ref(), with_history).await {
+        Ok((manifest, end)) => {
             let about = json!({
-                "file": file.display().to_string(), "bytes": bytes, "cluster_id": manifest.cluster_id,
+                "file": file.display().to_string(), "bytes": end.bytes, "cluster_id": manifest.cluster_id,
                 "log_index": manifest.log_index, "users": manifest.users, "encrypted": key.is_some(),
             });
-            Ok(Output::one(about).with_note(
+            let missing = end.missing.iter().map(|gap| gap.first..=gap.last).collect();
+            Ok(summary(about, with_history.then_some(Coverage { events: end.events, missing })).with_note(
                 "the cluster key is not in the backup: keep a copy of a node's identity/cluster.key elsewhere, \
                      and copy it again after each `cluster remove`",
             ))
@@ -85,23 +92,26 @@ async fn receive(
     client: &Client,
     out: std::io::BufWriter<std::fs::File>,
     key: Option<&BackupKey>,
-) -> Result<(v1::BackupManifest, u64), CliError> {
-    let mut parts = client.backups().save_backup(v1::SaveBackupRequest {}).await?.into_inner();
+    with_history: bool,
+) -> Result<(v1::BackupManifest, v1::BackupEnd), CliError> {
+    let mut parts = client.backups().save_backup(v1::SaveBackupRequest { with_history }).await?.into_inner();
     let Some(Part::Manifest(manifest)) = next(&mut parts).await? else {
         return Err(truncated_error());
     };
+    if with_history && !manifest.with_history {
+        return Err(CliError::other("--with-history: this node is too old to save the history: ask an upgraded one"));
+    }
     let mut writer = file::Writer::new(out, Manifest::from(&manifest), key).map_err(failed)?;
     let (mut bar, mut received) = (ProgressBar::new("backup"), 0);
     let end = loop {
-        match next(&mut parts).await? {
-            Some(Part::Chunk(chunk)) => {
-                received += chunk.len() as u64;
-                bar.bytes("receiving", received, 0);
-                writer.chunk(&chunk).map_err(failed)?;
-            }
+        let written = match next(&mut parts).await? {
+            Some(Part::Chunk(chunk)) => writer.chunk(&chunk).map(|()| chunk.len()),
+            Some(Part::History(chunk)) => writer.history_chunk(&chunk).map(|()| chunk.len()),
             Some(Part::End(end)) => break end,
             _ => return Err(truncated_error()),
-        }
+        };
+        received += written.map_err(failed)? as u64;
+        bar.bytes("receiving", received, 0);
     };
     let (out, chunks, bytes) = writer.finish().map_err(failed)?;
     if (chunks, bytes) != (end.chunks, end.bytes) {
@@ -109,7 +119,7 @@ async fn receive(
     }
     let synced = out.into_inner().map_err(std::io::IntoInnerError::into_error).and_then(|file| file.sync_all());
     synced.map_err(|error| CliError::other(format!("writing the backup: {error}")))?;
-    Ok((manifest, bytes))
+    Ok((manifest, end))
 }
 
 async fn next(parts: &mut tonic::Streaming<v1::SaveBackupResponse>) -> Result<Option<Part>, CliError> {
@@ -134,10 +144,20 @@ fn inspect(file: &Path, key_file: Option<&Path>) -> anyhow::Result<Output> {
         return Ok(Output::one(about)
             .with_note("only the manifest could be read: give the key with --key-file to check the rest"));
     }
-    let state = read_state(&mut reader).map_err(|error| error.context(file.display().to_string()))?;
+    let in_file = |error: anyhow::Error| error.context(file.display().to_string());
+    let state = read_state(&mut reader).map_err(in_file)?;
+    let history = read_history(&mut reader, &state, |_| Ok(())).map_err(in_file)?;
     fields.insert("checked".into(), json!(true));
     fields.extend(content(&state));
-    Ok(Output::one(about))
+    Ok(summary(about, history))
+}
+
+/// Returns the facts about a backup, with those about its history if it has one.
+fn summary(mut about: Value, history: Option<Coverage>) -> Output {
+    let Some(history) = history else { return Output::one(about) };
+    let gaps = Vec::from_iter(history.missing.iter().map(|gap| json!({"first": gap.start(), "last": gap.end()})));
+    about["history"] = json!({"events": history.events, "gaps": gaps});
+    Output { notes: gap_notes(&history).collect(), ..Output::one(about) }
 }
 
 /// Counts the records and the used bytes in the saved state.
