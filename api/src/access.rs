@@ -40,6 +40,11 @@ pub enum Verb {
     PauseMove,
     ResumeMove,
     CancelMove,
+    ListActions,
+    ResendActions,
+    DismissActions,
+    ListUploads,
+    RemoveUpload,
     GetStatus,
     CreateToken,
     ListTokens,
@@ -49,7 +54,7 @@ pub enum Verb {
     Login,
     /// Revokes a login token.
     Logout,
-    /// Reads the cluster's event history, as a page or a stream.
+    /// Reads the cluster's event history, as a page, a stream, a report or an export.
     ReadEvents,
     /// Exports all records with their password hashes.
     Dump,
@@ -78,6 +83,10 @@ impl Verb {
             Verb::UpdateUser => Some("edit_users"),
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => Some("edit_users"),
             Verb::GetMove | Verb::ListMoves => Some("view_users"),
+            Verb::ListActions => Some("view_events"),
+            Verb::ResendActions | Verb::DismissActions => Some("*"),
+            Verb::ListUploads => Some("view_users"),
+            Verb::RemoveUpload => Some("edit_users"),
             Verb::DeleteUser => Some("del_users"),
             Verb::ListSessions | Verb::ListRefusedLogins => Some("view_conns"),
             Verb::KillSession => Some("close_conns"),
@@ -105,10 +114,12 @@ impl Verb {
     /// the users of one role.
     pub fn concerns_all_users(self) -> bool {
         match self {
-            Verb::ReadEvents | Verb::ListHeldAddresses | Verb::ReleaseAddress => true,
+            Verb::ListHeldAddresses | Verb::ReleaseAddress => true,
             // A move can target any home, and uses the nodes' time and keys.
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
             Verb::GetMove | Verb::ListMoves => true,
+            // One hook serves all roles.
+            Verb::ListActions | Verb::ResendActions | Verb::DismissActions => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => {
                 !matches!(act, RecordAction::Get | RecordAction::List)
             }
@@ -176,6 +187,11 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Moves/PauseMove", Verb::PauseMove),
     ("/flotilla.admin.v1.Moves/ResumeMove", Verb::ResumeMove),
     ("/flotilla.admin.v1.Moves/CancelMove", Verb::CancelMove),
+    ("/flotilla.admin.v1.Actions/ListActions", Verb::ListActions),
+    ("/flotilla.admin.v1.Actions/ResendActions", Verb::ResendActions),
+    ("/flotilla.admin.v1.Actions/DismissActions", Verb::DismissActions),
+    ("/flotilla.admin.v1.Uploads/ListUploads", Verb::ListUploads),
+    ("/flotilla.admin.v1.Uploads/RemoveUpload", Verb::RemoveUpload),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/RestoreMarker", Verb::RestoreMarker),
@@ -183,6 +199,10 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Sessions/WatchSessions", Verb::ListSessions),
     ("/flotilla.admin.v1.Events/ListEvents", Verb::ReadEvents),
     ("/flotilla.admin.v1.Events/WatchEvents", Verb::ReadEvents),
+    ("/flotilla.admin.v1.Events/GetFileLife", Verb::ReadEvents),
+    ("/flotilla.admin.v1.Events/ListTotals", Verb::ReadEvents),
+    ("/flotilla.admin.v1.Events/GetPastUser", Verb::ReadEvents),
+    ("/flotilla.admin.v1.Events/ExportEvents", Verb::ReadEvents),
     ("/flotilla.admin.v1.Admins/CreateAdmin", Verb::Record(RecordAction::Create, RecordKind::Admin)),
     ("/flotilla.admin.v1.Admins/GetAdmin", Verb::Record(RecordAction::Get, RecordKind::Admin)),
     ("/flotilla.admin.v1.Admins/ListAdmins", Verb::Record(RecordAction::List, RecordKind::Admin)),

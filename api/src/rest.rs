@@ -1,5 +1,6 @@
 //! The REST API under `/api/v2`. It uses SFTPGo's paths and field names, so that SFTPGo's clients work.
 
+mod actions;
 mod backups;
 mod cluster;
 mod connections;
@@ -19,6 +20,7 @@ mod reply;
 mod shape;
 mod storages;
 mod tokens;
+mod uploads;
 mod users;
 
 use std::sync::{Arc, LazyLock};
@@ -58,6 +60,10 @@ fn route_table() -> Routes {
         .route(Put, "/apikeys/{id}", key(RecordAction::Update), "Replaces an API key's settings", tokens::replace)
         .route(Delete, "/apikeys/{id}", key(RecordAction::Delete), "Deletes an API key", tokens::delete)
         .route(Get, "/events", ReadEvents, "The history, a page or a stream", events::events)
+        .route(Get, "/events/export", ReadEvents, "The history as JSON Lines or CSV", events::export)
+        .route(Get, "/events/file", ReadEvents, "The life of one file", events::file)
+        .route(Get, "/events/totals", ReadEvents, "Logins and transfers by day and user", events::totals)
+        .route(Get, "/events/users/{username}", ReadEvents, "A user as it was at some time", events::user)
         .route(Get, "/dumpdata", Dump, "All records with their passwords' hashes", dump::dump)
         .route(Post, "/loaddata", Load, "Validates a whole dump and then loads it", dump::load)
         .route(Get, "/users", ListUsers, "Users", users::list)
@@ -89,6 +95,11 @@ fn route_table() -> Routes {
         .route(Post, "/moves/{username}/pause", PauseMove, "Stops a move until it is resumed", moves::pause)
         .route(Post, "/moves/{username}/resume", ResumeMove, "Resumes a move", moves::resume)
         .route(Post, "/moves/{username}/cancel", CancelMove, "Ends a move and removes its copies", moves::cancel)
+        .route(Get, "/actions", ListActions, "Hook calls that are owed or given up", actions::list)
+        .route(Post, "/actions/resend", ResendActions, "Queues given-up hook calls again", actions::resend)
+        .route(Post, "/actions/dismiss", DismissActions, "Forgets given-up hook calls", actions::dismiss)
+        .route(Get, "/uploads", ListUploads, "Uploads that are kept for a resume", uploads::list)
+        .route(Delete, "/uploads/{username}/{id}", RemoveUpload, "Discards an interrupted upload", uploads::remove)
         .route(Get, "/quotas/users/scans", ListScans, "Waiting and running scans", quotas::scans)
         .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Requests a scan of a user's quota", quotas::scan)
         .route(Get, "/quotas/users/{username}/usage", GetQuota, "A user's limits, usage and scans", quotas::get)

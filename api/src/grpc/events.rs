@@ -1,16 +1,26 @@
-//! The gRPC service `Events`, which lists and streams the cluster's event history.
+//! The gRPC service `Events`, which searches, streams and exports the cluster's event history.
 
-use std::pin::Pin;
 use std::sync::Arc;
 
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::events_server::Events;
-use futures::{Stream, StreamExt};
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use prost::Message;
 use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, page_size};
-use crate::service::events::{EventCursor, EventFilter, EventView};
+use crate::service::events::{
+    ChangeView, DayTotal, EventCursor, EventSearch, EventView, ExportFormat, MissingEvents, PageOptions, Position,
+    page_too_large,
+};
+
+/// The size of the largest message that gRPC clients accept by default.
+const MAX_CLIENT_BYTES: usize = 4 << 20;
+/// The length of a truncated value in versions before feature level `FULL_HISTORY`.
+const SHORT_VALUE_BYTES: usize = 515;
+const TOTALS_PER_MESSAGE: usize = 1_000;
 
 #[tonic::async_trait]
 impl Events for GrpcAdapter {
@@ -18,50 +28,111 @@ impl Events for GrpcAdapter {
         &self,
         request: Request<v1::ListEventsRequest>,
     ) -> Result<Response<v1::ListEventsResponse>, Status> {
-        let caller = caller(&request)?;
-        let v1::ListEventsRequest { since, resume_token, page_size: size, search: asked } = request.into_inner();
-        let otherwise = match since {
-            0 => EventCursor::Beginning,
-            number => EventCursor::Number(number),
-        };
-        let since = EventCursor::of(&resume_token, Some(since), otherwise)?;
-        let page = self.service.events(&caller, since, &search(asked), page_size(size)?).await?;
+        let (caller, asked) = (caller(&request)?, request.into_inner());
+        let from = EventCursor::of(&asked.resume_token, Some(asked.since), asked.after_index, Position::Beginning)?;
+        let v1::ListEventsRequest { newest_first, before, allow_short_page, allow_missing, with_proof, .. } = asked;
+        let limit = page_size(asked.page_size)?;
+        let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof };
+        let (log_index, page) = self.service.events(&caller, from, asked.search.unwrap_or_default(), options).await?;
         let message = v1::ListEventsResponse {
             events: page.events.into_iter().map(event).collect(),
             resume_token: page.resume_token,
             compacted_through: page.compacted_through,
             last: page.last,
-            log_index: page.log_index,
+            log_index,
+            missing: missing(page.missing),
+            more: page.more,
+            next_before: page.next_before,
         };
-        Ok(answer(message.log_index, message))
+        if is_too_large(&message) {
+            return Err(page_too_large().into());
+        }
+        Ok(answer(log_index, message))
     }
 
-    type WatchEventsStream = Pin<Box<dyn Stream<Item = Result<v1::Event, Status>> + Send>>;
+    type WatchEventsStream = BoxStream<'static, Result<v1::Event, Status>>;
 
     async fn watch_events(
         &self,
         request: Request<v1::WatchEventsRequest>,
     ) -> Result<Response<Self::WatchEventsStream>, Status> {
         let caller = caller(&request)?;
-        let v1::WatchEventsRequest { since, resume_token, search: asked } = request.into_inner();
-        let since = EventCursor::of(&resume_token, since, since.map_or(EventCursor::Now, EventCursor::Number))?;
-        let events = Arc::clone(&self.service).watch_events(caller, since, search(asked)).await?;
-        let events = events.map(|item| item.map(event).map_err(Status::from));
-        Ok(Response::new(Box::pin(events.take_until(self.shutdown.clone().cancelled_owned()))))
+        let v1::WatchEventsRequest { since, resume_token, search, after_index } = request.into_inner();
+        let from = EventCursor::of(&resume_token, since, after_index, Position::Now)?;
+        let events = Arc::clone(&self.service).watch_events(caller, from, search.unwrap_or_default()).await?;
+        Ok(Response::new(events.map_ok(event).err_into().take_until(self.shutdown.clone().cancelled_owned()).boxed()))
+    }
+
+    async fn get_file_life(
+        &self,
+        request: Request<v1::GetFileLifeRequest>,
+    ) -> Result<Response<v1::GetFileLifeResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::GetFileLifeRequest { username, path, until_time } = request.into_inner();
+        let search = EventSearch { username, path, until_time, ..Default::default() };
+        let (index, life) = self.service.file_life(&caller, search).await?;
+        let events = life.events.into_iter().map(event).collect();
+        Ok(answer(index, v1::GetFileLifeResponse { events, missing: missing(life.missing), truncated: life.truncated }))
+    }
+
+    type ListTotalsStream = BoxStream<'static, Result<v1::ListTotalsResponse, Status>>;
+
+    async fn list_totals(
+        &self,
+        request: Request<v1::ListTotalsRequest>,
+    ) -> Result<Response<Self::ListTotalsStream>, Status> {
+        let caller = caller(&request)?;
+        let v1::ListTotalsRequest { username, from_time, until_time } = request.into_inner();
+        let search = EventSearch { username, from_time, until_time, ..Default::default() };
+        let (index, found) = self.service.totals(&caller, search).await?;
+        let mut totals = found.totals.into_iter().map(total);
+        let first = totals.by_ref().take(TOTALS_PER_MESSAGE).collect();
+        let first = v1::ListTotalsResponse { totals: first, missing: missing(found.missing) };
+        let rest = stream::iter(totals).chunks(TOTALS_PER_MESSAGE);
+        let rest = rest.map(|totals| v1::ListTotalsResponse { totals, missing: Vec::new() });
+        Ok(answer(index, stream::iter([first]).chain(rest).map(Ok).boxed()))
+    }
+
+    async fn get_past_user(
+        &self,
+        request: Request<v1::GetPastUserRequest>,
+    ) -> Result<Response<v1::GetPastUserResponse>, Status> {
+        let (caller, asked) = (caller(&request)?, request.into_inner());
+        let (index, fields) = self.service.past_user(&caller, &asked.username, asked.time).await?;
+        Ok(answer(index, v1::GetPastUserResponse { fields: fields.into_iter().collect() }))
+    }
+
+    type ExportEventsStream = BoxStream<'static, Result<v1::ExportEventsResponse, Status>>;
+
+    async fn export_events(
+        &self,
+        request: Request<v1::ExportEventsRequest>,
+    ) -> Result<Response<Self::ExportEventsStream>, Status> {
+        let (caller, asked) = (caller(&request)?, request.into_inner());
+        let from = EventCursor::of(&asked.resume_token, Some(asked.since), None, Position::Beginning)?;
+        let (search, format) = (asked.search.unwrap_or_default(), ExportFormat::parse(&asked.format)?);
+        let (index, chunks) =
+            Arc::clone(&self.service).export_events(caller, from, search, format, self.shutdown.clone()).await?;
+        let messages = chunks.map_ok(|chunk| v1::ExportEventsResponse {
+            data: chunk.data,
+            missing: missing(chunk.missing),
+            events: chunk.events,
+        });
+        Ok(answer(index, messages.err_into().boxed()))
     }
 }
 
-fn search(asked: Option<v1::EventSearch>) -> EventFilter {
-    let v1::EventSearch { username, path, from_time, until_time } = asked.unwrap_or_default();
-    EventFilter { username, path, from_time, until_time, ..Default::default() }
+/// Returns whether a page must be refused for its size. A client's own error could pass for `EVENTS_COMPACTED`.
+///
+/// A page that released versions sent too, without long values or proofs, is left to the client's limit.
+fn is_too_large(page: &v1::ListEventsResponse) -> bool {
+    let is_long = |change: &v1::FieldChange| change.before.len().max(change.after.len()) > SHORT_VALUE_BYTES;
+    page.events.iter().any(|event| !event.proof.is_empty() || event.changes.iter().any(is_long))
+        && page.encoded_len() > MAX_CLIENT_BYTES
 }
 
 fn event(event: EventView) -> v1::Event {
-    let change = |change: flotilla_model::FieldChange| v1::FieldChange {
-        field: change.field,
-        before: change.before,
-        after: change.after,
-    };
+    let change = |ChangeView { field, before, after }| v1::FieldChange { field, before, after };
     v1::Event {
         number: event.number,
         log_index: event.log_index,
@@ -75,5 +146,17 @@ fn event(event: EventView) -> v1::Event {
         details: event.details.into_iter().map(|(name, text)| (name.to_owned(), text)).collect(),
         hash: event.hash.to_vec(),
         resume_token: event.resume_token,
+        proof: event.proof,
     }
+}
+
+fn missing(gaps: Vec<MissingEvents>) -> Vec<v1::MissingEvents> {
+    let shown =
+        |MissingEvents { first, last, from_time, until_time }| v1::MissingEvents { first, last, from_time, until_time };
+    gaps.into_iter().map(shown).collect()
+}
+
+fn total(total: DayTotal) -> v1::DayTotal {
+    let DayTotal { day, username, logins, uploads, bytes_uploaded, downloads, bytes_downloaded, failures } = total;
+    v1::DayTotal { day, username, logins, uploads, bytes_uploaded, downloads, bytes_downloaded, failures }
 }

@@ -1,5 +1,7 @@
 //! Parses and formats timestamps, which are dates or milliseconds since 1970.
 
+use std::ops::Range;
+
 use flotilla_proto::Timestamp;
 
 /// The smallest number accepted as milliseconds. A smaller one is probably seconds, or a date without hyphens.
@@ -36,6 +38,45 @@ pub fn parse_beginning(text: &str) -> Result<u64, String> {
     parse(text).map(|ms| if is_date { ms - ms % DAY_MS } else { ms })
 }
 
+/// Parses the start of a range in the past: a date as in [`parse_beginning`], `now`, `today`, `yesterday`, or an age
+/// such as `30m`, `2h` or `7d`. Days are in UTC.
+pub fn parse_from(text: &str) -> Result<u64, String> {
+    parse_past(text, crate::service::wall_ms()).map(|span| span.start)
+}
+
+/// Like [`parse_from`], for the exclusive end of a range. A day ends at the following midnight.
+pub fn parse_until(text: &str) -> Result<u64, String> {
+    parse_past(text, crate::service::wall_ms()).map(|span| span.end)
+}
+
+/// Returns the span that a text names: a whole day, or an empty span at one moment.
+fn parse_past(text: &str, now: u64) -> Result<Range<u64>, String> {
+    let today = now - now % DAY_MS;
+    let word = text.trim().to_ascii_lowercase();
+    if let Some(age) = age_ms(text.trim()) {
+        // The result is never 0, which means "no bound".
+        let moment = now.saturating_sub(age).max(1);
+        return Ok(moment..moment);
+    }
+    match (word.as_str(), parse_beginning(text), parse(text)) {
+        ("now", ..) => Ok(now..now),
+        ("today", ..) => Ok(today..today + DAY_MS),
+        ("yesterday", ..) => Ok(today.saturating_sub(DAY_MS)..today),
+        (_, Ok(first), Ok(last)) => Ok(first..last + u64::from(first < last)),
+        _ => Err(format!(
+            "{text:?} is not a date: write 2027-01-31 (the whole day, UTC), \"2027-01-31 18:00\" (UTC), \
+             2027-01-31T18:00:00+01:00, now, today, yesterday, or an age such as 30m, 2h or 7d"
+        )),
+    }
+}
+
+fn age_ms(text: &str) -> Option<u64> {
+    let (count, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit())?);
+    let units = [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", DAY_MS)];
+    let (_, unit_ms) = units.into_iter().find(|(name, _)| *name == unit)?;
+    Some(count.parse::<u64>().ok()?.saturating_mul(unit_ms))
+}
+
 /// Inserts missing seconds: ` 18:00+01:00` becomes ` 18:00:00+01:00`.
 fn with_seconds(time: &str) -> String {
     match (time.get(..6), time.get(6..)) {
@@ -53,7 +94,27 @@ pub fn display(ms: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{display, parse};
+    use super::{DAY_MS, display, parse, parse_past};
+
+    proptest::proptest! {
+        #[test]
+        fn past_times_count_back_from_now_and_are_no_expiry_dates(
+            now in 1_000_000_000_000..4_000_000_000_000_u64,
+            count in 0..10_000_u64,
+            junk in "[0-9]{0,22}[smhdä +-]{0,3}",
+        ) {
+            for (unit, ms) in [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", DAY_MS)] {
+                let (age, then) = (format!("{count}{unit}"), now - count * ms);
+                assert_eq!(parse_past(&age, now), Ok(then..then));
+                assert!(parse(&age).is_err() && parse_past(&format!("+{age}"), now).is_err());
+            }
+            for (word, then) in [("Today", now), (" yesterday", now - DAY_MS)] {
+                assert_eq!(parse_past(word, now), parse_past(&display(then)[..10], now));
+                assert!(parse_past(word, now).unwrap().contains(&then));
+            }
+            assert!(junk.trim() == "0" || parse_past(&junk, now) != Ok(0..0));
+        }
+    }
 
     #[test]
     fn dates_are_read_as_people_write_them() {

@@ -1,6 +1,9 @@
 //! The REST handler for `/events`, which returns the cluster's event history as JSON pages or server-sent events.
 
-use std::collections::BTreeMap;
+mod export;
+mod reports;
+mod search;
+
 use std::convert::Infallible;
 use std::sync::Arc;
 
@@ -14,12 +17,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
+pub(super) use self::export::export;
+pub(super) use self::reports::{file, totals, user};
+use self::search::SearchQuery;
 use super::ErrorResponse;
 use super::document::{Operation, OperationPart};
 use super::extract::QueryParams;
 use super::reply::{JsonResponse, error_body};
 use crate::error::ApiError;
-use crate::service::events::{EventCursor, EventFilter, EventView};
+use crate::service::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
 use crate::service::{Caller, Service};
 
 /// The maximum page size.
@@ -37,65 +43,25 @@ pub(super) struct Query {
     resume_token: Option<String>,
     /// The page size, at most 1000.
     limit: Option<usize>,
-    /// Only events of this user.
-    username: Option<String>,
-    /// Only events for this file, or for files below this folder. Give the path as the SFTP user sees it.
-    path: Option<String>,
-    /// Only events from this time on. Milliseconds since 1970.
-    from_time: Option<u64>,
-    /// Only events before this time.
-    until_time: Option<u64>,
-}
-
-/// A page of the history.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "EventPage")]
-pub(super) struct PageShown {
-    events: Vec<EventShown>,
-    /// The token for the next page.
-    resume_token: String,
-    /// Events up to this number are no longer kept.
-    compacted_through: u64,
-    /// The number of the newest event.
-    last: u64,
-}
-
-/// An event in the history.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Event")]
-struct EventShown {
-    number: u64,
-    log_index: u64,
-    /// Milliseconds since 1970.
-    timestamp: u64,
-    kind: String,
-    /// The admin, token or node that caused the event.
-    actor: String,
-    /// The address that the actor connected from.
-    source: String,
-    object_type: &'static str,
-    object_name: String,
-    changes: Vec<ChangeShown>,
-    details: BTreeMap<&'static str, String>,
-    /// The hash of the history up to this event, in hexadecimal.
-    hash: String,
-    /// The token to resume after this event.
-    resume_token: String,
-}
-
-/// The old and new value of a changed field. Secrets are redacted.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "FieldChange")]
-struct ChangeShown {
-    field: String,
-    before: String,
-    after: String,
+    /// Only events after this log index, which every list gives in `Flotilla-Log-Index`. It takes the place of `since`.
+    after_index: Option<u64>,
+    /// Reverses the order. To get the next page, repeat the request with `before` set to `next_before`.
+    newest_first: bool,
+    /// Only events with a smaller number. It needs `newest_first`.
+    before: u64,
+    /// Lets a page be short or empty although `more` is set. Without this, a page that is too slow or too large fails.
+    allow_short_page: bool,
+    /// Reads past the ranges in `missing`, and includes the administrative changes that are retained from them. Without
+    /// this, a read from a given position fails there (410).
+    allow_missing: bool,
+    /// Adds each event's `proof`.
+    with_proof: bool,
 }
 
 /// The response of `/events`. It is one page of events, or a stream of events if the client accepts
 /// `text/event-stream`.
 pub(super) enum EventsResponse {
-    Page(Box<JsonResponse<PageShown>>),
+    Page(Box<JsonResponse<EventPage>>),
     Stream(Box<Response>),
 }
 
@@ -110,7 +76,7 @@ impl IntoResponse for EventsResponse {
 
 impl OperationPart for EventsResponse {
     fn describe(operation: &mut Operation<'_>) {
-        <JsonResponse<PageShown>>::describe(operation);
+        <JsonResponse<EventPage>>::describe(operation);
         operation.answer::<String>(200, "text/event-stream");
         let about = "Resumes a stream after the event with this id.";
         operation.header("Last-Event-ID", about, serde_json::json!({"type": "string"}));
@@ -122,29 +88,26 @@ pub(super) async fn events(
     Extension(caller): Extension<Caller>,
     Extension(shutdown): Extension<CancellationToken>,
     QueryParams(query): QueryParams<Query>,
+    QueryParams(search): QueryParams<SearchQuery>,
     headers: HeaderMap,
 ) -> Result<EventsResponse, ErrorResponse> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let search = EventFilter {
-        username: query.username.unwrap_or_default(),
-        path: query.path.unwrap_or_default(),
-        from_time: query.from_time.unwrap_or_default(),
-        until_time: query.until_time.unwrap_or_default(),
-        ..Default::default()
-    };
+    let Query { since, after_index, newest_first, before, allow_short_page, allow_missing, with_proof, .. } = query;
+    let (token, search) = (query.resume_token.unwrap_or_default(), search.parse()?);
     if text("accept").is_some_and(|accept| accept.contains("text/event-stream")) {
-        let token = text("last-event-id").map(str::to_owned).or(query.resume_token);
-        return stream(service, caller, shutdown, starting_point(query.since, token, EventCursor::Now)?, search).await;
+        if newest_first || before != 0 || allow_missing || with_proof {
+            return Err(
+                ApiError::invalid("newest_first, before, allow_missing and with_proof are only for pages").into()
+            );
+        }
+        let from = EventCursor::of(text("last-event-id").unwrap_or(&token), since, after_index, Position::Now)?;
+        return stream(service, caller, shutdown, from, search).await;
     }
-    let since = starting_point(query.since, query.resume_token, EventCursor::Beginning)?;
-    let page = service.events(&caller, since, &search, query.limit.unwrap_or(100).min(MAX_PAGE_SIZE)).await?;
-    let body = PageShown {
-        events: page.events.iter().map(event_body).collect(),
-        resume_token: page.resume_token,
-        compacted_through: page.compacted_through,
-        last: page.last,
-    };
-    Ok(EventsResponse::Page(Box::new(JsonResponse::at(page.log_index, body))))
+    let from = EventCursor::of(&token, since, after_index, Position::Beginning)?;
+    let limit = query.limit.unwrap_or(100).min(MAX_PAGE_SIZE);
+    let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof };
+    let (index, page) = service.events(&caller, from, search, options).await?;
+    Ok(EventsResponse::Page(Box::new(JsonResponse::at(index, page))))
 }
 
 async fn stream(
@@ -152,15 +115,14 @@ async fn stream(
     caller: Caller,
     shutdown: CancellationToken,
     since: EventCursor,
-    search: EventFilter,
+    search: EventSearch,
 ) -> Result<EventsResponse, ErrorResponse> {
     let events = service.watch_events(caller, since, search).await?;
     let frames = events.map(|event| {
         let event = match event {
-            Ok(event) => sse::Event::default()
-                .id(event.resume_token.clone())
-                .event(event.kind.clone())
-                .data(text(&event_body(&event))),
+            Ok(event) => {
+                sse::Event::default().id(event.resume_token.clone()).event(event.kind.clone()).data(text(&event))
+            }
             // Report the error, so that the client does not reconnect with the same token.
             Err(error) => sse::Event::default().event("error").data(text(&error_body(&error))),
         };
@@ -172,35 +134,4 @@ async fn stream(
 
 fn text(body: &impl Serialize) -> String {
     serde_json::to_string(body).expect("strings, numbers and maps of strings are JSON")
-}
-
-fn starting_point(since: Option<u64>, token: Option<String>, otherwise: EventCursor) -> Result<EventCursor, ApiError> {
-    let otherwise = match since {
-        Some(0) => EventCursor::Beginning,
-        Some(number) => EventCursor::Number(number),
-        None => otherwise,
-    };
-    EventCursor::of(token.as_deref().unwrap_or_default(), since, otherwise)
-}
-
-fn event_body(event: &EventView) -> EventShown {
-    let change = |change: &flotilla_model::FieldChange| ChangeShown {
-        field: change.field.clone(),
-        before: change.before.clone(),
-        after: change.after.clone(),
-    };
-    EventShown {
-        number: event.number,
-        log_index: event.log_index,
-        timestamp: event.timestamp,
-        kind: event.kind.clone(),
-        actor: event.actor.clone(),
-        source: event.source.clone(),
-        object_type: event.object_type,
-        object_name: event.object_name.clone(),
-        changes: event.changes.iter().map(change).collect(),
-        details: event.details.clone(),
-        hash: hex::encode(event.hash),
-        resume_token: event.resume_token.clone(),
-    }
 }

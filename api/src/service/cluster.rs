@@ -53,6 +53,9 @@ impl Service {
         let storage_problems = self.storage_problems().await;
         let status = self.cluster.status();
         let state = self.cluster.state();
+        let archive_problem = self.history.archive.as_ref().and_then(|archive| archive.problem());
+        let archive_problem =
+            archive_problem.map(|why| format!("node {} cannot write its archive of events: {why}", status.node));
         Ok(ClusterView {
             cluster_id: state.settings().map(|settings| settings.cluster_id.clone()).unwrap_or_default(),
             node: status.node,
@@ -65,7 +68,7 @@ impl Service {
             has_quorum: has_quorum(caller, &status),
             last_event: state.last_event_number(),
             nodes: nodes(&status, &state),
-            notes: [notes(caller, &status, &state), storage_problems].concat(),
+            notes: [notes(caller, &status, &state), storage_problems, Vec::from_iter(archive_problem)].concat(),
         })
     }
 

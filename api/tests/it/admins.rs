@@ -360,7 +360,6 @@ async fn an_admin_with_a_role_sees_and_makes_only_users_of_it() {
     assert_eq!((rows.as_array().expect("a list").len(), &rows[0]["connection_id"]), (1, &json!(ours.to_string())));
     let killed = server.as_bearer(&token, Method::DELETE, &format!("/connections/{theirs}"), Value::Null).await;
     assert_eq!(killed.status, StatusCode::NOT_FOUND);
-    assert_eq!(server.as_bearer(&token, Method::GET, "/events", Value::Null).await.status, StatusCode::FORBIDDEN);
     let changed = server.as_bearer(&token, Method::PUT, "/users/e", user("e", "west")).await;
     assert_eq!(changed.status, StatusCode::FORBIDDEN, "not given away");
     assert_eq!(server.as_bearer(&token, Method::DELETE, "/users/e", Value::Null).await.status, StatusCode::OK);

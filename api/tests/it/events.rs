@@ -1,6 +1,8 @@
 //! Tests the event history over gRPC and REST: the events' contents, resuming a read, and that missed events are always
 //! reported.
 
+mod archive;
+
 use axum::body::Body;
 use axum::http::{Method, StatusCode};
 use flotilla_cluster::Cluster as _;
@@ -17,7 +19,7 @@ use crate::fixture::Server;
 use crate::lines::Lines;
 
 async fn watch(server: &Server, since: Option<u64>, resume_token: &str) -> tonic::Streaming<v1::Event> {
-    let request = v1::WatchEventsRequest { since, resume_token: resume_token.into(), search: None };
+    let request = v1::WatchEventsRequest { since, resume_token: resume_token.into(), ..Default::default() };
     server.events().watch_events(request).await.expect("a stream").into_inner()
 }
 
@@ -87,7 +89,7 @@ async fn a_token_of_another_cluster_or_history_or_of_the_future_is_an_error() {
         ("guess".to_owned(), Code::InvalidArgument, 400),
     ];
     for (token, code, status) in cases {
-        let request = v1::WatchEventsRequest { since: None, resume_token: token.clone(), search: None };
+        let request = v1::WatchEventsRequest { since: None, resume_token: token.clone(), ..Default::default() };
         assert_eq!(server.events().watch_events(request).await.expect_err("refused").code(), code, "{token}");
         assert_eq!(server.get(&format!("/events?resume_token={token}")).await.status.as_u16(), status, "{token}");
     }
@@ -120,12 +122,14 @@ async fn what_is_no_longer_kept_is_told_and_not_passed_over() {
     };
     assert_eq!(stream("?since=1").await, (StatusCode::GONE, json!(through)));
     assert_eq!(stream(&format!("?resume_token=other.7.{}", "0".repeat(64))).await, (StatusCode::CONFLICT, json!(null)));
-    let request = v1::WatchEventsRequest { since: Some(1), resume_token: String::new(), search: None };
+    let request = v1::WatchEventsRequest { since: Some(1), resume_token: String::new(), ..Default::default() };
     assert_eq!(server.events().watch_events(request).await.expect_err("gone").code(), Code::OutOfRange);
     assert!(status.message().contains(&through.to_string()), "{}", status.message());
     let beginning = server.get("/events").await.json();
     assert_eq!(beginning["events"][0]["number"], through + 1);
     assert_eq!(beginning["compacted_through"], through);
+    assert_eq!(beginning["missing"][0]["last"], through);
+    assert_eq!(next(&mut watch(&server, Some(0), "").await).await.number, through + 1);
     // The stream delivers its buffered events and then an error, never a gap.
     let mut expected = 2;
     let end = loop {
@@ -268,7 +272,8 @@ async fn changes_are_read_alone_from_any_point_after_the_window_has_gone_on() {
     server.add("carol").await;
     assert_eq!(next(&mut stream).await.object_name, "carol");
     let since = alice["number"].as_u64().expect("a number");
-    let request = v1::ListEventsRequest { since, resume_token: "changes".into(), page_size: 1000, search: None };
+    let request =
+        v1::ListEventsRequest { since, resume_token: "changes".into(), page_size: 1000, ..Default::default() };
     let listed = server.events().list_events(request).await.expect("listed").into_inner();
     let names: Vec<&str> = listed.events.iter().map(|event| event.object_name.as_str()).collect();
     assert_eq!(names, ["bob", "carol"]);

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vault, VaultError};
+use flotilla_archive::Archive;
 use flotilla_cluster::Cluster as _;
 use flotilla_model::command::{CloseSession, OpenSession, PutSecret, PutToken, ResealSecrets};
 use flotilla_model::level::FEATURE_LEVEL;
@@ -92,12 +93,23 @@ pub async fn bind(
     listen: SocketAddr,
     tls: Option<Arc<Tls>>,
 ) -> std::io::Result<(ApiServer, Arc<Reasons>)> {
+    bind_with(cluster, listen, tls, None).await
+}
+
+async fn bind_with(
+    cluster: Arc<Switched>,
+    listen: SocketAddr,
+    tls: Option<Arc<Tls>>,
+    archive: Option<Arc<Archive>>,
+) -> std::io::Result<(ApiServer, Arc<Reasons>)> {
     crate::lines::install();
     let storages = vec![
         (StorageName::parse("files").expect("a name"), "/srv/files".into()),
         (StorageName::parse("cold").expect("a name"), "/srv/files/cold".into()),
     ];
-    let service = Arc::new(Service::new(cluster, storages).with_vault(Arc::new(Keys)));
+    let service = Arc::new(
+        archive.into_iter().fold(Service::new(cluster, storages), Service::with_archive).with_vault(Arc::new(Keys)),
+    );
     let readiness = Arc::new(Reasons::default());
     let config = Config { listen, tls, health: None, local: None };
     let metrics = PrometheusBuilder::new().build_recorder().handle();
@@ -110,10 +122,18 @@ impl Server {
     }
 
     pub async fn start_on(listen: SocketAddr, tls: Option<Arc<Tls>>) -> Server {
-        let server = Server::without_tokens(listen, tls).await;
-        server.cluster.local.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.expect("the level of today");
-        server.give_tokens();
-        server
+        Server::without_tokens(listen, tls).await.prepared()
+    }
+
+    /// Starts a server that reads `archive`. The test feeds it through `LocalCluster::set_archive`.
+    pub async fn with_archive(archive: Arc<Archive>) -> Server {
+        Server::serve(([127, 0, 0, 1], 0).into(), None, Some(archive)).await.prepared()
+    }
+
+    fn prepared(self) -> Server {
+        self.cluster.local.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.expect("the level of today");
+        self.give_tokens();
+        self
     }
 
     /// Creates the tokens that the tests use.
@@ -132,8 +152,12 @@ impl Server {
 
     /// Starts a server on a cluster that has no tokens yet.
     pub async fn without_tokens(listen: SocketAddr, tls: Option<Arc<Tls>>) -> Server {
+        Server::serve(listen, tls, None).await
+    }
+
+    async fn serve(listen: SocketAddr, tls: Option<Arc<Tls>>, archive: Option<Arc<Archive>>) -> Server {
         let cluster = Switched::start();
-        let (server, readiness) = bind(Arc::clone(&cluster), listen, tls).await.expect("a free port");
+        let (server, readiness) = bind_with(Arc::clone(&cluster), listen, tls, archive).await.expect("a free port");
         let address = server.address().expect("bound");
         let stop = CancellationToken::new();
         let running = tokio::spawn(server.run(stop.clone()));
@@ -170,6 +194,12 @@ impl Server {
     }
     pub fn moves(&self) -> v1::moves_client::MovesClient<Authenticated> {
         v1::moves_client::MovesClient::with_interceptor(self.channel.clone(), self.bearer())
+    }
+    pub fn actions(&self) -> v1::actions_client::ActionsClient<Authenticated> {
+        v1::actions_client::ActionsClient::with_interceptor(self.channel.clone(), self.bearer())
+    }
+    pub fn uploads(&self) -> v1::uploads_client::UploadsClient<Authenticated> {
+        v1::uploads_client::UploadsClient::with_interceptor(self.channel.clone(), self.bearer())
     }
     pub fn status(&self) -> v1::cluster_client::ClusterClient<Authenticated> {
         v1::cluster_client::ClusterClient::with_interceptor(self.channel.clone(), self.bearer())

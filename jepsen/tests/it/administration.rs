@@ -142,7 +142,7 @@ async fn follow(
     since: Option<u64>,
     enough: impl Fn(&[v1::Event]) -> bool,
 ) -> Vec<v1::Event> {
-    let request = v1::WatchEventsRequest { since, resume_token: resume.to_owned(), search: None };
+    let request = v1::WatchEventsRequest { since, resume_token: resume.to_owned(), ..Default::default() };
     let mut stream = grpc.events().watch_events(request).await.expect("a stream").into_inner();
     let mut events = Vec::new();
     let reading = async {

@@ -1,11 +1,13 @@
 //! Renders events as text.
 
 use flotilla_model::{Event, FieldChange, FileStatus};
+mod kinds;
 mod path;
 
 use flotilla_model::command::Note;
 use flotilla_model::event::{Detail, EventKind, MoveTransition, RunTransition};
 
+pub use self::kinds::kinds;
 pub use self::path::{path, path_bytes};
 
 /// The text fields that describe an event.
@@ -193,6 +195,9 @@ impl EventText {
             ActionsResent { count } => event_text("actions_resent", "cluster", &"", vec![("count", count.to_string())]),
             ActionsDismissed { count } => {
                 event_text("actions_dismissed", "cluster", &"", vec![("count", count.to_string())])
+            }
+            UploadRemoved { username, name, size } => {
+                event_text("upload_removed", "user", username, vec![("name", path(name)), ("size", size.to_string())])
             }
             Noted(Note::Restored { from }) => {
                 event_text("cluster_restored", "cluster", &"", vec![("from", from.clone())])

@@ -84,6 +84,525 @@ impl Consistency {
         }
     }
 }
+/// A hook call. Only id and state are set if no reachable node has its event.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Action {
+    /// The number of the file event. The hook gets the same id.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// pending, backlog or given_up.
+    #[prost(string, tag = "2")]
+    pub state: ::prost::alloc::string::String,
+    /// The file operation, such as upload.
+    #[prost(string, tag = "3")]
+    pub action: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub username: ::prost::alloc::string::String,
+    /// The path as the user sees it. Bytes that are not UTF-8 appear as \xNN.
+    #[prost(string, tag = "5")]
+    pub path: ::prost::alloc::string::String,
+    /// When the operation ended, in milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "6")]
+    pub timestamp: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListActionsRequest {
+    /// At most 1000. The default is 100. A page may be shorter although more follow.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The next_page_token of the previous response. Empty for the first page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Lists only the given-up actions.
+    #[prost(bool, tag = "3")]
+    pub given_up: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListActionsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub actions: ::prost::alloc::vec::Vec<Action>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+}
+/// A selection of given-up actions, by either ids or all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeActionsRequest {
+    /// At most 100,000. If one of them is not given up, the call fails with NOT_FOUND and changes nothing.
+    #[prost(uint64, repeated, tag = "1")]
+    pub ids: ::prost::alloc::vec::Vec<u64>,
+    /// Selects the oldest 100,000. A warning says if more are left.
+    #[prost(bool, tag = "2")]
+    pub all: bool,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeActionsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+/// Generated client implementations.
+pub mod actions_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The hook serves the users of all roles, so admins with a role are refused.
+    #[derive(Debug, Clone)]
+    pub struct ActionsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ActionsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ActionsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ActionsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ActionsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists actions, oldest first. Permission view_events.
+        pub async fn list_actions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListActionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListActionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Actions/ListActions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Actions", "ListActions"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Queues given-up actions again. Permission \*.
+        pub async fn resend_actions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeActionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeActionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Actions/ResendActions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Actions", "ResendActions"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Forgets given-up actions. Their events stay. Permission \*.
+        pub async fn dismiss_actions(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeActionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeActionsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Actions/DismissActions",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Actions", "DismissActions"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod actions_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ActionsServer.
+    #[async_trait]
+    pub trait Actions: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists actions, oldest first. Permission view_events.
+        async fn list_actions(
+            &self,
+            request: tonic::Request<super::ListActionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListActionsResponse>,
+            tonic::Status,
+        >;
+        /// Queues given-up actions again. Permission \*.
+        async fn resend_actions(
+            &self,
+            request: tonic::Request<super::ChangeActionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeActionsResponse>,
+            tonic::Status,
+        >;
+        /// Forgets given-up actions. Their events stay. Permission \*.
+        async fn dismiss_actions(
+            &self,
+            request: tonic::Request<super::ChangeActionsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeActionsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The hook serves the users of all roles, so admins with a role are refused.
+    #[derive(Debug)]
+    pub struct ActionsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ActionsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ActionsServer<T>
+    where
+        T: Actions,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Actions/ListActions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListActionsSvc<T: Actions>(pub Arc<T>);
+                    impl<
+                        T: Actions,
+                    > tonic::server::UnaryService<super::ListActionsRequest>
+                    for ListActionsSvc<T> {
+                        type Response = super::ListActionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListActionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Actions>::list_actions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListActionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Actions/ResendActions" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResendActionsSvc<T: Actions>(pub Arc<T>);
+                    impl<
+                        T: Actions,
+                    > tonic::server::UnaryService<super::ChangeActionsRequest>
+                    for ResendActionsSvc<T> {
+                        type Response = super::ChangeActionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeActionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Actions>::resend_actions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResendActionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Actions/DismissActions" => {
+                    #[allow(non_camel_case_types)]
+                    struct DismissActionsSvc<T: Actions>(pub Arc<T>);
+                    impl<
+                        T: Actions,
+                    > tonic::server::UnaryService<super::ChangeActionsRequest>
+                    for DismissActionsSvc<T> {
+                        type Response = super::ChangeActionsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeActionsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Actions>::dismiss_actions(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DismissActionsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ActionsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Actions";
+    impl<T> tonic::server::NamedService for ActionsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// A user. Field names, units and permission names are SFTPGo's. Passwords and hashes are never returned.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct User {
@@ -164,6 +683,17 @@ pub struct User {
     pub created_at: u64,
     #[prost(uint64, tag = "38")]
     pub updated_at: u64,
+    /// The last login and the last successful upload, in milliseconds since 1970-01-01 UTC; 0 = none is recorded.
+    #[prost(uint64, tag = "39")]
+    pub last_login: u64,
+    #[prost(uint64, tag = "40")]
+    pub last_upload: u64,
+    /// The last login with each key, by its fingerprint (SHA256:…). Keys without a recorded use are absent.
+    #[prost(btree_map = "string, uint64", tag = "41")]
+    pub keys_last_used: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupMembership {
@@ -1642,21 +2172,25 @@ pub mod admins_server {
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SaveBackupRequest {}
+pub struct SaveBackupRequest {
+    /// Also sends the history up to the snapshot's last event. An older node ignores this, so check the manifest.
+    #[prost(bool, tag = "1")]
+    pub with_history: bool,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchLoadRequest {
     /// The load's `Flotilla-Request-Id`.
     #[prost(string, tag = "1")]
     pub request_id: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SaveBackupResponse {
-    #[prost(oneof = "save_backup_response::Part", tags = "1, 2, 3")]
+    #[prost(oneof = "save_backup_response::Part", tags = "1, 2, 3, 4")]
     pub part: ::core::option::Option<save_backup_response::Part>,
 }
 /// Nested message and enum types in `SaveBackupResponse`.
 pub mod save_backup_response {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Part {
         #[prost(message, tag = "1")]
         Manifest(super::BackupManifest),
@@ -1665,6 +2199,10 @@ pub mod save_backup_response {
         Chunk(::prost::alloc::vec::Vec<u8>),
         #[prost(message, tag = "3")]
         End(super::BackupEnd),
+        /// Whole events, oldest first, after the last `chunk`. Each is a length (32 bits, little-endian) and the bytes that
+        /// its hash covers. At most 1 MiB, unless one event is larger.
+        #[prost(bytes, tag = "4")]
+        History(::prost::alloc::vec::Vec<u8>),
     }
 }
 /// The metadata of a backup.
@@ -1689,13 +2227,31 @@ pub struct BackupManifest {
     /// The names of the included secrets, which are sealed with the cluster key.
     #[prost(string, repeated, tag = "7")]
     pub secrets: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the history follows the snapshot.
+    #[prost(bool, tag = "8")]
+    pub with_history: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BackupEnd {
+    /// The number and total size of the `chunk` and `history` parts.
     #[prost(uint64, tag = "1")]
     pub chunks: u64,
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
+    /// The number of events in the `history` parts.
+    #[prost(uint64, tag = "3")]
+    pub events: u64,
+    /// The ranges that the `history` parts lack, because they have expired or no reachable node has them.
+    #[prost(message, repeated, tag = "4")]
+    pub missing: ::prost::alloc::vec::Vec<BackupGap>,
+}
+/// A range of event numbers, with both ends.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupGap {
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
 }
 /// Generated client implementations.
 pub mod backups_client {
@@ -2865,11 +3421,30 @@ pub struct Event {
         ::prost::alloc::string::String,
     >,
     /// The hash of the history up to this event. It is a SHA-256 chain over the previous event and this one.
+    /// For an admin with a role, its second half is zero.
     #[prost(bytes = "vec", tag = "11")]
     pub hash: ::prost::alloc::vec::Vec<u8>,
     /// CLUSTER_ID.NUMBER.HASH
     #[prost(string, tag = "12")]
     pub resume_token: ::prost::alloc::string::String,
+    /// The bytes whose SHA-256 is hash, if with_proof was set. Empty for an admin with a role, and for an administrative
+    /// change that no archive has.
+    #[prost(bytes = "vec", tag = "13")]
+    pub proof: ::prost::alloc::vec::Vec<u8>,
+}
+/// A range of events that no reachable node has. They have expired, are lost, or are on a node that is away.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MissingEvents {
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
+    /// The time of the event before the range, or 0 if there is none.
+    #[prost(uint64, tag = "3")]
+    pub from_time: u64,
+    /// The time of the event after the range.
+    #[prost(uint64, tag = "4")]
+    pub until_time: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldChange {
@@ -2894,6 +3469,18 @@ pub struct EventSearch {
     pub from_time: u64,
     #[prost(uint64, tag = "4")]
     pub until_time: u64,
+    /// A file's name without its folder, or a pattern with `*`, `?` and `\[a-z\]`.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
+    /// Any of these kinds. A file operation's kind, such as upload, includes its failures and refusals.
+    #[prost(string, repeated, tag = "6")]
+    pub kinds: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// How a file operation or login ended: ok, failed, refused or quota_exceeded. failed includes the last two.
+    #[prost(string, tag = "7")]
+    pub status: ::prost::alloc::string::String,
+    /// The IP address of the client or admin.
+    #[prost(string, tag = "8")]
+    pub address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListEventsRequest {
@@ -2908,12 +3495,29 @@ pub struct ListEventsRequest {
     pub page_size: u32,
     #[prost(message, optional, tag = "4")]
     pub search: ::core::option::Option<EventSearch>,
+    /// Reverses the order. To get the next page, repeat the request with before set to next_before.
+    #[prost(bool, tag = "5")]
+    pub newest_first: bool,
+    /// Only events with a smaller number. It needs newest_first.
+    #[prost(uint64, tag = "6")]
+    pub before: u64,
+    /// Only events after this log_index, which every list gives. It takes the place of since.
+    #[prost(uint64, optional, tag = "7")]
+    pub after_index: ::core::option::Option<u64>,
+    /// Lets a page be short or empty although more is set. Without this, a page that is too slow or too large fails.
+    #[prost(bool, tag = "8")]
+    pub allow_short_page: bool,
+    /// Reads past the ranges in missing, and includes the administrative changes that are retained from them.
+    #[prost(bool, tag = "9")]
+    pub allow_missing: bool,
+    #[prost(bool, tag = "10")]
+    pub with_proof: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEventsResponse {
     #[prost(message, repeated, tag = "1")]
     pub events: ::prost::alloc::vec::Vec<Event>,
-    /// The token for the next page. It is set even if this page is empty.
+    /// The token for the next page. It is set even if this page is empty. With newest_first, it resumes after last.
     #[prost(string, tag = "2")]
     pub resume_token: ::prost::alloc::string::String,
     /// Events up to this number are no longer kept.
@@ -2923,16 +3527,133 @@ pub struct ListEventsResponse {
     pub last: u64,
     #[prost(uint64, tag = "5")]
     pub log_index: u64,
+    /// The ranges that this page passed over and that may hold matching events. The next page may repeat one.
+    #[prost(message, repeated, tag = "6")]
+    pub missing: ::prost::alloc::vec::Vec<MissingEvents>,
+    /// Whether events are left to be searched.
+    #[prost(bool, tag = "7")]
+    pub more: bool,
+    /// The value of before for the next page, if newest_first and more are set.
+    #[prost(uint64, tag = "8")]
+    pub next_before: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchEventsRequest {
-    /// Only events with a greater number. If this and resume_token are unset, only future events are sent.
+    /// Only events with a greater number. 0 starts at the oldest retained event. Without a starting point, only future
+    /// events are sent.
     #[prost(uint64, optional, tag = "1")]
     pub since: ::core::option::Option<u64>,
     #[prost(string, tag = "2")]
     pub resume_token: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub search: ::core::option::Option<EventSearch>,
+    /// Only events after this log_index, which every list gives. It takes the place of since.
+    #[prost(uint64, optional, tag = "4")]
+    pub after_index: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetFileLifeRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// A path that the file has or had, as this user sees it.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// Selects the last file at the path before this time. 0 means now.
+    #[prost(uint64, tag = "3")]
+    pub until_time: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetFileLifeResponse {
+    /// In the order in which they happened.
+    #[prost(message, repeated, tag = "1")]
+    pub events: ::prost::alloc::vec::Vec<Event>,
+    #[prost(message, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<MissingEvents>,
+    /// Whether the file has more events than these.
+    #[prost(bool, tag = "3")]
+    pub truncated: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTotalsRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The time range, as in EventSearch. It is widened to whole days in UTC.
+    #[prost(uint64, tag = "2")]
+    pub from_time: u64,
+    #[prost(uint64, tag = "3")]
+    pub until_time: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTotalsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub totals: ::prost::alloc::vec::Vec<DayTotal>,
+    /// The ranges that the sums lack. Only the first message has them.
+    #[prost(message, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<MissingEvents>,
+}
+/// The sums of one user's day.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DayTotal {
+    /// The date in UTC, such as 2027-01-31.
+    #[prost(string, tag = "1")]
+    pub day: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub logins: u64,
+    #[prost(uint64, tag = "4")]
+    pub uploads: u64,
+    #[prost(uint64, tag = "5")]
+    pub bytes_uploaded: u64,
+    #[prost(uint64, tag = "6")]
+    pub downloads: u64,
+    #[prost(uint64, tag = "7")]
+    pub bytes_downloaded: u64,
+    /// Failed and refused file operations and sessions. The other sums leave them out.
+    #[prost(uint64, tag = "8")]
+    pub failures: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetPastUserRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// Milliseconds since 1970. Changes from this time on are left out.
+    #[prost(uint64, tag = "2")]
+    pub time: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetPastUserResponse {
+    /// The values as JSON text, as in FieldChange. An absent field was empty. A truncated value ends with an ellipsis.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub fields: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExportEventsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub search: ::core::option::Option<EventSearch>,
+    /// jsonl (the default) or csv.
+    #[prost(string, tag = "2")]
+    pub format: ::prost::alloc::string::String,
+    /// The starting point, as in ListEventsRequest.
+    #[prost(uint64, tag = "3")]
+    pub since: u64,
+    #[prost(string, tag = "4")]
+    pub resume_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ExportEventsResponse {
+    /// The next bytes of the file. It may be empty.
+    #[prost(bytes = "vec", tag = "1")]
+    pub data: ::prost::alloc::vec::Vec<u8>,
+    /// The ranges that the file names as missing, each once.
+    #[prost(message, repeated, tag = "2")]
+    pub missing: ::prost::alloc::vec::Vec<MissingEvents>,
+    /// The number of events that this message adds to the export.
+    #[prost(uint64, tag = "3")]
+    pub events: u64,
 }
 /// Generated client implementations.
 pub mod events_client {
@@ -2945,7 +3666,7 @@ pub mod events_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// Permission view_events. Admins with a role are refused, because events cover all users.
+    /// Permission view_events. An admin with a role sees only the events of users who had that role at the time.
     #[derive(Debug, Clone)]
     pub struct EventsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3026,7 +3747,10 @@ pub mod events_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Returns a page of the retained events.
+        /// Returns a page of events, from the archives of all nodes.
+        ///
+        /// A read from since, resume_token or after_index fails like WatchEvents at a range that no reachable node has, unless
+        /// allow_missing is set. A read from the beginning names such ranges in missing.
         pub async fn list_events(
             &mut self,
             request: impl tonic::IntoRequest<super::ListEventsRequest>,
@@ -3054,7 +3778,7 @@ pub mod events_client {
         /// Streams the events after a starting point, and then new ones. To resume on any node, pass the resume_token of the
         /// last event received.
         ///
-        /// Fails with OUT_OF_RANGE (reason EVENTS_COMPACTED) if the events are no longer retained. Read the current state, and
+        /// Fails with OUT_OF_RANGE (reason EVENTS_COMPACTED) if no reachable node has the events. Read the current state, and
         /// resume after compacted_through from the ErrorInfo metadata. Fails with FAILED_PRECONDITION if the token belongs to
         /// another cluster or history.
         pub async fn watch_events(
@@ -3081,6 +3805,107 @@ pub mod events_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Events", "WatchEvents"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Returns the events of one file, over renames and across the users who see it.
+        pub async fn get_file_life(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetFileLifeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetFileLifeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Events/GetFileLife",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Events", "GetFileLife"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams the sums of logins and transfers, ordered by day and user.
+        pub async fn list_totals(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTotalsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ListTotalsResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Events/ListTotals",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Events", "ListTotals"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Returns a user's record as it was at some time. Fails with NOT_FOUND if the user did not exist then, and with
+        /// OUT_OF_RANGE if later events are missing.
+        pub async fn get_past_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetPastUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetPastUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Events/GetPastUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Events", "GetPastUser"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams a file of events, up to the last event at the time of the call. Its last line has the kind export_end.
+        pub async fn export_events(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ExportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ExportEventsResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Events/ExportEvents",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Events", "ExportEvents"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3096,7 +3921,10 @@ pub mod events_server {
     /// Generated trait containing gRPC methods that should be implemented for use with EventsServer.
     #[async_trait]
     pub trait Events: std::marker::Send + std::marker::Sync + 'static {
-        /// Returns a page of the retained events.
+        /// Returns a page of events, from the archives of all nodes.
+        ///
+        /// A read from since, resume_token or after_index fails like WatchEvents at a range that no reachable node has, unless
+        /// allow_missing is set. A read from the beginning names such ranges in missing.
         async fn list_events(
             &self,
             request: tonic::Request<super::ListEventsRequest>,
@@ -3113,7 +3941,7 @@ pub mod events_server {
         /// Streams the events after a starting point, and then new ones. To resume on any node, pass the resume_token of the
         /// last event received.
         ///
-        /// Fails with OUT_OF_RANGE (reason EVENTS_COMPACTED) if the events are no longer retained. Read the current state, and
+        /// Fails with OUT_OF_RANGE (reason EVENTS_COMPACTED) if no reachable node has the events. Read the current state, and
         /// resume after compacted_through from the ErrorInfo metadata. Fails with FAILED_PRECONDITION if the token belongs to
         /// another cluster or history.
         async fn watch_events(
@@ -3123,8 +3951,50 @@ pub mod events_server {
             tonic::Response<Self::WatchEventsStream>,
             tonic::Status,
         >;
+        /// Returns the events of one file, over renames and across the users who see it.
+        async fn get_file_life(
+            &self,
+            request: tonic::Request<super::GetFileLifeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetFileLifeResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the ListTotals method.
+        type ListTotalsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ListTotalsResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the sums of logins and transfers, ordered by day and user.
+        async fn list_totals(
+            &self,
+            request: tonic::Request<super::ListTotalsRequest>,
+        ) -> std::result::Result<tonic::Response<Self::ListTotalsStream>, tonic::Status>;
+        /// Returns a user's record as it was at some time. Fails with NOT_FOUND if the user did not exist then, and with
+        /// OUT_OF_RANGE if later events are missing.
+        async fn get_past_user(
+            &self,
+            request: tonic::Request<super::GetPastUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetPastUserResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the ExportEvents method.
+        type ExportEventsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ExportEventsResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams a file of events, up to the last event at the time of the call. Its last line has the kind export_end.
+        async fn export_events(
+            &self,
+            request: tonic::Request<super::ExportEventsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::ExportEventsStream>,
+            tonic::Status,
+        >;
     }
-    /// Permission view_events. Admins with a role are refused, because events cover all users.
+    /// Permission view_events. An admin with a role sees only the events of users who had that role at the time.
     #[derive(Debug)]
     pub struct EventsServer<T> {
         inner: Arc<T>,
@@ -3275,6 +4145,188 @@ pub mod events_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = WatchEventsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Events/GetFileLife" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetFileLifeSvc<T: Events>(pub Arc<T>);
+                    impl<
+                        T: Events,
+                    > tonic::server::UnaryService<super::GetFileLifeRequest>
+                    for GetFileLifeSvc<T> {
+                        type Response = super::GetFileLifeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetFileLifeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Events>::get_file_life(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetFileLifeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Events/ListTotals" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListTotalsSvc<T: Events>(pub Arc<T>);
+                    impl<
+                        T: Events,
+                    > tonic::server::ServerStreamingService<super::ListTotalsRequest>
+                    for ListTotalsSvc<T> {
+                        type Response = super::ListTotalsResponse;
+                        type ResponseStream = T::ListTotalsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTotalsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Events>::list_totals(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTotalsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Events/GetPastUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetPastUserSvc<T: Events>(pub Arc<T>);
+                    impl<
+                        T: Events,
+                    > tonic::server::UnaryService<super::GetPastUserRequest>
+                    for GetPastUserSvc<T> {
+                        type Response = super::GetPastUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetPastUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Events>::get_past_user(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetPastUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Events/ExportEvents" => {
+                    #[allow(non_camel_case_types)]
+                    struct ExportEventsSvc<T: Events>(pub Arc<T>);
+                    impl<
+                        T: Events,
+                    > tonic::server::ServerStreamingService<super::ExportEventsRequest>
+                    for ExportEventsSvc<T> {
+                        type Response = super::ExportEventsResponse;
+                        type ResponseStream = T::ExportEventsStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ExportEventsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Events>::export_events(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ExportEventsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11214,6 +12266,442 @@ pub mod tokens_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "flotilla.admin.v1.Tokens";
     impl<T> tonic::server::NamedService for TokensServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Upload {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    /// The file name, without its folder. Bytes that are not UTF-8 appear as \xNN.
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    /// The bytes from which a client can resume.
+    #[prost(uint64, tag = "4")]
+    pub kept_size: u64,
+    /// Whether a session may still write the upload.
+    #[prost(bool, tag = "5")]
+    pub in_use: bool,
+    /// Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "6")]
+    pub modified_at: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListUploadsRequest {
+    /// At most 1000. The default is 100.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The next_page_token of the previous response. Empty for the first page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Lists only this user's uploads.
+    #[prost(string, optional, tag = "3")]
+    pub username: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListUploadsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub uploads: ::prost::alloc::vec::Vec<Upload>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveUploadRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveUploadResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+/// Generated client implementations.
+pub mod uploads_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct UploadsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl UploadsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> UploadsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> UploadsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            UploadsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the uploads that have data to resume from, by user and id. Permission view_users.
+        pub async fn list_uploads(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListUploadsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUploadsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Uploads/ListUploads",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Uploads", "ListUploads"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Discards an upload, and requests the scan that deletes its data and frees its quota. Fails with FAILED_PRECONDITION
+        /// while the upload is in use. Permission edit_users.
+        pub async fn remove_upload(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveUploadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveUploadResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Uploads/RemoveUpload",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Uploads", "RemoveUpload"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod uploads_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with UploadsServer.
+    #[async_trait]
+    pub trait Uploads: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists the uploads that have data to resume from, by user and id. Permission view_users.
+        async fn list_uploads(
+            &self,
+            request: tonic::Request<super::ListUploadsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListUploadsResponse>,
+            tonic::Status,
+        >;
+        /// Discards an upload, and requests the scan that deletes its data and frees its quota. Fails with FAILED_PRECONDITION
+        /// while the upload is in use. Permission edit_users.
+        async fn remove_upload(
+            &self,
+            request: tonic::Request<super::RemoveUploadRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveUploadResponse>,
+            tonic::Status,
+        >;
+    }
+    #[derive(Debug)]
+    pub struct UploadsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> UploadsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for UploadsServer<T>
+    where
+        T: Uploads,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Uploads/ListUploads" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListUploadsSvc<T: Uploads>(pub Arc<T>);
+                    impl<
+                        T: Uploads,
+                    > tonic::server::UnaryService<super::ListUploadsRequest>
+                    for ListUploadsSvc<T> {
+                        type Response = super::ListUploadsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListUploadsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Uploads>::list_uploads(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListUploadsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Uploads/RemoveUpload" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveUploadSvc<T: Uploads>(pub Arc<T>);
+                    impl<
+                        T: Uploads,
+                    > tonic::server::UnaryService<super::RemoveUploadRequest>
+                    for RemoveUploadSvc<T> {
+                        type Response = super::RemoveUploadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveUploadRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Uploads>::remove_upload(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveUploadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for UploadsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Uploads";
+    impl<T> tonic::server::NamedService for UploadsServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -1,9 +1,11 @@
 //! Writes each administrative change to every node's `tracing` output. This gives operators a lasting audit trail in
 //! their collected logs, whereas the replicated history drops old events.
 
+use flotilla_archive::text::EventText;
 use flotilla_model::{Event, EventsError, FieldChange};
 
-use super::{BATCH, EventScope, EventText, split_actor};
+use super::BATCH;
+use crate::service::identity::split_actor;
 use crate::service::{Service, wall_ms};
 
 impl Service {
@@ -16,7 +18,8 @@ impl Service {
         loop {
             applied.borrow_and_update();
             let state = self.local_state();
-            match EventScope::Changes.after(&state, seen, BATCH) {
+            let changes = state.changes_after(seen).map(|changes| Vec::from_iter(changes.take(BATCH)));
+            match changes {
                 Ok(changes) => {
                     changes.iter().filter(|event| event.wall.0 >= started).for_each(|event| log_change(event));
                     if changes.len() == BATCH {

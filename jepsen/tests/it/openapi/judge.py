@@ -88,6 +88,12 @@ expect(200, "GET", "/moves")
 expect(200, "GET", "/moves/walker", "/moves/{username}")
 for step in ["pause", "resume", "cancel"]:
     expect(202, "POST", f"/moves/walker/{step}", f"/moves/{{username}}/{step}")
+expect(200, "GET", "/actions?given_up=true")
+expect(202, "POST", "/actions/resend", body={"all": True})
+expect(200, "POST", "/actions/dismiss", body={"all": True})
+assert expect(200, "GET", "/uploads?username=one") == []
+expect(404, "DELETE", "/uploads/one/none", "/uploads/{username}/{id}")
+seen.add(("delete", "/uploads/{username}/{id}"))
 for usage in ["usage", "transfer-usage"]:
     expect(501, "PUT", f"/quotas/users/one/{usage}", f"/quotas/users/{{username}}/{usage}")
     seen.add(("put", f"/quotas/users/{{username}}/{usage}"))
@@ -120,6 +126,14 @@ backup = urllib.request.Request(BASE + "/backup", headers={"Authorization": "Bea
 with urllib.request.urlopen(backup, timeout=30) as answer:
     Path(FILE).with_name("rest.backup").write_bytes(answer.read())
 seen.add(("get", "/backup"))
+export = urllib.request.Request(BASE + "/events/export", headers=backup.headers)
+with urllib.request.urlopen(export, timeout=30) as answer:
+    assert [json.loads(line) for line in answer][-1]["kind"] == "export_end"
+seen.add(("get", "/events/export"))
+someone = expect(200, "GET", "/users")[0]["username"]
+expect(200, "GET", "/events/totals?from=yesterday")
+expect(200, "GET", f"/events/file?username={someone}&path=/a")
+expect(200, "GET", f"/events/users/{someone}?at=today", "/events/users/{username}")
 dump = expect(200, "GET", "/dumpdata?output-data=1")
 expect(200, "POST", "/loaddata", body=dump)
 basic = __import__("base64").b64encode(b"one:correct horse").decode()

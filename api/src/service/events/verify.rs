@@ -1,0 +1,120 @@
+//! Checks an export in JSON Lines against its proofs, without a cluster.
+
+use std::io::BufRead;
+
+use anyhow::{Context, bail, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use flotilla_archive::{ChainedEvent, Verifier};
+use serde_json::Value;
+
+use super::render::{END, MISSING};
+use super::view::Viewer;
+
+const MAX_LINE_BYTES: u64 = 16 << 20;
+/// The fields that every version exports.
+const FIELDS: [&str; 10] =
+    ["number", "log_index", "timestamp", "kind", "actor", "source", "object_type", "object_name", "changes", "hash"];
+/// The details that a line must have exactly if its proof does. Others may be new, and are compared where both have them.
+const DETAILS: [&str; 11] = [
+    "username",
+    "role",
+    "status",
+    "target",
+    "size",
+    "address",
+    "remote_address",
+    "reason",
+    "key",
+    "keys_added",
+    "keys_removed",
+];
+
+#[derive(Debug, thiserror::Error)]
+#[error("line {line}: {reason}")]
+pub struct ExportError {
+    pub line: u64,
+    pub reason: String,
+}
+
+/// Passes the events of a complete export to `verifier`, and checks each line's readable fields against its proof.
+///
+/// Returns the number of events that have no proof. Nothing vouches for their lines.
+pub fn verify_export(mut input: impl BufRead, verifier: &mut Verifier) -> Result<u64, ExportError> {
+    let (mut seen, mut line) = (Seen::default(), 1);
+    while seen.read_line(&mut input, verifier).map_err(|error| ExportError { line, reason: error.to_string() })? {
+        line += 1;
+    }
+    Ok(seen.unproven)
+}
+
+#[derive(Default)]
+struct Seen {
+    events: u64,
+    unproven: u64,
+    last_number: u64,
+    has_ended: bool,
+}
+
+impl Seen {
+    /// Checks the next line. Returns `false` at the end of the input.
+    fn read_line(&mut self, input: impl BufRead, verifier: &mut Verifier) -> anyhow::Result<bool> {
+        let mut bytes = Vec::new();
+        let length = input.take(MAX_LINE_BYTES).read_until(b'\n', &mut bytes)? as u64;
+        ensure!(length < MAX_LINE_BYTES, "it is longer than {} MiB", MAX_LINE_BYTES >> 20);
+        ensure!(length > 0 || self.has_ended, "the export is incomplete: it has no last line of the kind {END}");
+        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
+        if !text.is_empty() {
+            self.add(&parse(text)?, verifier)?;
+        }
+        Ok(length > 0)
+    }
+
+    fn add(&mut self, line: &Value, verifier: &mut Verifier) -> anyhow::Result<()> {
+        ensure!(!self.has_ended, "it stands after the end of the export");
+        match (line["number"].as_u64(), line["kind"].as_str()) {
+            (Some(number), _) => {
+                ensure!(number > self.last_number, "event {number} stands after event {}", self.last_number);
+                (self.last_number, self.events) = (number, self.events + 1);
+                match line["proof"].as_str() {
+                    Some(proof) => verifier.add(&proven(line, proof)?)?,
+                    None => self.unproven += 1,
+                }
+            }
+            (None, Some(MISSING)) => {}
+            (None, Some(END)) => {
+                ensure!(
+                    line["events"] == self.events,
+                    "{} events were exported, but {} are here",
+                    line["events"],
+                    self.events
+                );
+                self.has_ended = true;
+            }
+            _ => bail!("it is not an exported event"),
+        }
+        Ok(())
+    }
+}
+
+fn parse(text: &[u8]) -> anyhow::Result<Value> {
+    serde_json::from_slice(text).context(match text {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] => "the file is UTF-16: save it as UTF-8",
+        _ if text.starts_with(b"number") => "the file is CSV, which has no proofs: export it with --format jsonl",
+        [b'{', ..] => "its JSON is damaged or incomplete",
+        _ => "it is not a line of `flotilla events export --format jsonl`",
+    })
+}
+
+/// Decodes a proof, and fails unless the line says the same.
+fn proven(line: &Value, proof: &str) -> anyhow::Result<ChainedEvent> {
+    let event = BASE64_STANDARD.decode(proof).ok().and_then(|bytes| ChainedEvent::from_proof(&bytes));
+    let event = event.context("its proof is damaged, or from a later version")?;
+    let view = Viewer::default().show(&event);
+    let expected = serde_json::to_value(&view)?;
+    let mut details = view.details.into_keys().filter(|name| line["details"].get(name).is_some()).chain(DETAILS);
+    let field = FIELDS.into_iter().find(|name| line[name] != expected[name]);
+    match field.or_else(|| details.find(|name| line["details"][name] != expected["details"][name])) {
+        Some(name) => bail!("{name} of event {} differs from its proof", event.number),
+        None => Ok(event),
+    }
+}
