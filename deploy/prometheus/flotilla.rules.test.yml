@@ -1,5 +1,6 @@
 # promtool test rules flotilla.rules.test.yml
 # The series are what three nodes showed (record.py writes them); the last values go on for three hours.
+# Tests marked "written series" are the exception: their values are made up, not recorded.
 rule_files: [flotilla.rules.yml]
 evaluation_interval: 15s
 tests:
@@ -515,38 +516,7 @@ tests:
       - {series: 'up{instance="n1",job="flotilla"}', values: '1x2181'}
       - {series: 'up{instance="n2",job="flotilla"}', values: '1x2181'}
       - {series: 'up{instance="n3",job="flotilla"}', values: '1x2181'}
-  - name: a panic, and accounts that no scan gets to
-    interval: 1m
-    alert_rule_test:
-      - eval_time: 30m
-        alertname: FlotillaPanic
-        exp_alerts:
-          - exp_labels: {severity: warning, job: flotilla, instance: n1}
-            exp_annotations:
-              summary: n1 had a panic
-              description: A bug; the log has a line with sender "panic". Please report it.
-      - eval_time: 80m
-        alertname: FlotillaQuotaMismatch
-        exp_alerts:
-          - exp_labels: {severity: warning, job: flotilla}
-            exp_annotations:
-              summary: 4 accounts count more than they store
-              description: They wait for a scan, which runs when an account is idle. `flotilla quota scan USER` asks for one.
-      - eval_time: 80m
-        alertname: FlotillaQuotaUncertain
-        exp_alerts:
-          - exp_labels: {severity: warning, job: flotilla}
-            exp_annotations:
-              summary: 2 accounts take no uploads before a scan
-              description: Their use is not known. `flotilla quota scan USER` asks for a scan.
-    input_series:
-      - {series: 'flotilla_panics_total{instance="n1",job="flotilla",in="sftp_job"}', values: '_x10 1x90'}
-      - {series: 'flotilla_panics_total{instance="n1",job="flotilla"}', values: '0x9 1x90'}
-      - {series: 'flotilla_quota_marked_accounts{instance="n1",job="flotilla"}', values: '4x90'}
-      - {series: 'flotilla_quota_marked_accounts{instance="n2",job="flotilla"}', values: '4x90'}
-      - {series: 'flotilla_quota_uncertain_accounts{instance="n1",job="flotilla"}', values: '2x90'}
-  # Nodes do none of this when they are asked to.
-  - name: a panic, and accounts that no scan gets to
+  - name: a panic, and accounts that no scan gets to (written series)
     interval: 1m
     alert_rule_test:
       - eval_time: 30m
@@ -576,3 +546,97 @@ tests:
       - {series: 'flotilla_quota_marked_accounts{instance="n1",job="flotilla"}', values: '4x90'}
       - {series: 'flotilla_quota_marked_accounts{instance="n2",job="flotilla"}', values: '4x90'}
       - {series: 'flotilla_quota_uncertain_accounts{instance="n1",job="flotilla"}', values: '2x90'}
+  - name: the archive and the hook fail (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 11m, alertname: FlotillaArchiveFailing, exp_alerts: []}
+      - {eval_time: 40m, alertname: FlotillaArchiveFailing, exp_alerts: []}
+      - eval_time: 15m
+        alertname: FlotillaArchiveFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n1}
+            exp_annotations:
+              summary: n1 cannot write its archive of events
+              description: Transfers go on. `flotilla cluster status` on that node says why.
+      - {eval_time: 5m, alertname: FlotillaArchiveDamaged, exp_alerts: []}
+      - {eval_time: 80m, alertname: FlotillaArchiveDamaged, exp_alerts: []}
+      - eval_time: 15m
+        alertname: FlotillaArchiveDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n1}
+            exp_annotations:
+              summary: n1 found damage in its archive of events
+              description: It fetches the lost events from its peers. Its log names the file. Check the disk.
+      - eval_time: 95m
+        alertname: FlotillaArchiveDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n2}
+            exp_annotations:
+              summary: n2 found damage in its archive of events
+              description: It fetches the lost events from its peers. Its log names the file. Check the disk.
+      - {eval_time: 35m, alertname: FlotillaEventsMissing, exp_alerts: []}
+      - eval_time: 45m
+        alertname: FlotillaEventsMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n1}
+            exp_annotations:
+              summary: n1 lacks 700 events
+              description: No peer has supplied them yet. Start the nodes that are down. A search names what no node has.
+      - {eval_time: 5m, alertname: FlotillaArchiveNearSizeLimit, exp_alerts: []}
+      - eval_time: 45m
+        alertname: FlotillaArchiveNearSizeLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n1}
+            exp_annotations:
+              summary: The archive of n1 is at or near its size limit
+              description: At the limit, events are removed before history.keep_days. Raise history.max_mib, or keep fewer days.
+      - {eval_time: 20m, alertname: FlotillaHookFailing, exp_alerts: []}
+      - {eval_time: 110m, alertname: FlotillaHookFailing, exp_alerts: []}
+      - eval_time: 30m
+        alertname: FlotillaHookFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: Hook calls keep failing
+              description: They are retried for actions.retry_seconds. The log lines with sender "action" say why.
+      - {eval_time: 60m, alertname: FlotillaHookCallsOwed, exp_alerts: []}
+      - {eval_time: 110m, alertname: FlotillaHookCallsOwed, exp_alerts: []}
+      - eval_time: 80m
+        alertname: FlotillaHookCallsOwed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: 40 hook calls are owed
+              description: That is more than ended in the last hour. The hook is down or too slow. See `flotilla action list`.
+      - {eval_time: 80m, alertname: FlotillaHookCallsGivenUp, exp_alerts: []}
+      - {eval_time: 110m, alertname: FlotillaHookCallsGivenUp, exp_alerts: []}
+      - eval_time: 95m
+        alertname: FlotillaHookCallsGivenUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: 40 hook calls were given up
+              description: See `flotilla action list --given-up`, then resend or dismiss them.
+    input_series:
+      - {series: 'flotilla_history_failing{instance="n1",job="flotilla"}', values: '0x9 1x20 0x90'}
+      - {series: 'flotilla_history_damaged_total{instance="n1",job="flotilla"}', values: '0x9 1x110'}
+      - {series: 'flotilla_history_damaged_total{instance="n2",job="flotilla"}', values: '_x90 1x30'}
+      - {series: 'flotilla_history_missing_events{instance="n1",job="flotilla"}', values: '0x9 700x110'}
+      - {series: 'flotilla_history_missing_events{instance="n2",job="flotilla"}', values: '0x39 900x10 0x70'}
+      - {series: 'flotilla_history_bytes{instance="n1",job="flotilla"}', values: '50x9 99x9 70x100'}
+      - {series: 'flotilla_history_max_bytes{instance="n1",job="flotilla"}', values: '100x120'}
+      - {series: 'flotilla_action_retries_total{instance="n1",job="flotilla"}', values: '0x9 2+2x79 160x30'}
+      - {series: 'flotilla_actions_owed{instance="n1",job="flotilla"}', values: '0x9 40x79 0x30'}
+      - {series: 'flotilla_actions_owed{instance="n2",job="flotilla"}', values: '0x9 40x79 0x30'}
+      - {series: 'flotilla_actions_given_up{instance="n1",job="flotilla"}', values: '0x89 40x9 0x20'}
+      - {series: 'flotilla_actions_given_up{instance="n2",job="flotilla"}', values: '0x89 40x9 0x20'}
+  - name: a busy hook keeps up, and fails once (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaHookFailing, exp_alerts: []}
+      - {eval_time: 26m, alertname: FlotillaHookFailing, exp_alerts: []}
+      - {eval_time: 90m, alertname: FlotillaHookCallsOwed, exp_alerts: []}
+    input_series:
+      - {series: 'flotilla_action_retries_total{instance="n1",job="flotilla"}', values: '0x9 1x110'}
+      - {series: 'flotilla_actions_owed{instance="n1",job="flotilla"}', values: '12x120'}
+      - {series: 'flotilla_actions_total{instance="n1",job="flotilla"}', values: '0+600x120'}

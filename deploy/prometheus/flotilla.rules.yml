@@ -96,6 +96,64 @@ groups:
           summary: "{{ $labels.instance }} refuses the storage {{ $labels.storage }}"
           description: It is not there, or carries another cluster's marker. Is the share mounted?
 
+  - name: flotilla-history
+    rules:
+      - alert: FlotillaArchiveFailing
+        expr: flotilla_history_failing{job="flotilla"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write its archive of events"
+          description: Transfers go on. `flotilla cluster status` on that node says why.
+      - alert: FlotillaArchiveDamaged
+        # A node checks its archive at its start, so the first scrape may already show damage.
+        expr: >-
+          increase(flotilla_history_damaged_total{job="flotilla"}[1h]) > 0
+          or flotilla_history_damaged_total{job="flotilla"} > 0 unless flotilla_history_damaged_total{job="flotilla"} offset 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found damage in its archive of events"
+          description: It fetches the lost events from its peers. Its log names the file. Check the disk.
+      - alert: FlotillaEventsMissing
+        expr: flotilla_history_missing_events{job="flotilla"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks {{ $value }} events"
+          description: No peer has supplied them yet. Start the nodes that are down. A search names what no node has.
+      - alert: FlotillaArchiveNearSizeLimit
+        expr: max_over_time(flotilla_history_bytes{job="flotilla"}[1d]) / flotilla_history_max_bytes{job="flotilla"} > 0.9
+        labels: {severity: warning}
+        annotations:
+          summary: "The archive of {{ $labels.instance }} is at or near its size limit"
+          description: At the limit, events are removed before history.keep_days. Raise history.max_mib, or keep fewer days.
+
+  - name: flotilla-hooks
+    rules:
+      - alert: FlotillaHookFailing
+        expr: sum by (job) (increase(flotilla_action_retries_total{job="flotilla"}[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Hook calls keep failing"
+          description: They are retried for actions.retry_seconds. The log lines with sender "action" say why.
+      - alert: FlotillaHookCallsOwed
+        # A busy cluster always owes a few calls, so the count is compared with the calls that end.
+        expr: >-
+          max by (job) (flotilla_actions_owed{job="flotilla"}) > 0 unless
+          max by (job) (flotilla_actions_owed{job="flotilla"}) <= sum by (job) (increase(flotilla_actions_total{job="flotilla"}[1h]))
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} hook calls are owed"
+          description: That is more than ended in the last hour. The hook is down or too slow. See `flotilla action list`.
+      - alert: FlotillaHookCallsGivenUp
+        expr: max by (job) (flotilla_actions_given_up{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} hook calls were given up"
+          description: See `flotilla action list --given-up`, then resend or dismiss them.
+
   - name: flotilla-certificates
     rules:
       - alert: FlotillaCertificateExpires

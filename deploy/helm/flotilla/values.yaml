@@ -19,7 +19,7 @@ sftp:
   proxyProtocol: "off"
   trustedProxies: []
 
-# Raft log, snapshots and the node's identity. On a disk of its own, not on NFS.
+# Raft log, snapshots, up to 5 GiB of history, and the node's identity. On a disk of its own, not on NFS.
 data:
   size: 10Gi
   storageClassName: ""
