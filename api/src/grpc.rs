@@ -1,5 +1,6 @@
 //! The gRPC adapter: `flotilla.admin.v1`, health and reflection. It shares its listener with REST.
 
+mod actions;
 mod backups;
 mod cluster;
 mod digest;
@@ -15,6 +16,7 @@ mod records;
 mod reply;
 mod sessions;
 mod tokens;
+mod uploads;
 mod users;
 
 use std::sync::Arc;
@@ -59,6 +61,8 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, shutd
         .add_service(v1::logins_server::LoginsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::quotas_server::QuotasServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::moves_server::MovesServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::actions_server::ActionsServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::uploads_server::UploadsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::cluster_server::ClusterServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::admins_server::AdminsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::groups_server::GroupsServer::new(admin()).max_decoding_message_size(limit))

@@ -1,6 +1,7 @@
 //! The service layer shared by gRPC and REST. It authorizes callers, reads the replicated state and proposes changes.
 //! After a change revokes access, it waits for the nodes to close the affected sessions.
 
+pub mod actions;
 pub mod api_keys;
 pub mod backups;
 pub mod checks;
@@ -27,6 +28,7 @@ mod storages;
 mod throttle;
 pub mod tokens;
 pub(crate) mod unsupported;
+pub mod uploads;
 pub mod users;
 pub mod vault;
 

@@ -46,6 +46,8 @@ pub struct Options {
     /// The number of Raft log entries between snapshots. Old entries are purged too, so a lagging node needs a snapshot
     /// to catch up.
     pub snapshot_entries: Option<u64>,
+    /// Runs the nodes with `history.strict`.
+    pub strict_history: bool,
     /// Puts the shared storage and the nodes' data folders on small tmpfs mounts that a test can fill. Folders that are
     /// on simulated disks stay there.
     pub small_disks: bool,

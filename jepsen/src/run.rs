@@ -175,7 +175,7 @@ async fn drive(plan: &Plan, faults: Vec<Fault>, world: &Arc<World>) -> Result<()
             }
         }
     }
-    let (archives, ()) = tokio::join!(archive::settle(world), compare_states(world));
+    let (archives, ()) = tokio::join!(archive::settle(world, plan.cluster.strict_history), compare_states(world));
     world.fleet.measure().await;
     archives.context("reading the history after the recovery")
 }

@@ -2,6 +2,7 @@
 //!
 //! Data goes to stdout, messages to stderr. Exit codes: 0, 1 failure, 2 usage, 3 not found, 4 conflict, 5 no quorum.
 
+mod action;
 mod admin;
 mod api_key;
 mod backup;
@@ -23,6 +24,7 @@ mod session;
 mod tests;
 mod tls;
 mod token;
+mod upload;
 mod user;
 mod user_fields;
 mod yaml;
@@ -88,6 +90,12 @@ pub enum AdminCommand {
     /// Moves a user's files to another storage.
     #[command(subcommand)]
     Move(moves::MoveCommand),
+    /// Lists hook calls that are owed or given up, and sends them again.
+    #[command(subcommand)]
+    Action(action::ActionCommand),
+    /// Lists and removes interrupted uploads.
+    #[command(subcommand)]
+    Upload(upload::UploadCommand),
     /// Manages the cluster and its nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -112,9 +120,10 @@ pub enum AdminCommand {
     /// Manages API keys for programs that act as an admin.
     #[command(subcommand)]
     ApiKey(api_key::ApiKeyCommand),
-    /// Shows the history of admin changes, sessions, nodes and scans.
+    /// Searches the history of files, logins, admin changes and nodes.
     #[command(after_help = "Examples:
   flotilla events --user partner --path /in --from 2027-01-31
+  flotilla events --name 'invoice-*.csv' --kind upload
   flotilla events --changes --follow")]
     Events(events::EventsArgs),
     /// Saves, inspects and restores backups of users, quotas and settings.
@@ -166,7 +175,10 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, CliE
     if let AdminCommand::Cluster(cluster::ClusterCommand::Recover { config, others_are_lost }) = &command {
         return cluster::recover(config, *others_are_lost).await;
     }
-    // Some backup commands need no cluster.
+    // Some of these commands need no cluster.
+    if let AdminCommand::Events(arguments) = command {
+        return events::run(arguments, &globals, &mut std::io::stdout()).await;
+    }
     if let AdminCommand::Backup(command) = command {
         return backup::run(command, &globals).await;
     }
@@ -178,11 +190,13 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, CliE
     }
     let client = Client::connect(&globals).await?;
     match command {
-        AdminCommand::User(command) => user::run(&client, command).await,
+        AdminCommand::User(command) => user::run(&client, command, format).await,
         AdminCommand::Session(command) => session::run(&client, command).await,
         AdminCommand::Login(command) => login::run(&client, command).await,
         AdminCommand::Quota(command) => quota::run(&client, command).await,
         AdminCommand::Move(command) => moves::run(&client, command).await,
+        AdminCommand::Action(command) => action::run(&client, command).await,
+        AdminCommand::Upload(command) => upload::run(&client, command).await,
         AdminCommand::Cluster(command) => cluster::run(&client, command, format).await,
         AdminCommand::HostKey(command) => host_key::run(&client, command).await,
         AdminCommand::Token(command) => token::run(&client, command).await,
@@ -191,8 +205,7 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, CliE
         AdminCommand::Folder(command) => records::folder(&client, command).await,
         AdminCommand::Role(command) => records::role(&client, command).await,
         AdminCommand::ApiKey(command) => api_key::run(&client, command).await,
-        AdminCommand::Events(arguments) => events::run(&client, arguments, globals.output).await,
-        AdminCommand::Backup(_) | AdminCommand::Import(_) => unreachable!("answered above"),
+        AdminCommand::Backup(_) | AdminCommand::Events(_) | AdminCommand::Import(_) => unreachable!("answered above"),
         AdminCommand::Ping => cluster::ping(&client).await,
     }
 }

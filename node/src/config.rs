@@ -180,7 +180,8 @@ pub struct LogSection {
     pub file: Option<PathBuf>,
     /// Logs each REST and gRPC request with its caller, address, route, status and duration.
     pub requests: bool,
-    /// With `sftpgo-0.9`, log lines about files use that version's sender names, such as `SFTPUpload`.
+    /// With `sftpgo-0.9`, log lines about files use that version's sender names, such as `SFTPUpload`. Each admin
+    /// request also gets an `httpd` line.
     pub compat: Option<LogCompat>,
 }
 

@@ -148,6 +148,7 @@ impl MachineArgs {
         let storage = self.storage.iter().map(|text| parse_storage(text)).collect::<Result<Vec<_>>>()?;
         Ok(Config {
             quota: Default::default(),
+            history: Default::default(),
             actions: Default::default(),
             subsystem: None,
             node: NodeSection { id: None, name: self.name.clone().unwrap_or_default(), data: data.clone() },

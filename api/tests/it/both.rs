@@ -54,6 +54,8 @@ fn changes(verb: Verb) -> bool {
     use Verb::*;
     match verb {
         Record(act, _) => !matches!(act, RecordAction::Get | RecordAction::List),
+        ResendActions | DismissActions | RemoveUpload => true,
+        ListActions | ListUploads => false,
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
         | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys
         | ImportHostKeys | Import | StartMove | PauseMove | ResumeMove | CancelMove | RestoreMarker => true,
@@ -131,14 +133,16 @@ async fn alike() -> (Server, String) {
     let there = v1::User { description: BEFORE.into(), ..user(THERE) };
     let request = v1::CreateUserRequest { user: Some(there), ..Default::default() };
     server.users().create_user(request).await.expect("made");
-    let session = server.log_in(THERE).to_string();
+    let session = server.log_in(THERE);
+    crate::actions::give_up(&server, session);
+    crate::uploads::keep(&server, session, "part", true);
     let scan = v1::ScanQuotaRequest { username: THERE.into(), ..Default::default() };
     server.quotas().scan_quota(scan).await.expect("asked");
     let request = v1::CreateUserRequest { user: Some(user(MOVING)), ..Default::default() };
     server.users().create_user(request).await.expect("made");
     let start = v1::StartMoveRequest { username: MOVING.into(), home_dir: new_home(MOVING), ..Default::default() };
     server.moves().start_move(start).await.expect("begun");
-    (server, session)
+    (server, session.to_string())
 }
 
 /// Maps a test case's record name to the username for an operation on file moves. `THERE` stands for an existing

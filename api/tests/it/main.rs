@@ -2,6 +2,8 @@
 //! cluster.
 
 mod access;
+mod actions;
+mod activity;
 mod admins;
 mod as_saved;
 mod bodies;
@@ -34,4 +36,5 @@ mod same;
 mod shapes;
 mod tls;
 mod unserved;
+mod uploads;
 mod without_quorum;

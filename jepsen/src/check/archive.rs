@@ -29,11 +29,14 @@ struct Tally {
 
 /// Returns `None` for a run that ended before its events were read.
 pub fn check(records: &[Record], operations: &[Operation]) -> Option<Findings> {
-    let events = records.iter().find(|record| record.f == UPLOADS)?;
+    records.iter().find(|record| [UPLOADS, VERIFIED].contains(&record.f.as_str()))?;
     let mut findings = Findings::new("archives");
-    match Vec::deserialize(&events.value) {
-        Ok(events) => check_uploads(tallies(records, operations), events, &mut findings),
-        Err(error) => findings.unknown.push(format!("record {}: {error}", events.index)),
+    // Only a strict run records its upload events.
+    if let Some(events) = records.iter().find(|record| record.f == UPLOADS) {
+        match Vec::deserialize(&events.value) {
+            Ok(events) => check_uploads(tallies(records, operations), events, &mut findings),
+            Err(error) => findings.unknown.push(format!("record {}: {error}", events.index)),
+        }
     }
     for Record { value, time, .. } in records.iter().filter(|record| record.f == VERIFIED) {
         findings.count("archives verified", 1);

@@ -46,7 +46,7 @@ pub fn forget_identity(file: &Path) -> Result<std::path::PathBuf> {
     Ok(data)
 }
 
-/// Configures each node's listeners and peer routes for the test network, and makes its history strict.
+/// Configures each node's listeners and peer routes for the test network.
 pub fn rewrite(options: &Options, folder: &Path, network: &Network) -> Result<()> {
     for node in 1..=options.nodes {
         let file = folder.join(format!("node{node}/flotilla.toml"));
@@ -70,7 +70,10 @@ pub fn rewrite(options: &Options, folder: &Path, network: &Network) -> Result<()
             raft.insert("snapshot_entries".into(), (entries as i64).into());
             raft.insert("keep_entries".into(), (entries as i64 / 4).into());
         }
-        config.insert("history".into(), toml::Table::from_iter([("strict".into(), true.into())]).into());
+        config.insert(
+            "history".into(),
+            toml::Table::from_iter([("strict".into(), options.strict_history.into())]).into(),
+        );
         // Exempt the clients from bans: they share one address, and some send wrong passwords on purpose.
         let sftp = config["sftp"].as_table_mut().context("sftp")?;
         let penalties = sftp.entry("penalties").or_insert_with(|| toml::Table::new().into());

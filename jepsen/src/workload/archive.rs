@@ -16,9 +16,11 @@ const HEAL_TIMEOUT: Duration = Duration::from_secs(100);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Verifies each archive against the newest event. Call it after the last upload.
-pub async fn settle(world: &World) -> Result<()> {
+pub async fn settle(world: &World, is_strict: bool) -> Result<()> {
     let (last, head) = retry(AFTER_RECOVERY, || head(world), |_| true).await?;
-    world.recorder.observe(UPLOADS, retry(AFTER_RECOVERY, || uploads(world), |_| true).await?);
+    if is_strict {
+        world.recorder.observe(UPLOADS, retry(AFTER_RECOVERY, || uploads(world), |_| true).await?);
+    }
     join_all(world.fleet.places().map(|node| verify(world, node, last, &head))).await;
     Ok(())
 }

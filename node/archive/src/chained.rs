@@ -32,7 +32,8 @@ impl ChainedEvent {
     /// Estimates the event's size in memory.
     pub(crate) fn weight(&self) -> usize {
         let changes: usize = self.fact.changes().iter().map(|change| change.before.len() + change.after.len()).sum();
-        400 + changes + self.file().map_or(0, |file| file.path.len() + file.target.len())
+        let paths = self.file().map_or(0, |file| file.home.path().len() + file.path.len() + file.target.len());
+        400 + changes + paths + 100 * self.details.len()
     }
 }
 

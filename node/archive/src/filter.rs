@@ -82,7 +82,7 @@ impl EventFilter {
 
     /// Returns the longest text that every name matching the pattern must contain.
     pub(crate) fn literal(&self) -> &str {
-        let plain = self.name.split(['[', '\\']).next().unwrap_or_default();
+        let plain = self.name.split(['[', '\\']).next().filter(|_| self.has_pattern()).unwrap_or_default();
         plain.split(['*', '?', char::REPLACEMENT_CHARACTER]).max_by_key(|part| part.len()).unwrap_or_default()
     }
 

@@ -106,6 +106,13 @@ impl Store {
         self.read_range(&Search::of(number..=number), |file| file.get(number)).ok()
     }
 
+    /// Returns the hash that the next event states for an event, if no gap lies between that one and the newest.
+    pub(crate) fn vouched_hash(&self, number: u64) -> Option<[u8; 32]> {
+        let runs = self.runs();
+        let is_linked = run::gaps(&runs, runs.last()?.last).iter().all(|gap| *gap.end() <= number);
+        self.get(number + 1).filter(|_| is_linked)?.previous
+    }
+
     fn read<T>(&self, segment: u64, read: impl FnOnce(&Segment) -> Result<T>) -> Result<T> {
         let _reading = self.lock(segment).read();
         let outcome = Segment::open(&self.path(segment, "sqlite")).and_then(|file| read(&file));

@@ -16,8 +16,12 @@ use crate::{Archive, DAY_MS, Numbers, Run, Search, Store, run};
 const ROUND_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after a round that failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(60);
-/// How often each segment is checked. A round checks one that is due.
-const CHECK_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+/// After a start, each round checks one segment. Once all are done, each check is followed by a rest this many times
+/// as long.
+const CHECK_REST: u32 = 500;
+const MAX_CHECK_REST: Duration = Duration::from_secs(600);
+/// The least time between two removals of old events from inside a segment. Each rebuilds the segment.
+const TRIM_INTERVAL: Duration = Duration::from_secs(12 * 3_600);
 
 /// How much history a node keeps. The events in the state's window are always kept.
 #[derive(Clone, Copy, Debug)]
@@ -32,12 +36,20 @@ pub struct Upkeep {
     retention: Retention,
     /// The time of each segment's last check.
     checked: BTreeMap<u64, Instant>,
+    next_check: Instant,
+    next_trim: Instant,
 }
 
 impl Upkeep {
     pub fn new(archive: Arc<Archive>, cluster: Arc<dyn Cluster>, retention: Retention) -> Self {
-        metrics::counter!("flotilla_history_damaged_total").increment(0);
-        Upkeep { archive, cluster, retention, checked: BTreeMap::new() }
+        Upkeep {
+            archive,
+            cluster,
+            retention,
+            checked: BTreeMap::new(),
+            next_check: Instant::now(),
+            next_trim: Instant::now(),
+        }
     }
 
     pub async fn run(mut self) {
@@ -59,19 +71,35 @@ impl Upkeep {
 
     async fn check(&mut self) -> Result<()> {
         let sizes = self.sizes().await?;
-        self.checked.retain(|segment, at| sizes.contains_key(segment) && at.elapsed() < CHECK_INTERVAL);
+        self.checked.retain(|segment, _| sizes.contains_key(segment));
+        let stalest = sizes.into_keys().rev().min_by_key(|segment| self.checked.get(segment));
         let mut due = self.archive.store.suspects();
-        due.extend(sizes.into_keys().rfind(|segment| !self.checked.contains_key(segment)));
+        due.extend(stalest.filter(|segment| !self.checked.contains_key(segment) || self.next_check <= Instant::now()));
         let mut outcome = Ok(());
-        for segment in due {
-            self.checked.insert(segment, Instant::now());
-            outcome = outcome.and(self.on_disk(move |store| store.check(segment)).await);
+        for segment in due.into_iter().rev() {
+            let began = Instant::now();
+            outcome = outcome.and(self.check_segment(segment).await);
+            self.checked.insert(segment, began);
+            self.next_check = began + MAX_CHECK_REST.min(began.elapsed() * CHECK_REST);
         }
         outcome
     }
 
+    /// Checks a segment against a hash from the replicated state, or else from the next segment once that is checked.
+    async fn check_segment(&self, segment: u64) -> Result<()> {
+        let (state, runs) = (self.cluster.state(), self.archive.store.runs());
+        let last = runs.iter().map(|run| run.last).rfind(|last| numbers_of(segment).contains(last)).unwrap_or(segment);
+        let last = last.min(state.last_event_number());
+        let (in_state, trusts_next) = (state.event_hash(last), self.checked.contains_key(&(last + 1)));
+        self.on_disk(move |store| {
+            let hash = in_state.or_else(|| store.vouched_hash(last).filter(|_| trusts_next));
+            store.check(segment, hash.map(|hash| (last, hash)))
+        })
+        .await
+    }
+
     /// Removes the oldest segments while they are too old or the archive is too large.
-    async fn expire(&self) -> Result<()> {
+    async fn expire(&mut self) -> Result<()> {
         let (sizes, cutoff) = (self.sizes().await?, self.cutoff());
         let (mut bytes, evicted) = (sizes.values().sum::<u64>(), self.cluster.state().events_compacted_through());
         let runs = self.archive.store.runs();
@@ -88,8 +116,9 @@ impl Upkeep {
                 bytes -= size;
                 continue;
             }
-            // The day of slack lets a segment be rebuilt at most once a day.
-            if next.first <= evicted.min(last) && next.first_time < cutoff.saturating_sub(DAY_MS) {
+            let is_due = self.next_trim <= Instant::now() && next.first_time < cutoff.saturating_sub(DAY_MS);
+            if is_due && next.first <= evicted.min(last) {
+                self.next_trim = Instant::now() + TRIM_INTERVAL;
                 self.on_disk(move |store| {
                     store.trim(segment, |event| event.wall.0 >= cutoff || event.number > evicted)
                 })
@@ -124,13 +153,15 @@ impl Upkeep {
         drop(state);
         self.archive.sync().await;
         let mut offers = peer_runs(&*self.cluster).await;
-        offers.sort_by_key(|(_, run)| std::cmp::Reverse(run.last));
+        offers.sort_by_key(|(_, run)| run.last);
         let (mut outcome, mut gaps) = (Ok(()), self.gaps());
-        for (node, offer) in offers {
+        while let Some((node, offer)) = offers.pop() {
             while let Some(gap) = gaps.iter().rfind(|gap| !run::overlap(gap, &offer.numbers()).is_empty()) {
                 let began = Instant::now();
                 let fetched = self.fetch(node, offer, gap).await;
                 if !matches!(fetched, Ok(true)) {
+                    // After an error, nothing vouches for this peer's older events.
+                    offers.retain(|(other, _)| fetched.is_ok() || *other != node);
                     outcome = outcome.and(fetched.map(drop));
                     break;
                 }
@@ -165,7 +196,9 @@ impl Upkeep {
             return Ok(false);
         }
 
-        let mut events = Vec::from_iter(ask(search).await.into_iter().take_while(|event| event.wall.0 >= cutoff));
+        let mut events = Vec::from_iter(
+            ask(search).await.into_iter().take_while(|event| gap.contains(&event.number) && event.wall.0 >= cutoff),
+        );
         events.reverse();
         if events.is_empty() {
             return Ok(false);

@@ -13,10 +13,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_cluster::Cluster;
-use flotilla_model::command::FilesCommand;
 use flotilla_model::{Epoch, FileEvent, NodeId};
 use parking_lot::Mutex;
-use tokio::time::sleep;
 
 use self::schedule::Schedule;
 use crate::files::OpenFlags;

@@ -8,7 +8,6 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::FileStatus;
-use flotilla_model::event::Detail;
 pub use flotilla_vfs::{DirEntry, FileKind, FileStat, SetStat, Space};
 
 /// The error of a file operation. Each front end maps it to its own status codes.

@@ -28,6 +28,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The client's timeout for a gRPC call. It exceeds the node's own waits for a quorum (two of 10 s), so the node's
 /// error arrives first.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// The size limit of a message with events. With long paths or values, 1,000 events exceed gRPC's default of 4 MiB.
+const MAX_EVENTS_BYTES: usize = 64 << 20;
 
 /// Adds the bearer token to requests. It holds `None` if a client certificate or the local socket authenticates.
 #[derive(Clone)]
@@ -83,6 +85,12 @@ impl Client {
     pub(super) fn moves(&self) -> v1::moves_client::MovesClient<AuthenticatedChannel> {
         v1::moves_client::MovesClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
+    pub(super) fn actions(&self) -> v1::actions_client::ActionsClient<AuthenticatedChannel> {
+        v1::actions_client::ActionsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
+    pub(super) fn uploads(&self) -> v1::uploads_client::UploadsClient<AuthenticatedChannel> {
+        v1::uploads_client::UploadsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
     pub(super) fn cluster(&self) -> v1::cluster_client::ClusterClient<AuthenticatedChannel> {
         v1::cluster_client::ClusterClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
@@ -100,6 +108,7 @@ impl Client {
     }
     pub(super) fn events(&self) -> v1::events_client::EventsClient<AuthenticatedChannel> {
         v1::events_client::EventsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+            .max_decoding_message_size(MAX_EVENTS_BYTES)
     }
 
     /// Extracts the response of a call that changes the cluster. If the call failed but may have taken effect, the

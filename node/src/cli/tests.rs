@@ -1,5 +1,7 @@
 //! Tests of the admin commands against a real listener and an in-memory cluster.
 
+mod history;
+
 use std::sync::Arc;
 
 use clap::Parser;
@@ -32,6 +34,7 @@ struct Line {
 }
 
 struct Node {
+    cluster: Arc<LocalCluster>,
     endpoint: String,
     folder: tempfile::TempDir,
     stop: CancellationToken,
@@ -56,7 +59,7 @@ impl Node {
         cluster.apply(Command::PutToken(token)).reply.expect("the first token");
         cluster.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL)).reply.expect("today's level");
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
-        let service = Arc::new(Service::new(cluster, storages));
+        let service = Arc::new(Service::new(Arc::clone(&cluster) as _, storages));
         let folder = tempfile::tempdir().expect("a temporary folder");
         let config = Config {
             listen: ([127, 0, 0, 1], 0).into(),
@@ -70,7 +73,7 @@ impl Node {
         std::fs::write(folder.path().join("token"), "secret\n").expect("the token file");
         let stop = CancellationToken::new();
         tokio::spawn(server.run(stop.clone()));
-        Node { endpoint, folder, stop }
+        Node { cluster, endpoint, folder, stop }
     }
 
     fn file(&self, name: &str, text: &str) -> String {

@@ -1,17 +1,19 @@
 //! The `flotilla user` commands, which manage SFTP users.
 
+mod history;
 mod key;
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
+use flotilla_api::human::date;
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
 
 use self::key::KeyCommand;
 use super::connect::Client;
 use super::failure::CliError;
-use super::output::{Data, Output};
+use super::output::{Data, Format, Output};
 use super::secret;
 use super::user_fields::{UserFields, to_json};
 use crate::confirm::confirm;
@@ -43,7 +45,14 @@ pub enum UserCommand {
         stale: bool,
     },
     /// Shows a user.
-    Show { username: String },
+    Show {
+        username: String,
+        /// Shows the settings as they were at this time, or at the end of this day: 2027-01-31, yesterday, 2h.
+        #[arg(long, value_parser = date::parse_until)]
+        at: Option<u64>,
+    },
+    /// Shows who changed a user, and how, newest first.
+    History(history::HistoryArgs),
     /// Changes the given fields. A change that takes access away ends the affected sessions before it returns.
     #[command(after_help = "Examples:
   flotilla user update partner --disable
@@ -142,13 +151,15 @@ const COLUMNS: &[&str] = &[
     "revision",
 ];
 
-pub(super) async fn run(client: &Client, command: UserCommand) -> Result<Output, CliError> {
+pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -> Result<Output, CliError> {
     match command {
         UserCommand::Add { username, fields, password, password_kind, disabled } => {
             add(client, username, *fields, (password, password_kind), disabled).await
         }
         UserCommand::List { stale } => Ok(Output::many(COLUMNS, all(client, stale, to_json).await?)),
-        UserCommand::Show { username } => Ok(Output::one(to_json(&get(client, username).await?))),
+        UserCommand::History(arguments) => history::list(client, arguments, format).await,
+        UserCommand::Show { username, at: Some(time) } => history::show_at(client, username, time).await,
+        UserCommand::Show { username, at: None } => Ok(Output::one(to_json(&get(client, username).await?))),
         UserCommand::Update { username, fields, enable, disable, expected_revision } => {
             let mut change = UserEdit { expected_revision, ..UserEdit::of(&username) };
             if fields.has_filters() {

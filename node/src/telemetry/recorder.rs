@@ -8,7 +8,9 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 /// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
 /// their first increment.
-const INITIAL_COUNTERS: [&str; 14] = [
+const INITIAL_COUNTERS: [&str; 16] = [
+    "flotilla_action_retries_total",
+    "flotilla_history_damaged_total",
     "flotilla_panics_total",
     "flotilla_raft_entries_total",
     "flotilla_raft_fsyncs_total",

@@ -89,6 +89,12 @@ impl History {
         (event, 1 + self.evict(window, wall))
     }
 
+    /// Returns whether new events may have long values. Eviction alone is no bound, because it removes only a few
+    /// events at a time.
+    pub fn takes_long_values(&self) -> bool {
+        self.long_bytes + self.changes.as_ref().map_or(0, |changes| changes.long_bytes) < 3 * MAX_LONG_BYTES
+    }
+
     pub fn insert(&mut self, event: Arc<Event>) {
         self.long_bytes += long_bytes(&event);
         self.window.insert(event.number, event);

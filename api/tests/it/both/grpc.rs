@@ -169,6 +169,28 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let request = v1::CancelMoveRequest { username: moving(), keep_files: false, request_id: once.into() };
             server.moves().cancel_move(request).await.map(|answer| done(answer.into_inner().result))
         }
+        ListActions => {
+            let answer = server.actions().list_actions(v1::ListActionsRequest::default()).await;
+            let action = |row: &v1::Action| row!(row; id, state, action, username, path, timestamp);
+            answer.map(|answer| json!({"actions": Value::from_iter(answer.get_ref().actions.iter().map(action))}))
+        }
+        ResendActions => {
+            let request = v1::ChangeActionsRequest { ids: Vec::new(), all: name == THERE, request_id: once.into() };
+            server.actions().resend_actions(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        DismissActions => {
+            let request = v1::ChangeActionsRequest { ids: Vec::new(), all: name == THERE, request_id: once.into() };
+            server.actions().dismiss_actions(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        ListUploads => {
+            let answer = server.uploads().list_uploads(v1::ListUploadsRequest::default()).await;
+            let upload = |row: &v1::Upload| row!(row; username, id, name, kept_size, in_use, modified_at);
+            answer.map(|answer| answer.into_inner().uploads.iter().map(upload).collect())
+        }
+        RemoveUpload => {
+            let request = v1::RemoveUploadRequest { username: named(), id: "part".into(), request_id: once.into() };
+            server.uploads().remove_upload(request).await.map(|answer| done(answer.into_inner().result))
+        }
         ScanQuota => {
             let request = v1::ScanQuotaRequest { username: named(), request_id: once.into(), ..Default::default() };
             server.quotas().scan_quota(request).await.map(|answer| done(answer.into_inner().result))
@@ -227,7 +249,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let request = v1::DeleteTokenRequest { name: named(), request_id: once.into(), ..Default::default() };
             server.tokens().delete_token(request).await.map(|answer| done(answer.into_inner().result))
         }
-        SaveBackup => server.backups().save_backup(v1::SaveBackupRequest {}).await.map(|_| Value::Null),
+        SaveBackup => server.backups().save_backup(v1::SaveBackupRequest::default()).await.map(|_| Value::Null),
         CreateJoinToken => {
             let request = v1::CreateJoinTokenRequest {
                 hash: hash(),

@@ -46,6 +46,12 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         PauseMove => call(Method::POST, "/moves/{username}/pause", super::moving(name), none),
         ResumeMove => call(Method::POST, "/moves/{username}/resume", super::moving(name), none),
         CancelMove => call(Method::POST, "/moves/{username}/cancel", super::moving(name), none),
+        ListActions => call(get, "/actions", name, none),
+        ResendActions => call(Method::POST, "/actions/resend", name, json!({"all": name == super::THERE})),
+        DismissActions => call(Method::POST, "/actions/dismiss", name, json!({"all": name == super::THERE})),
+        ListUploads => call(get, "/uploads", name, none),
+        RemoveUpload => call(Method::DELETE, "/uploads/{username}/{id}", name, none)
+            .map(|call| Call { path: format!("/uploads/{name}/part"), ..call }),
         GetStatus => call(get, "/cluster", name, none),
         Login => {
             let basic = super::basic(name);

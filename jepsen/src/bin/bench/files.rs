@@ -94,12 +94,12 @@ pub async fn small(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     Ok(())
 }
 
-fn put_all(source: &Path, target: &str) -> String {
+pub fn put_all(source: &Path, target: &str) -> String {
     format!("mkdir {target}\nput {}/* {target}/\n", source.display())
 }
 
 /// Runs an `sftp` batch with the demo key, and returns its duration in seconds.
-async fn timed(port: u16, user: &str, lab: &Lab, batch: &str) -> Result<f64> {
+pub async fn timed(port: u16, user: &str, lab: &Lab, batch: &str) -> Result<f64> {
     let started = Instant::now();
     let (ok, _, errors) = openssh_sftp(port, user, &lab.folder().join("demo.key"), batch).await?;
     ensure!(ok, "{errors}");

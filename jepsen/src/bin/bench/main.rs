@@ -1,12 +1,13 @@
 //! Benchmarks of bounded length that compare Flotilla with OpenSSH in the same run.
 //!
-//! The arguments select the parts: `transfers`, `small`, `logins`, `commits`, `admin`, `failover` and `memory`. The
-//! default is all. `--quick` only checks that each part works, and its figures are meaningless. `FLOTILLA_LAB_DIR` sets
-//! the folder for the files.
+//! The arguments select the parts: `transfers`, `small`, `logins`, `commits`, `admin`, `failover`, `memory`,
+//! `events` and `archive`. The default is all. `--quick` only checks that each part works, and its figures are
+//! meaningless. `FLOTILLA_LAB_DIR` sets the folder for the files.
 
 mod admin;
 mod failover;
 mod files;
+mod history;
 mod memory;
 mod rates;
 
@@ -28,6 +29,8 @@ pub struct Size {
     pub admin_seconds: u64,
     pub kills: usize,
     pub idle_sessions: usize,
+    /// The number of events in each measured archive.
+    pub archives: &'static [u64],
 }
 
 const WHOLE: Size = Size {
@@ -39,6 +42,7 @@ const WHOLE: Size = Size {
     admin_seconds: 5,
     kills: 10,
     idle_sessions: 1000,
+    archives: &[1_000_000, 10_000_000],
 };
 const QUICK: Size = Size {
     large_mib: 16,
@@ -49,9 +53,11 @@ const QUICK: Size = Size {
     admin_seconds: 1,
     kills: 2,
     idle_sessions: 20,
+    archives: &[12_000],
 };
 
-const PARTS: [&str; 7] = ["memory", "small", "transfers", "logins", "commits", "admin", "failover"];
+const PARTS: [&str; 9] =
+    ["memory", "small", "transfers", "logins", "commits", "admin", "failover", "events", "archive"];
 
 #[tokio::main]
 async fn main() -> Result<()> {
@@ -62,7 +68,14 @@ async fn main() -> Result<()> {
     let wants = |part: &str| wanted.is_empty() || wanted.iter().any(|name| name == part);
     let binary = flotilla_jepsen::lab::binary()?;
     println!("binary: {} ({:.1} MB)", binary.display(), std::fs::metadata(&binary)?.len() as f64 / 1e6);
+    for &events in size.archives.iter().filter(|_| wants("archive")) {
+        history::archive(events).await?;
+    }
     for durability in ["close", "none"] {
+        if wants("events") {
+            history::cost(&size, 1, durability).await?;
+            history::cost(&size, 3, durability).await?;
+        }
         let whole = durability == "close";
         if !whole && !wants("small") && !wants("transfers") {
             continue;

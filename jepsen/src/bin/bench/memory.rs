@@ -56,7 +56,7 @@ async fn many(port: u16, user: &str, key: &std::path::Path, count: usize) -> Res
 }
 
 /// Sums a row of `smaps_rollup` over `processes`, in KiB.
-fn memory(processes: &[u32], row: &str) -> Result<u64> {
+pub fn memory(processes: &[u32], row: &str) -> Result<u64> {
     let mut sum = 0;
     for pid in processes {
         let text = std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;

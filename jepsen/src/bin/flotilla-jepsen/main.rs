@@ -200,6 +200,8 @@ fn start(arguments: RunArgs) -> Result<i32> {
             wires: faults.contains(&Fault::Delay) || faults.contains(&Fault::Corrupt),
             wall_clocks: faults.contains(&Fault::WallClock),
             clock_rates: faults.contains(&Fault::ClockRates),
+            // A strict answer waits for the log, which could hide a fault of the default setting.
+            strict_history: arguments.seed.unwrap_or(clock) % 3 == 1,
             snapshot_entries: faults.iter().filter_map(|fault| fault.snapshot_entries()).min(),
         },
         faults,

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use flotilla_model::{FileEvent, FileStatus, FileVerb, State, Username};
 
 use super::{Gap, History};
-use crate::{ChainedEvent, EventFilter, Numbers, Search, place, text};
+use crate::{ChainedEvent, EventFilter, Numbers, Outcome, Search, place, text};
 
-const MAX_EVENTS: usize = 1_000;
+/// The number of events at which a walk forwards or backwards ends.
+const MAX_WALK_EVENTS: usize = 500;
 const MAX_SEARCHES: usize = 100;
 const PAGE_EVENTS: usize = 100;
 
@@ -75,20 +76,27 @@ impl Tracer<'_> {
 
     async fn trace(&mut self, place: Vec<u8>, until_time: u64) {
         let kinds = [FileVerb::Upload, FileVerb::Rename, FileVerb::Delete].map(|verb| verb.name().to_owned()).into();
-        let filter = EventFilter { places: with_folders(&place), kinds, until_time, ..Default::default() };
-        let changes = self.find(filter, 1..=u64::MAX, true).await;
-        let changes = changes
-            .iter()
-            .filter_map(|event| Some((event.file().filter(|file| file.status == FileStatus::Ok)?, event.number)));
-        // The file was at the place right after the event `start`.
-        let start = match changes.max_by_key(|(file, number)| (file.at_ms, *number)) {
-            Some((file, number)) if matches!(effect(file, &place), Effect::Left(_)) => number - 1,
-            Some((_, number)) => number,
-            None => self.state.last_event_number(),
+        let filter = EventFilter {
+            places: with_folders(&place),
+            kinds,
+            until_time,
+            outcome: Some(Outcome::Ok),
+            ..Default::default()
         };
-        let is_known =
-            self.follow(place.clone(), start + 1..=u64::MAX, false).await | self.follow(place, 1..=start, true).await;
-        if !is_known {
+        let changes = self.find(filter, 1..=u64::MAX, true).await;
+        let mut changes = Vec::from_iter(changes.iter().filter_map(|event| Some((event.file()?, event.number))));
+        changes.sort_by_key(|(file, number)| (file.at_ms, *number));
+        // Each start is an event right after which the file may have been at the place. A renamed folder need not have
+        // held it, so older starts are tried too.
+        let starts = changes
+            .iter()
+            .rev()
+            .map(|(file, number)| number - u64::from(matches!(effect(file, &place), Effect::Left(_))));
+        for start in Vec::from_iter(starts.chain([self.state.last_event_number()])) {
+            let has_future = self.follow(place.clone(), start + 1..=u64::MAX, false).await;
+            if self.follow(place.clone(), 1..=start, true).await || has_future {
+                return;
+            }
             self.events.clear();
         }
     }
@@ -96,8 +104,12 @@ impl Tracer<'_> {
     /// Follows the file from a place, forwards or backwards. Returns whether any event named the file itself rather
     /// than one of its folders.
     async fn follow(&mut self, mut place: Vec<u8>, mut numbers: Numbers, backwards: bool) -> bool {
-        let mut is_known = false;
+        let (mut is_known, most) = (false, self.events.len() + MAX_WALK_EVENTS);
         'search: loop {
+            if self.events.len() >= most {
+                self.life.is_cut = true;
+                return is_known;
+            }
             let filter = EventFilter { places: with_folders(&place), ..Default::default() };
             let events = self.find(filter, numbers.clone(), backwards).await;
             for event in &events {
@@ -106,7 +118,11 @@ impl Tracer<'_> {
                 let effect = effect(file, &place);
                 match effect {
                     Effect::None => continue,
-                    Effect::Left(_) if backwards => return is_known,
+                    Effect::Left(_) if backwards => {
+                        // An earlier file of this name ended here, and the late transfers are that file's.
+                        self.events.retain(|_, later| !is_late(later, &place, file.at_ms));
+                        return is_known;
+                    }
                     _ => self.events.insert(event.number, event.clone()),
                 };
                 is_known |= names(file, &place);
@@ -129,21 +145,19 @@ impl Tracer<'_> {
 
     /// Adds the transfers that began before the file left a place, but were logged after the event `number`.
     async fn add_late(&mut self, place: Vec<u8>, number: u64, left_at: u64) {
-        let later =
-            self.find(EventFilter { places: vec![place], ..Default::default() }, number + 1..=u64::MAX, false).await;
-        let is_late = |file: &FileEvent| match file.verb {
-            FileVerb::Download => file.at_ms.saturating_sub(file.elapsed_ms) < left_at,
-            verb => verb == FileVerb::Upload && file.at_ms < left_at,
-        };
+        let later = self
+            .find(EventFilter { places: vec![place.clone()], ..Default::default() }, number + 1..=u64::MAX, false)
+            .await;
+
         self.events.extend(
-            later.into_iter().filter(|event| event.file().is_some_and(is_late)).map(|event| (event.number, event)),
+            later.into_iter().filter(|event| is_late(event, &place, left_at)).map(|event| (event.number, event)),
         );
     }
 
     async fn find(&mut self, filter: EventFilter, numbers: Numbers, newest_first: bool) -> Vec<ChainedEvent> {
         self.searches += 1;
-        self.life.is_cut |= self.searches > MAX_SEARCHES || self.events.len() >= MAX_EVENTS;
-        if self.life.is_cut {
+        if self.searches > MAX_SEARCHES {
+            self.life.is_cut = true;
             return Vec::new();
         }
         let filter = EventFilter { role: self.role.clone(), ..filter };
@@ -153,6 +167,14 @@ impl Tracer<'_> {
         self.life.missing.dedup();
         page.events
     }
+}
+
+/// Returns whether the event is a transfer of the file that left a place at the time `left_at`.
+fn is_late(event: &ChainedEvent, place: &[u8], left_at: u64) -> bool {
+    event.file().filter(|file| names(file, place)).is_some_and(|file| match file.verb {
+        FileVerb::Download => file.at_ms.saturating_sub(file.elapsed_ms) < left_at,
+        verb => verb == FileVerb::Upload && file.at_ms < left_at,
+    })
 }
 
 /// Returns a place and the places of all folders above it.

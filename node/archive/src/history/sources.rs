@@ -120,8 +120,10 @@ impl<'a> Sources<'a> {
         let unknown_through =
             if search.filter.changes_only { self.state.changes_compacted_through() } else { u64::MAX };
         let (first, last) = (gap.first, gap.last.min(unknown_through));
-        if !overlap(&(first..=last), &search.numbers).is_empty() {
-            self.missing.push(Gap { first, last, from_time: gap.earliest, until_time: gap.latest });
+        let after = self.state.events_in(last.saturating_add(1)..=u64::MAX).next().filter(|_| last < gap.last);
+        let until_time = after.map_or(gap.latest, |event| event.wall.0);
+        if !overlap(&(first..=last), &search.numbers).is_empty() && search.filter.overlaps(gap.earliest, until_time) {
+            self.missing.push(Gap { first, last, from_time: gap.earliest, until_time });
         }
     }
 }

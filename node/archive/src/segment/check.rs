@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use super::{Segment, ensure, event_of};
+use super::{SCHEMA, Segment, ensure, event_of};
 use crate::error::{ArchiveError, Result};
 use crate::request::Found;
 use crate::term::{self, Term};
@@ -14,7 +14,9 @@ impl Segment {
         // One transaction gives a consistent view, even if a running node appends to the file.
         let _reading = self.0.unchecked_transaction()?;
         let structure: String = self.0.query_row("PRAGMA integrity_check(1)", (), |row| row.get(0))?;
-        ensure(structure == "ok", "its structure")?;
+        let tables: String =
+            self.0.query_row("SELECT group_concat(sql || ';', ' ') FROM sqlite_schema", (), |row| row.get(0))?;
+        ensure(structure == "ok" && tables.split_whitespace().eq(SCHEMA.split_whitespace()), "its structure")?;
         // Each index row is hashed once from its event and once from the index, so the hashes cancel out.
         let (hasher, mut difference) = (RandomState::new(), 0);
         let (mut runs, mut totals) = (Vec::new(), Totals::default());
@@ -50,7 +52,8 @@ impl Segment {
         self.0.execute_batch("PRAGMA writable_schema = ON")?;
         let mut select = self.0.prepare("SELECT * FROM events WHERE rowid = ?")?;
         let mut found = Found::default();
-        for number in numbers {
+        let ranges = self.runs().map_or(vec![numbers], |runs| runs.iter().map(Run::numbers).collect());
+        for number in ranges.into_iter().flatten() {
             let event = match select.query_row((number,), |row| Ok(event_of(row))).map_err(ArchiveError::from) {
                 Ok(Ok(event)) if event.number == number && keep(&event) => event,
                 Err(error @ ArchiveError::Unavailable(_)) => return Err(error),

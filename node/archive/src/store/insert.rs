@@ -36,7 +36,7 @@ impl Store {
         }
         match self.contradictions(events)[..] {
             [] => {}
-            [before] if before < first && self.get(last + 1).is_some() => self.set_aside(before)?,
+            [before] if before < first && self.vouched_hash(last).is_some() => self.set_aside(before)?,
             [number, ..] => return Err(ArchiveError::BrokenChain(number)),
         }
         self.write(events)

@@ -9,10 +9,9 @@ use crate::segment::Segment;
 use crate::{ChainedEvent, Verifier};
 
 impl Store {
-    /// Checks a segment and its link to the next one. Damaged events are dropped, so that they count as missing.
-    pub(crate) fn check(&self, segment: u64) -> Result<()> {
-        let last = *numbers_of(segment).end();
-        let known = self.get(last + 1).and_then(|next| Some((last, next.previous?)));
+    /// Checks a segment. `known` is the number and true hash of one of its events. Damaged events are dropped, so that
+    /// they count as missing.
+    pub(crate) fn check(&self, segment: u64, known: Option<(u64, [u8; 32])>) -> Result<()> {
         let outcome = self.read(segment, |file| file.check(&mut Verifier { known, ..Verifier::default() }));
         let _changing = self.changing.lock();
         match outcome {
@@ -31,7 +30,7 @@ impl Store {
 
     /// Rebuilds a segment without the events before the first one that `keep` accepts.
     pub(crate) fn trim(&self, segment: u64, keep: impl Fn(&ChainedEvent) -> bool) -> Result<()> {
-        self.check(segment)?;
+        self.check(segment, None)?;
         let (_changing, mut has_begun) = (self.changing.lock(), false);
         self.check_room()?;
         let keep = |event: &ChainedEvent| {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::History;
+use flotilla_archive::{History, Search};
 use flotilla_model::command::{FilesCommand, MAX_BATCH, MAX_PENDING_ACTIONS};
 use flotilla_model::{ActionSet, Epoch, NodeId, PendingAction, State};
 use futures::future::join_all;
@@ -51,11 +51,19 @@ async fn load(
     missing_since: &mut Option<Instant>,
 ) -> Option<FilesCommand> {
     if state.pending_actions().len() + MAX_BATCH > MAX_PENDING_ACTIONS {
+        *missing_since = None;
         return None;
     }
     let (mut loaded, mut missing, mut fits) = (Vec::new(), Vec::new(), batch_budget());
+    let mut missing_through = 0;
     for number in Vec::from_iter(state.actions_in(ActionSet::Backlog, 0).take(MAX_BATCH)) {
-        match history.get(state, number).await.and_then(|event| event.file().cloned()) {
+        if number <= missing_through {
+            missing.push(number);
+            continue;
+        }
+        let page = history.search(state, Search::of(number..=number)).await;
+        missing_through = page.missing.first().map_or(0, |gap| gap.last);
+        match page.events.first().and_then(|event| event.file().cloned()) {
             Some(event) if fits(&event) => loaded.push(PendingAction { number, runner, event }),
             Some(_) => break,
             None => missing.push(number),

@@ -134,8 +134,7 @@ impl Transfer {
         if let Some((file, _)) = written.filter(|_| outcome.is_ok()) {
             event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
         }
-        let reason =
-            read_error.map(|error| Detail::reason(error)).or_else(|| outcome.as_ref().err().map(Detail::reason));
+        let reason = read_error.map(Detail::reason).or_else(|| outcome.as_ref().err().map(Detail::reason));
         let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
         let details = reason.into_iter().chain(reached_end).collect();
         let reported = if self.skips_hook.load(Ordering::Relaxed) {

@@ -48,14 +48,14 @@ async fn open_with_hooks(
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     if changes(flags) {
-        mount.call_pre_hook(FileVerb::Upload, &path, &[Permission::Upload, Permission::Overwrite], flags).await?;
+        mount.call_pre_hook(FileVerb::Upload, path, &[Permission::Upload, Permission::Overwrite], flags).await?;
     }
     if flags.read || !(flags.write || flags.append) {
-        mount.call_pre_hook(FileVerb::Download, &path, &[Permission::Download], flags).await?;
+        mount.call_pre_hook(FileVerb::Download, path, &[Permission::Download], flags).await?;
     }
-    match open(&mount, path.clone(), flags, attributes).await {
+    match open(mount, path.clone(), flags, attributes).await {
         Err(FileError::NotFound) if flags.create && mount.config().create_missing_folders => {
-            make_dir::with_parents(&mount, path.parent()).await?;
+            make_dir::with_parents(mount, path.parent()).await?;
             open(mount, path.clone(), flags, attributes).await
         }
         opened => opened,

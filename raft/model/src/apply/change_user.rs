@@ -7,9 +7,7 @@ use std::sync::Arc;
 use super::cut::{self, Surplus};
 use super::{Scope, account, narrowing, root, validate};
 use crate::event::EventKind;
-use crate::{
-    CommandOutput, CutReason, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username, change,
-};
+use crate::{CommandOutput, CutReason, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username};
 
 /// Returns the user, after checking its revision if `expected` is set.
 pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<LogIndex>) -> Result<Arc<User>, Refusal> {

@@ -3,7 +3,7 @@
 use super::{Scope, account, change_user, root};
 use crate::command::CreateUser;
 use crate::event::EventKind;
-use crate::{CommandOutput, Effect, ImportRefusal, Refusal, Reply, User, UserSpec, Username, change};
+use crate::{CommandOutput, Effect, ImportRefusal, Refusal, Reply, User, UserSpec, Username};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &CreateUser) -> Reply {
     let username = command.username.clone();

@@ -1,7 +1,6 @@
 //! Deletes an administration token.
 
 use super::Scope;
-use crate::change::changes;
 use crate::command::DeleteToken;
 use crate::event::EventKind;
 use crate::{CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};

@@ -3,7 +3,7 @@
 use super::{Scope, account, change_user, cut, moves, root};
 use crate::command::DeleteUser;
 use crate::event::EventKind;
-use crate::{CommandOutput, CutReason, Effect, Reply, User, change};
+use crate::{CommandOutput, CutReason, Effect, Reply, User};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     let user = change_user::expect(scope, &command.username, command.expected_revision)?;

@@ -6,7 +6,6 @@ mod group;
 mod role;
 
 use super::Scope;
-use crate::change::changes;
 use crate::command::{Delete, Put, WriteCondition};
 use crate::event::EventKind;
 use crate::{CommandOutput, Effect, Name, Record, RecordKind, Refusal, Reply, Spec};

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::named::display_name;
 use super::{Scope, tokens, validate};
-use crate::change::changes;
 use crate::command::{PutApiKey, WriteCondition};
 use crate::event::EventKind;
 use crate::{Admin, CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};

@@ -1,7 +1,6 @@
 //! Stores the hash of an administration token.
 
 use super::{Scope, validate};
-use crate::change::changes;
 use crate::command::PutToken;
 use crate::event::EventKind;
 use crate::{CommandOutput, Effect, RecordKind, Refusal, Reply, Token, TokenKind};

@@ -76,7 +76,7 @@ impl<'a> Scope<'a> {
 
     /// Returns the fields of a record that differ, for an event.
     pub fn changes(&self, before: Option<&Fields>, after: Option<&Fields>) -> Vec<FieldChange> {
-        change::changes(before, after, self.state.feature_level())
+        change::changes(before, after, self.has_full_history() && self.state.history.takes_long_values())
     }
 
     /// Appends an event to the public history. An event about a user gets that user's current role.

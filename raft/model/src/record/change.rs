@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::level::FULL_HISTORY;
 use crate::{Filters, MemberOf, Membership, Mount, Name, Permission, Root, Status, Username};
 
 /// The length in bytes at which a value is truncated.
 const MAX_VALUE_BYTES: usize = 64 << 10;
-/// The same length below feature level [`FULL_HISTORY`].
+/// The same length below feature level `FULL_HISTORY`, and while the history holds too many long values.
 const SHORT_VALUE_BYTES: usize = 512;
 const REDACTED: &str = "\"[redacted";
 
@@ -35,7 +34,7 @@ impl FieldChange {
 impl crate::UserSpec {
     /// Returns the fields that are set, as the event of the user's creation would show them.
     pub fn as_changes(&self) -> Vec<FieldChange> {
-        changes(None, Some(&self.fields()), FULL_HISTORY)
+        changes(None, Some(&self.fields()), true)
     }
 }
 
@@ -43,8 +42,8 @@ impl crate::UserSpec {
 pub(crate) type Fields = Vec<(&'static str, String)>;
 
 /// Returns the fields that differ. For a new or deleted record, these are the fields that are set.
-pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>, level: u32) -> Vec<FieldChange> {
-    let max_bytes = if level >= FULL_HISTORY { MAX_VALUE_BYTES } else { SHORT_VALUE_BYTES };
+pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>, allows_long: bool) -> Vec<FieldChange> {
+    let max_bytes = if allows_long { MAX_VALUE_BYTES } else { SHORT_VALUE_BYTES };
     let value = |fields: Option<&Fields>, at: usize| fields.map_or_else(String::new, |fields| fields[at].1.clone());
     let named = before.or(after).into_iter().flatten().enumerate();
     let rows = named.map(|(at, (field, _))| (field, value(before, at), value(after, at)));

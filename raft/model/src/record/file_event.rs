@@ -1,10 +1,8 @@
 //! Users' file operations (protocol section 12).
 
-use std::sync::Arc;
-
 use serde::{Deserialize, Serialize};
 
-use crate::{Epoch, Name, NodeId, Root, SessionId, State, Username};
+use crate::{Epoch, Name, NodeId, Root, SessionId, Username};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileVerb {

@@ -36,10 +36,8 @@ impl State {
         if was == is {
             return Ok(Difference::default());
         }
-        let fields = change::changes(Some(&was.fields()), Some(&is.fields()), self.feature_level())
-            .into_iter()
-            .map(|one| one.field)
-            .collect();
+        let fields =
+            change::changes(Some(&was.fields()), Some(&is.fields()), false).into_iter().map(|one| one.field).collect();
         let after = before.with(is, before.account);
         let cuts = narrowing::reason(before, &after, wall, self.feature_level()).is_some();
         Ok(Difference { fields, cuts: cuts || narrowing::lowers_sessions(before, &after) })

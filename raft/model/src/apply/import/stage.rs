@@ -28,7 +28,7 @@ fn stage_user(scope: &mut Scope<'_>, source: &mut Source, user: &ImportedUser) -
         return Ok(());
     }
     let spec = spec_to_store(scope.state, user)?;
-    let changes = scope.has_full_history().then(|| spec.as_changes());
+    let changes = scope.has_full_history().then(|| scope.changes(None, Some(&spec.fields())));
     scope.without_events(|scope| create_user::write(scope, &user.username, spec))?;
     if let Some(changes) = changes {
         scope.event(EventKind::UserImported { username: user.username.clone(), source: source.name.clone(), changes });
