@@ -62,7 +62,7 @@ pub(super) struct HostKeysInput {
 impl FromJsonBody for HostKeysInput {
     fn from_json(body: Value) -> Result<Self, ApiError> {
         // Serde's own error would quote a key that was sent without its list.
-        if !body["private_keys"].is_array() {
+        if body["private_keys"].is_string() {
             return Err(ApiError::field("private_keys", "a list of keys is expected"));
         }
         deserialize_body(body)

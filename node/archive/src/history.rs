@@ -35,6 +35,8 @@ pub struct Page {
     /// The ranges that this page passed over and that may hold matching events. Any administrative events that the
     /// state retains from such a range are in `events`.
     pub missing: Vec<Gap>,
+    /// Whether an archive failed to answer, so that a retry may find events of the missing ranges.
+    pub is_worth_retry: bool,
     /// The numbers that are still to be searched. A page may be short or empty although some are left.
     pub rest: Numbers,
 }
@@ -71,7 +73,8 @@ impl History {
                 break;
             }
         }
-        Page { events: found.events, missing: sources.missing, rest: search.numbers }
+        let is_worth_retry = sources.has_failed && !sources.missing.is_empty();
+        Page { events: found.events, is_worth_retry, missing: sources.missing, rest: search.numbers }
     }
 
     /// Like [`History::search`], but reads on until it has `search.limit` events or the range ends.
@@ -82,6 +85,7 @@ impl History {
             let page = self.search(state, next).await;
             all.events.extend(page.events);
             all.missing.extend(page.missing);
+            all.is_worth_retry |= page.is_worth_retry;
             all.rest = page.rest;
         }
         all.missing.dedup();

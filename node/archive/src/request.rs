@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use flotilla_cluster::Cluster;
+use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{NodeId, codec};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -76,14 +77,17 @@ pub(crate) async fn ask_peer(cluster: &dyn Cluster, node: NodeId, request: &Requ
     codec::decode(&cluster.ask_archive(node, codec::encode(request), timeout).await?).ok()?
 }
 
-/// Returns the runs of all peers that answer.
-pub(crate) async fn peer_runs(cluster: &dyn Cluster) -> Vec<(NodeId, Run)> {
-    let peers = Vec::from_iter(cluster.state().nodes().filter(|node| node.alive).map(|node| node.id));
-    let asked = peers.into_iter().filter(|node| *node != cluster.node()).map(|node| async move {
+/// Returns the runs of the live peers that have an archive, and whether all of them answered.
+pub(crate) async fn peer_runs(cluster: &dyn Cluster) -> (Vec<(NodeId, Run)>, bool) {
+    let state = cluster.state();
+    let asked =
+        state.nodes().filter(|node| node.alive && node.id != cluster.node()).map(|node| (node.id, node.known_level()));
+    let asked = Vec::from_iter(asked).into_iter().map(|(node, level)| async move {
         match ask_peer(cluster, node, &Request::Runs).await {
-            Some(Answer::Runs(runs)) => runs.into_iter().map(|run| (node, run)).collect(),
-            _ => Vec::new(),
+            Some(Answer::Runs(runs)) => Some(Vec::from_iter(runs.into_iter().map(|run| (node, run)))),
+            _ => (level < FULL_HISTORY).then(Vec::new),
         }
     });
-    join_all(asked).await.concat()
+    let answers = join_all(asked).await;
+    (answers.iter().flatten().flatten().copied().collect(), answers.iter().all(Option::is_some))
 }

@@ -35,6 +35,11 @@ impl EventText {
                 Detail::ReachedEnd(has_reached) => text.add("reached_end", has_reached),
             }
         }
+        debug_assert!(
+            event.file().is_some() || kinds().any(|kind| kind == text.kind),
+            "searches do not know the kind {}",
+            text.kind
+        );
         text
     }
 

@@ -152,7 +152,7 @@ impl Upkeep {
         }
         drop(state);
         self.archive.sync().await;
-        let mut offers = peer_runs(&*self.cluster).await;
+        let (mut offers, _) = peer_runs(&*self.cluster).await;
         offers.sort_by_key(|(_, run)| run.last);
         let (mut outcome, mut gaps) = (Ok(()), self.gaps());
         while let Some((node, offer)) = offers.pop() {

@@ -64,7 +64,7 @@ impl Service {
         let last = state.last_event_number();
         let number = match &from.position {
             Position::Beginning if gaps == GapPolicy::Refuse => {
-                self.gap_after(state, 0, from.changes_only).await.map_or(0, |gap| gap.last)
+                self.gap_after(state, 0, from.changes_only).await?.map_or(0, |gap| gap.last)
             }
             Position::Beginning => 0,
             Position::Now => last,
@@ -78,7 +78,7 @@ impl Service {
             Position::Token(token) => {
                 if !self.check_token(state, token).await?
                     && gaps == GapPolicy::Refuse
-                    && let Some(gap) = self.gap_after(state, token.number.min(last), from.changes_only).await
+                    && let Some(gap) = self.gap_after(state, token.number.min(last), from.changes_only).await?
                 {
                     return Err(compacted(&gap, from.changes_only));
                 }
@@ -92,9 +92,10 @@ impl Service {
     }
 
     /// Returns the gap that holds the event after `number`, if there is one.
-    async fn gap_after(&self, state: &Arc<State>, number: u64, changes_only: bool) -> Option<Gap> {
+    async fn gap_after(&self, state: &Arc<State>, number: u64, changes_only: bool) -> Result<Option<Gap>, ApiError> {
         let filter = EventFilter { changes_only, ..EventFilter::default() };
-        self.history.search(state, Search { filter, ..Search::of(number + 1..=number + 1) }).await.missing.pop()
+        let search = Search { filter, ..Search::of(number + 1..=number + 1) };
+        Ok(self.read_events(state, &search, GapPolicy::Skip).await?.missing.pop())
     }
 
     /// Returns the number of the last event that a state at `index` had, by binary search.
@@ -108,8 +109,13 @@ impl Service {
         // The first probe keeps the search for a recent index within the window.
         let mut probe = state.events_compacted_through() + 1;
         while low + 1 < high {
-            let page = self.history.search(state, Search::of(probe..=probe)).await;
+            let page = self.read_events(state, &Search::of(probe..=probe), GapPolicy::Skip).await?;
             match page.missing.first() {
+                // The answer may lie before the gap, so the event there is probed first.
+                Some(gap) if gap.first > low + 1 => {
+                    probe = gap.first - 1;
+                    continue;
+                }
                 Some(gap) => (low, unknown) = (gap.last, Some(*gap)),
                 None if page.events.iter().any(|event| event.index <= index) => (low, unknown) = (probe, None),
                 None => high = probe,

@@ -30,6 +30,11 @@ impl Service {
     ) -> Result<Page, ApiError> {
         let mut page = self.history.search(state, search.clone()).await;
         match (gaps, page.missing.as_slice()) {
+            // A reader who is told that events are gone skips them for good.
+            (GapPolicy::Refuse | GapPolicy::Skip, [Gap { first, last, .. }, ..]) if page.is_worth_retry => {
+                let text = format!("events {first} to {last} cannot be read at the moment: an archive does not answer");
+                return Err(ApiError::new(Code::Unavailable, text));
+            }
             (GapPolicy::Refuse, &[gap, ..]) => {
                 page.events.retain(|event| event.number < gap.first);
                 if page.events.is_empty() || search.newest_first {

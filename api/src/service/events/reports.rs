@@ -115,7 +115,11 @@ impl Service {
             _ if caller.role.is_some() && role != Some(caller.role_name()) => Err(ApiError::not_found(format!(
                 "your role had no user {username} at {at}, or the history since then is incomplete"
             ))),
-            Ok(fields) => Ok((state.applied_index(), fields)),
+            Ok(mut fields) => {
+                // Events leave out a value of 0, which for the status means disabled.
+                fields.entry("status".into()).or_insert_with(|| "0".into());
+                Ok((state.applied_index(), fields))
+            }
             Err(PastUserError::DidNotExist) => {
                 Err(ApiError::not_found(format!("user {username} did not exist at {at}")))
             }

@@ -132,6 +132,10 @@ async fn readers_reach_beyond_the_window_and_never_skip_a_gap_silently() {
     let export = server.get("/events/export?username=ann&kind=rename").await.text;
     let lines = export.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON")).collect();
     assert_eq!(column(&lines, "kind"), json!(["rename", "events_missing", "export_end"]));
+
+    // An archive that fails is no reason to tell a reader to skip events.
+    std::fs::remove_dir_all(folder.path()).expect("removed");
+    assert_eq!(server.get(&format!("/events?since={first}")).await.status, StatusCode::SERVICE_UNAVAILABLE);
 }
 
 #[tokio::test]

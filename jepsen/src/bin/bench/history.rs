@@ -36,8 +36,7 @@ pub async fn cost(size: &Size, nodes: usize, durability: &str) -> Result<()> {
     }
     let [without, with, strict] = rates.map(median);
     labs[1].sessions_left(0).await?;
-    let logged: usize =
-        labs[1].shell("flotilla events export --kind upload --format csv | grep -c ,upload,").await?.trim().parse()?;
+    let logged: usize = labs[1].shell("flotilla events export --kind upload | grep -c proof").await?.trim().parse()?;
     println!(
         "{nodes} nodes, durability {durability}: {without:.0} files/s without events, ratio {:.2} with them, {:.2} strict; \
          {logged} events for {} files",
@@ -56,14 +55,14 @@ pub async fn archive(events: u64) -> Result<()> {
     let bytes: u64 = lab.shell("du -sb node1/data/history | cut -f1").await?.trim().parse()?;
     println!("{events} events, written in {:.0} s: {} bytes each", started.elapsed().as_secs_f64(), bytes / events);
     let (user, name) = (seed::username(7), seed::file_name(7));
-    let (day, month) = (first_time + DAY_MS, first_time + 30 * DAY_MS);
+    let (day, month) = (first_time + DAY_MS, flotilla_api::human::date::display(first_time + 30 * DAY_MS));
     for (what, query) in [
         ("user and day", format!("?username={user}&from_time={first_time}&until_time={day}")),
         ("file name", format!("?name={name}")),
         ("name pattern", format!("?name=*{}", &name[1..])),
         ("everything, first page", "?newest_first=true".to_owned()),
         ("life of a file", format!("/file?username={user}&path=/outbox/{name}")),
-        ("totals of a month", format!("/totals?from_time={first_time}&until_time={month}")),
+        ("totals of a month", format!("/totals?until={month:.10}")),
     ] {
         let (rest, mut times, mut rows) = (lab.rest(1)?, Vec::new(), 0);
         for _ in 0..5 {

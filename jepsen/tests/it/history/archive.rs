@@ -90,6 +90,8 @@ async fn a_full_archive_catches_up_and_a_kill_loses_no_event_of_a_strict_node() 
     let in_doubt = until_found(&fleet, "--kind file_events_in_doubt", 1).await;
     assert_eq!(column(&in_doubt, "/object_name"), column(&uploads, "/details/session")[..1]);
     assert_eq!(column(&in_doubt, "/details/username"), [USER]);
+    let unsure = fleet.admin(1, &["events", "--name", "never-seen"]).await.unwrap();
+    assert!(unsure.stderr.contains("file events may be missing"), "{unsure:?}");
     until_verified(&fleet, 1, &head(&fleet).await).await;
 }
 

@@ -88,9 +88,10 @@ async fn flood(lab: &Lab) {
         lab.shell("sftp sender@n1 'put large' 'get large back'; cmp large back").await.unwrap();
         is_over.set(true);
     });
+    session.download("/no\0path").await.unwrap_err();
     session.leave().await;
     let events = rows(lab, "events --user flooder --status refused").await;
-    assert_eq!(column(&events, "/kind").len(), refused.get(), "broken promise P6");
+    assert_eq!(column(&events, "/kind").len(), refused.get() + 1, "broken promise P6");
 }
 
 /// Runs a function of `clients.sh`, and returns its output.

@@ -29,6 +29,8 @@ pub(super) struct Sources<'a> {
     runs: Vec<(Source, Run)>,
     has_asked_peers: bool,
     pub missing: Vec<Gap>,
+    /// Whether a source has failed to answer.
+    pub has_failed: bool,
 }
 
 impl<'a> Sources<'a> {
@@ -37,7 +39,8 @@ impl<'a> Sources<'a> {
         let window =
             state.events_in(first..=first).map(|event| Run { last, earliest: 0, latest: u64::MAX, ..Run::of(event) });
         let runs = window.map(|run| (Source::Window, run)).collect();
-        let mut sources = Sources { history, state, runs, has_asked_peers: false, missing: Vec::new() };
+        let mut sources =
+            Sources { history, state, runs, has_asked_peers: false, has_failed: false, missing: Vec::new() };
         sources.add_archive();
         sources
     }
@@ -74,7 +77,10 @@ impl<'a> Sources<'a> {
             };
             match at {
                 _ if answer.is_some() => return (through, answer),
-                Some(at) => _ = self.runs.remove(at),
+                Some(at) => {
+                    self.runs.remove(at);
+                    self.has_failed = true;
+                }
                 None => self.look_further().await,
             }
         }
@@ -90,9 +96,10 @@ impl<'a> Sources<'a> {
         if let Some(archive) = &self.history.archive
             && archive.first_queued().is_some_and(|first| first <= self.state.events_compacted_through())
         {
-            let _ = tokio::time::timeout(QUEUE_TIMEOUT, archive.sync()).await;
+            self.has_failed |= tokio::time::timeout(QUEUE_TIMEOUT, archive.sync()).await != Ok(true);
         }
-        let offers = peer_runs(&*self.history.cluster).await;
+        let (offers, have_all_answered) = peer_runs(&*self.history.cluster).await;
+        self.has_failed |= !have_all_answered;
         self.runs.extend(offers.into_iter().map(|(node, run)| (Source::Peer(node), run)));
         self.add_archive();
         self.has_asked_peers = true;

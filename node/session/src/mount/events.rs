@@ -68,27 +68,30 @@ impl Mount {
     }
 
     /// Logs a refused OPEN, and adds it to the history. The hook is not called, because no transfer has begun.
-    pub(crate) async fn report_refusal(&self, verb: FileVerb, path: &VPath, error: &FileError) {
+    ///
+    /// `path` holds the client's bytes if they are no valid path.
+    pub(crate) async fn report_refusal(&self, verb: FileVerb, path: Result<VPath, &[u8]>, error: &FileError) {
         let (session, via) = (&self.session, RequestSource::current());
         // The job keeps the session open until the event is queued.
         let job = session.connection.job();
         if via == RequestSource::Command || session.check().is_err() {
             return;
         }
+        let sent = path.as_ref().map_or_else(|sent| sent[..sent.len().min(256)].to_vec(), VPath::absolute);
         tracing::info!(
             sender = "open_refused",
             operation = verb.name(),
             remote_addr = %session.connection.remote(),
             username = %session.username,
-            file_path = self.file_path(path),
-            virtual_path = path.to_log_string(),
+            file_path = path.as_ref().ok().map(|path| self.file_path(path)),
+            virtual_path = path.as_ref().map_or_else(|_| flotilla_archive::text::path(&sent), VPath::to_log_string),
             connection_id = %session.id,
             protocol = session.protocol(via),
             %error,
             "open refused"
         );
         metrics::counter!("flotilla_opens_refused_total", "operation" => verb.name()).increment(1);
-        let event = FileEvent { status: error.status(), ..self.event(verb, via, Some(path)) };
+        let event = FileEvent { status: error.status(), path: sent, ..self.event(verb, via, None) };
         // The client gets the refusal even if the session ends meanwhile.
         let _ = session.record(event, vec![Detail::Refused, Detail::reason(error)]).await;
         drop(job);

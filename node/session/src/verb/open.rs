@@ -29,10 +29,15 @@ pub(super) async fn run(
     flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
-    let (mount, path) = session.resolve(path)?;
-    let opened = open_with_hooks(&mount, &path, flags, attributes).await;
+    let (mount, path, opened) = match session.resolve(path) {
+        Ok((mount, path)) => {
+            let opened = open_with_hooks(&mount, &path, flags, attributes).await;
+            (mount, Ok(path), opened)
+        }
+        Err(error) => (session.home(), Err(path), Err(error)),
+    };
     if let Err(error) = &opened {
-        mount.report_refusal(if changes(flags) { FileVerb::Upload } else { FileVerb::Download }, &path, error).await;
+        mount.report_refusal(if changes(flags) { FileVerb::Upload } else { FileVerb::Download }, path, error).await;
     }
     opened
 }

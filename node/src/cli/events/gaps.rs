@@ -3,8 +3,11 @@
 use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 
+use crate::cli::connect::Client;
 use crate::cli::failure::CliError;
 use crate::cli::output::Output;
+
+const IN_DOUBT: &str = "file_events_in_doubt";
 
 /// Adds a note on each missing range. Fails if the result is empty, because "nothing happened" is then not known.
 pub(super) fn report(mut output: Output, is_empty: bool, missing: &[v1::MissingEvents]) -> Result<Output, CliError> {
@@ -14,6 +17,26 @@ pub(super) fn report(mut output: Output, is_empty: bool, missing: &[v1::MissingE
     }
     output.notes.extend(notes);
     Ok(output)
+}
+
+/// Returns notes on the sessions whose last file events a node may have lost, for a search that would not show them.
+pub(super) async fn doubts(client: &Client, search: &v1::EventSearch) -> Result<Vec<String>, CliError> {
+    let (username, from_time) = (search.username.clone(), search.from_time);
+    let doubts = v1::EventSearch { username, from_time, kinds: vec![IN_DOUBT.into()], ..Default::default() };
+    let request =
+        v1::ListEventsRequest { search: Some(doubts), allow_missing: true, page_size: 1_000, ..Default::default() };
+    let mut events = client.events().list_events(request).await?.into_inner().events;
+    let since = |event: &v1::Event| event.details.get("since").and_then(|time| time.parse().ok()).unwrap_or(0);
+    events.retain(|event| search.until_time == 0 || since(event) < search.until_time);
+    let note = |event: &v1::Event| {
+        format!(
+            "file events may be missing, because a node failed during a session from {} to {}: `flotilla events --kind \
+             {IN_DOUBT}` lists all such sessions",
+            date::display(since(event)),
+            date::display(event.timestamp)
+        )
+    };
+    Ok(events.last().map(note).into_iter().collect())
 }
 
 fn describe(gap: &v1::MissingEvents) -> String {

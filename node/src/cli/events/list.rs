@@ -73,8 +73,16 @@ pub(in crate::cli) async fn list(
             pages.found
         ));
     }
+    if let Some(search) = pages.request.search.filter(|search| !pages.is_old_node && is_about_files(search)) {
+        output.notes.extend(gaps::doubts(client, &search).await?);
+    }
     gaps::report(output, pages.found == 0, &pages.missing)
         .map_err(|error| error.with_advice("a later --from searches only what is known"))
+}
+
+fn is_about_files(search: &v1::EventSearch) -> bool {
+    let is_transfer = |kind: &String| kind.starts_with("upload") || kind.starts_with("download");
+    !search.name.is_empty() || !search.path.is_empty() || search.kinds.iter().any(is_transfer)
 }
 
 /// Prints events as they arrive, until the stream ends or stdout is closed (`| head`).

@@ -26,6 +26,9 @@ pub(super) async fn file(
     if life.truncated {
         output = output.with_note("the file has more events than these: `flotilla events --name NAME` lists them");
     }
+    // Any user who sees the file may have lost an event of it.
+    let from_time = life.events.first().map_or(0, |event| event.timestamp);
+    output.notes.extend(gaps::doubts(client, &v1::EventSearch { from_time, ..Default::default() }).await?);
     gaps::report(output, life.events.is_empty(), &life.missing)
 }
 

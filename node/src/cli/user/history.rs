@@ -39,8 +39,7 @@ pub(super) async fn list(client: &Client, arguments: HistoryArgs, format: Format
 pub(super) async fn show_at(client: &Client, username: String, time: u64) -> Result<Output, CliError> {
     let (mut user, mut notes) = (json!({"username": username}), Vec::new());
     let answer = client.events().get_past_user(v1::GetPastUserRequest { username, time }).await;
-    // The history leaves out a field that is 0, but a disabled user must be seen as such.
-    user["status"] = json!(0);
+
     for (field, text) in answer.map_err(events::new_call_error)?.into_inner().fields {
         user[&field] = serde_json::from_str(&text).unwrap_or_else(|_| {
             notes.push(format!("{field}: the history has only the start of this value"));
