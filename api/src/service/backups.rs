@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_archive::{ChainedEvent, History, Search};
+use flotilla_archive::{History, Page, Search};
 use flotilla_model::State;
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::save_backup_response::Part;
@@ -17,7 +17,7 @@ use crate::error::ApiError;
 pub struct Backup {
     pub state: Arc<State>,
     /// The pages of the history, if it was requested.
-    pages: Option<mpsc::Receiver<Vec<ChainedEvent>>>,
+    pages: Option<mpsc::Receiver<Page>>,
 }
 
 impl Service {
@@ -65,9 +65,15 @@ impl Backup {
         }
         let Some(mut pages) = self.pages else { return send(Part::End(end)) };
         let mut reader = HistoryReader::new(&self.state);
-        for chunk in std::iter::from_fn(|| pages.blocking_recv()).flat_map(|events| history::encode(&events)) {
-            reader.chunk(&chunk)?;
-            send(Part::History(counted(chunk)))?;
+        while let Some(page) = pages.blocking_recv() {
+            anyhow::ensure!(
+                !page.is_worth_retry,
+                "the history is incomplete, because an archive does not answer: try again"
+            );
+            for chunk in history::encode(&page.events) {
+                reader.chunk(&chunk)?;
+                send(Part::History(counted(chunk)))?;
+            }
         }
         let coverage = reader.finish()?;
         for (first, last) in coverage.missing.into_iter().map(|gap| gap.into_inner()) {
@@ -79,7 +85,7 @@ impl Backup {
 }
 
 /// Reads the history up to the state's last event, one page ahead of the receiver, until that is dropped.
-fn read_pages(history: History, state: Arc<State>) -> mpsc::Receiver<Vec<ChainedEvent>> {
+fn read_pages(history: History, state: Arc<State>) -> mpsc::Receiver<Page> {
     let (sender, pages) = mpsc::channel(1);
     tokio::spawn(async move {
         let mut rest = 1..=state.last_event_number();
@@ -87,8 +93,8 @@ fn read_pages(history: History, state: Arc<State>) -> mpsc::Receiver<Vec<Chained
             && let Ok(slot) = sender.reserve().await
         {
             let page = history.search(&state, Search::of(rest)).await;
-            slot.send(page.events);
-            rest = page.rest;
+            rest = page.rest.clone();
+            slot.send(page);
         }
     });
     pages

@@ -1,5 +1,5 @@
-//! Writes each administrative change to every node's `tracing` output. This gives operators a lasting audit trail in
-//! their collected logs, whereas the replicated history drops old events.
+//! Writes each administrative change to every node's `tracing` output. This gives operators an audit trail in their
+//! collected logs, outside the cluster.
 
 use flotilla_archive::text::EventText;
 use flotilla_model::{Event, EventsError, FieldChange};

@@ -14,8 +14,8 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 /// The fields that every version exports.
 const FIELDS: [&str; 10] =
     ["number", "log_index", "timestamp", "kind", "actor", "source", "object_type", "object_name", "changes", "hash"];
-/// The details that a line must have exactly if its proof does. Others may be new, and are compared where both have them.
-const DETAILS: [&str; 11] = [
+/// The details that a line may have only if its proof does. Other extra details may come from a later version.
+const DETAILS: [&str; 12] = [
     "username",
     "role",
     "status",
@@ -27,6 +27,7 @@ const DETAILS: [&str; 11] = [
     "key",
     "keys_added",
     "keys_removed",
+    "reached_end",
 ];
 
 #[derive(Debug, thiserror::Error)]
@@ -111,7 +112,7 @@ fn proven(line: &Value, proof: &str) -> anyhow::Result<ChainedEvent> {
     let event = event.context("its proof is damaged, or from a later version")?;
     let view = Viewer::default().show(&event);
     let expected = serde_json::to_value(&view)?;
-    let mut details = view.details.into_keys().filter(|name| line["details"].get(name).is_some()).chain(DETAILS);
+    let mut details = view.details.into_keys().chain(DETAILS);
     let field = FIELDS.into_iter().find(|name| line[name] != expected[name]);
     match field.or_else(|| details.find(|name| line["details"][name] != expected["details"][name])) {
         Some(name) => bail!("{name} of event {} differs from its proof", event.number),

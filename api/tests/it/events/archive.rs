@@ -133,9 +133,16 @@ async fn readers_reach_beyond_the_window_and_never_skip_a_gap_silently() {
     let lines = export.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON")).collect();
     assert_eq!(column(&lines, "kind"), json!(["rename", "events_missing", "export_end"]));
 
-    // An archive that fails is no reason to tell a reader to skip events.
+    let save = async || {
+        let parts = server.backups().save_backup(v1::SaveBackupRequest { with_history: true }).await;
+        parts.expect("a stream").into_inner().try_collect::<Vec<_>>().await.map(drop)
+    };
+    save().await.expect("a backup that names its gap");
+
+    // An archive that fails is no reason for a reader or a backup to skip events.
     std::fs::remove_dir_all(folder.path()).expect("removed");
     assert_eq!(server.get(&format!("/events?since={first}")).await.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert!(save().await.expect_err("no backup").message().contains("does not answer"));
 }
 
 #[tokio::test]
@@ -228,6 +235,8 @@ async fn an_export_is_the_same_on_both_interfaces_and_an_edit_of_it_is_found() {
     for (edited, line, why) in [
         (text.replace("/a;=1", "/b"), last, "object_name"),
         (text.replace(r#""size":"7","#, ""), last, "size"),
+        (text.replace(r#""protocol":"SFTP","#, ""), last, "protocol"),
+        (text.replace(r#""size":"#, r#""reached_end":"true","size":"#), last, "reached_end"),
         (lines[..3].join("\n"), 4, "incomplete"),
         (lines[1..].join("\n"), last, "were exported"),
         ([lines[1], lines[0]].join("\n"), 2, "stands after"),
