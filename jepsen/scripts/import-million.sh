@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Times an import of many users from PostgreSQL into three nodes on loopback, a second run, and the undo.
-# Usage: import-million.sh PROGRAM [USERS]. Needs Debian's postgresql and time.
+# Times an import of many users from PostgreSQL into three nodes on loopback, the console's searches among them, a
+# second run, and the undo. With CONSOLE_ONLY=1 it starts one node, and ends after the searches.
+# Usage: import-million.sh PROGRAM [USERS]. Needs Debian's postgresql, python3 and time.
 set -euo pipefail
 # Start a temporary server. PGHOST, PGPORT, PGUSER and PGPASSWORD point to it.
 [ -n "${WITH_POSTGRES:-}" ] || WITH_POSTGRES=1 exec pg_virtualenv -t "$0" "$@"
 program=$(realpath "$1") users=${2:-1000000} work=$(mktemp -d)
+scripts=$(dirname "$(realpath "$0")")
 cd "$work"
-"$program" dev --dir "$work/lab" --port-offset 17600 >dev.out &
+"$program" dev --dir "$work/lab" --port-offset 17600 ${CONSOLE_ONLY:+--nodes 1} >dev.out &
 dev=$!
 trap 'kill $dev; wait $dev; rm -rf "$work"' EXIT
 
@@ -25,6 +27,8 @@ timed plan "${plan[@]}"
 du -h old.plan
 timed apply apply old.plan
 sed -n 's/^node .* pid \([0-9]*\).*/\1/p' dev.out | while read -r pid; do grep -h 'VmRSS\|VmHWM' "/proc/$pid/status" | xargs; done
+"$scripts/time-console.py" "$(awk '$1 == "console:" { print $2 }' dev.out)" lab/admin.password
+[ -z "${CONSOLE_ONLY:-}" ] || exit 0
 # Changing a sixteenth of the users triggers another snapshot of all users.
 psql -qXc "UPDATE accounts SET max_sessions = 3 WHERE login LIKE 'partner-0%'"
 timed "second run" "${plan[@]}" --apply
