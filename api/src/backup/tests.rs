@@ -135,7 +135,8 @@ async fn a_history_must_lead_to_the_saved_state_and_its_gaps_are_named() {
     }
     let state = cluster.state();
     let last = state.last_event_number();
-    let mut events = History { cluster, archive: None }.collect(&state, Search::of(1..=last)).await.events;
+    let mut events =
+        History { cluster, archive: None, deadline: None }.collect(&state, Search::of(1..=last)).await.events;
     let check = |events: &[ChainedEvent]| {
         let mut reader = HistoryReader::new(&state);
         assert_eq!(reader.chunk(&encode(events).concat())?, events);

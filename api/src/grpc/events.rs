@@ -10,7 +10,7 @@ use prost::Message;
 use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
-use super::reply::{answer, caller, page_size};
+use super::reply::{answer, caller, is_stale, page_size};
 use crate::service::events::{
     ChangeView, DayTotal, EventCursor, EventSearch, EventView, ExportFormat, MissingEvents, PageOptions, Position,
     page_too_large,
@@ -31,8 +31,8 @@ impl Events for GrpcAdapter {
         let (caller, asked) = (caller(&request)?, request.into_inner());
         let from = EventCursor::of(&asked.resume_token, Some(asked.since), asked.after_index, Position::Beginning)?;
         let v1::ListEventsRequest { newest_first, before, allow_short_page, allow_missing, with_proof, .. } = asked;
-        let limit = page_size(asked.page_size)?;
-        let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof };
+        let (limit, stale) = (page_size(asked.page_size)?, is_stale(asked.consistency)?);
+        let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof, stale };
         let (log_index, page) = self.service.events(&caller, from, asked.search.unwrap_or_default(), options).await?;
         let message = v1::ListEventsResponse {
             events: page.events.into_iter().map(event).collect(),
@@ -68,9 +68,9 @@ impl Events for GrpcAdapter {
         request: Request<v1::GetFileLifeRequest>,
     ) -> Result<Response<v1::GetFileLifeResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::GetFileLifeRequest { username, path, until_time } = request.into_inner();
+        let v1::GetFileLifeRequest { username, path, until_time, consistency } = request.into_inner();
         let search = EventSearch { username, path, until_time, ..Default::default() };
-        let (index, life) = self.service.file_life(&caller, search).await?;
+        let (index, life) = self.service.file_life(&caller, search, is_stale(consistency)?).await?;
         let events = life.events.into_iter().map(event).collect();
         Ok(answer(index, v1::GetFileLifeResponse { events, missing: missing(life.missing), truncated: life.truncated }))
     }
@@ -82,9 +82,9 @@ impl Events for GrpcAdapter {
         request: Request<v1::ListTotalsRequest>,
     ) -> Result<Response<Self::ListTotalsStream>, Status> {
         let caller = caller(&request)?;
-        let v1::ListTotalsRequest { username, from_time, until_time } = request.into_inner();
+        let v1::ListTotalsRequest { username, from_time, until_time, consistency } = request.into_inner();
         let search = EventSearch { username, from_time, until_time, ..Default::default() };
-        let (index, found) = self.service.totals(&caller, search).await?;
+        let (index, found) = self.service.totals(&caller, search, is_stale(consistency)?).await?;
         let mut totals = found.totals.into_iter().map(total);
         let first = totals.by_ref().take(TOTALS_PER_MESSAGE).collect();
         let first = v1::ListTotalsResponse { totals: first, missing: missing(found.missing) };
@@ -98,7 +98,8 @@ impl Events for GrpcAdapter {
         request: Request<v1::GetPastUserRequest>,
     ) -> Result<Response<v1::GetPastUserResponse>, Status> {
         let (caller, asked) = (caller(&request)?, request.into_inner());
-        let (index, fields) = self.service.past_user(&caller, &asked.username, asked.time).await?;
+        let (index, fields) =
+            self.service.past_user(&caller, &asked.username, asked.time, is_stale(asked.consistency)?).await?;
         Ok(answer(index, v1::GetPastUserResponse { fields: fields.into_iter().collect() }))
     }
 

@@ -5,7 +5,7 @@ use flotilla_proto::admin::v1::logins_server::Logins;
 use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
-use super::reply::{answer, caller, page_size, request_id, result};
+use super::reply::{answer, caller, is_stale, page_size, request_id, result};
 use crate::service::logins::{LoginFilter, numbers};
 
 #[tonic::async_trait]
@@ -15,9 +15,10 @@ impl Logins for GrpcAdapter {
         request: Request<v1::ListRefusedLoginsRequest>,
     ) -> Result<Response<v1::ListRefusedLoginsResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::ListRefusedLoginsRequest { username, address, since, page_size: size } = request.into_inner();
-        let size = page_size(size)?;
-        let report = self.service.refused_logins(&caller, &LoginFilter { username, address, since }).await?;
+        let v1::ListRefusedLoginsRequest { username, address, since, page_size: size, consistency } =
+            request.into_inner();
+        let (size, stale) = (page_size(size)?, is_stale(consistency)?);
+        let report = self.service.refused_logins(&caller, &LoginFilter { username, address, since }, stale).await?;
         let total = report.rows.len() as u64;
         let logins = report.rows.into_iter().take(size).map(|(node, login)| v1::RefusedLogin {
             refused_at: login.at,
@@ -42,7 +43,8 @@ impl Logins for GrpcAdapter {
         &self,
         request: Request<v1::ListHeldAddressesRequest>,
     ) -> Result<Response<v1::ListHeldAddressesResponse>, Status> {
-        let report = self.service.banned_addresses(&caller(&request)?).await?;
+        let stale = is_stale(request.get_ref().consistency)?;
+        let report = self.service.banned_addresses(&caller(&request)?, stale).await?;
         let addresses = report.rows.into_iter().map(|(node, held)| v1::HeldAddress {
             address: held.source,
             node: node.0,

@@ -23,7 +23,7 @@ use self::search::SearchQuery;
 use super::ErrorResponse;
 use super::document::{Operation, OperationPart};
 use super::extract::QueryParams;
-use super::reply::{JsonResponse, error_body};
+use super::reply::{JsonResponse, ReadOptions, error_body};
 use crate::error::ApiError;
 use crate::service::events::{EventCursor, EventPage, EventSearch, PageOptions, Position};
 use crate::service::{Caller, Service};
@@ -89,6 +89,7 @@ pub(super) async fn events(
     Extension(shutdown): Extension<CancellationToken>,
     QueryParams(query): QueryParams<Query>,
     QueryParams(search): QueryParams<SearchQuery>,
+    ReadOptions { stale }: ReadOptions,
     headers: HeaderMap,
 ) -> Result<EventsResponse, ErrorResponse> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
@@ -105,7 +106,7 @@ pub(super) async fn events(
     }
     let from = EventCursor::of(&token, since, after_index, Position::Beginning)?;
     let limit = query.limit.unwrap_or(100).min(MAX_PAGE_SIZE);
-    let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof };
+    let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof, stale };
     let (index, page) = service.events(&caller, from, search, options).await?;
     Ok(EventsResponse::Page(Box::new(JsonResponse::at(index, page))))
 }

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::extract::QueryParams;
-use super::reply::{JsonResponse, Message, done};
+use super::reply::{JsonResponse, Message, ReadOptions, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::service::logins::{LoginFilter, numbers};
@@ -71,12 +71,13 @@ pub(super) async fn refused(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     QueryParams(query): QueryParams<RefusedQuery>,
+    ReadOptions { stale }: ReadOptions,
 ) -> Result<JsonResponse<RefusedShown>, ErrorResponse> {
     let RefusedQuery { username, address, since, limit } = query;
     if !(1..=MAX_LIMIT).contains(&limit) {
         return Err(ApiError::field("limit", format_args!("{limit} is not between 1 and {MAX_LIMIT}")).into());
     }
-    let report = service.refused_logins(&caller, &LoginFilter { username, address, since }).await?;
+    let report = service.refused_logins(&caller, &LoginFilter { username, address, since }, stale).await?;
     let total = report.rows.len();
     let logins = report.rows.into_iter().take(limit).map(|(node, login)| RefusedLogin {
         refused_at: login.at,
@@ -119,8 +120,9 @@ struct HeldAddress {
 pub(super) async fn held(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
+    ReadOptions { stale }: ReadOptions,
 ) -> Result<JsonResponse<HeldShown>, ErrorResponse> {
-    let report = service.banned_addresses(&caller).await?;
+    let report = service.banned_addresses(&caller, stale).await?;
     let addresses = report.rows.into_iter().map(|(node, held)| HeldAddress {
         address: held.source,
         node: node.0,

@@ -15,13 +15,16 @@ mod token;
 mod verify;
 mod view;
 
-pub(crate) use self::cursor::{EventCursor, Position};
-pub(crate) use self::page::{EventPage, PageOptions, page_too_large};
+pub use flotilla_archive::text::kinds;
+
+pub use self::cursor::{EventCursor, Position};
+pub(crate) use self::page::page_too_large;
+pub use self::page::{EventPage, PageOptions};
 pub(crate) use self::render::ExportFormat;
-pub(crate) use self::reports::{DayTotal, FileLife, Totals};
-pub(crate) use self::search::EventSearch;
+pub use self::reports::{DayTotal, FileLife, Totals};
+pub use self::search::EventSearch;
 pub use self::verify::{ExportError, verify_export};
-pub(crate) use self::view::{ChangeView, EventView, MissingEvents};
+pub use self::view::{ChangeView, EventView, MissingEvents};
 
 /// The maximum number of events that a stream reads at once.
 const BATCH: usize = 256;

@@ -11,7 +11,7 @@ use flotilla_model::level::NOTES_RELEASES;
 use flotilla_model::{Command, NodeId, RequestId, State};
 use futures::future::join_all;
 
-use super::{AppliedChange, Caller, Service};
+use super::{AppliedChange, Caller, Service, request_context};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
@@ -44,9 +44,11 @@ impl Service {
         &self,
         caller: &Caller,
         wanted: &LoginFilter,
+        stale: bool,
     ) -> Result<NodeRows<RefusedLogin>, ApiError> {
         caller.authorize(Verb::ListRefusedLogins)?;
         let range = Some(&wanted.address).filter(|text| !text.is_empty()).map(|text| range(text)).transpose()?;
+        self.state(stale).await?;
         let mut report = self.query_monitors(&LoginQuery::Refused, refused).await;
         let state = self.local_state();
         report.rows.retain(|(_, login)| {
@@ -60,8 +62,9 @@ impl Service {
     }
 
     /// Lists the banned addresses of all nodes. The bans that end last come first.
-    pub async fn banned_addresses(&self, caller: &Caller) -> Result<NodeRows<BannedAddress>, ApiError> {
+    pub async fn banned_addresses(&self, caller: &Caller, stale: bool) -> Result<NodeRows<BannedAddress>, ApiError> {
         caller.authorize(Verb::ListHeldAddresses)?;
+        self.state(stale).await?;
         let mut report = self.query_monitors(&LoginQuery::Held, held).await;
         report.rows.sort_by_key(|(node, held)| (std::cmp::Reverse(held.until), *node));
         Ok(report)
@@ -89,8 +92,9 @@ impl Service {
 
     async fn query_monitors<T>(&self, question: &LoginQuery, rows: fn(LoginReport) -> Option<Vec<T>>) -> NodeRows<T> {
         let nodes: Vec<NodeId> = self.local_state().nodes().map(|row| row.id).collect();
+        let timeout = request_context::cap_timeout(QUERY_TIMEOUT);
         let ask = async |node: NodeId| {
-            (node, self.cluster.query_logins(node, question.clone(), QUERY_TIMEOUT).await.and_then(rows))
+            (node, self.cluster.query_logins(node, question.clone(), timeout).await.and_then(rows))
         };
         let mut report = NodeRows { rows: Vec::new(), unanswered: Vec::new() };
         for (node, answer) in join_all(nodes.into_iter().map(ask)).await {

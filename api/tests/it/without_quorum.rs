@@ -121,3 +121,32 @@ async fn the_cluster_and_the_status_tell_that_there_is_no_quorum() {
     assert!(note.contains("no quorum"), "{note}");
     assert_eq!(status["data_provider"], json!({"is_active": false, "driver": "raft", "error": note}));
 }
+
+#[tokio::test]
+async fn the_history_and_logins_are_read_stale_on_request_for_an_hour() {
+    let server = Server::start().await;
+    server.add("ann").await;
+    server.cluster.no_quorum.store(true, Ordering::Release);
+    for (consistency, expected) in
+        [(v1::Consistency::Stale, None), (v1::Consistency::Unspecified, Some(Code::Unavailable))]
+    {
+        let consistency = consistency.into();
+        let events = v1::ListEventsRequest { consistency, ..Default::default() };
+        let refused = v1::ListRefusedLoginsRequest { consistency, ..Default::default() };
+        let errors = [
+            server.events().list_events(events).await.err(),
+            server.logins().list_refused_logins(refused).await.err(),
+            server.logins().list_held_addresses(v1::ListHeldAddressesRequest { consistency }).await.err(),
+        ];
+        assert_eq!(errors.map(|error| error.map(|status| status.code())), [expected; 3]);
+    }
+    assert!(server.get("/events?consistency=stale").await.text.contains("user_created"));
+    let reports = ["/events/file?username=ann&path=/a&", "/events/totals?", "/events/users/ann?at=2999-01-01&"];
+    for (minutes, expected) in [(0, StatusCode::OK), (61, StatusCode::SERVICE_UNAVAILABLE)] {
+        server.cluster.clock.0.store(minutes * 60 * SECOND, Ordering::Release);
+        for path in ["/events?", "/logins/refused?", "/logins/held?"].into_iter().chain(reports) {
+            assert_eq!(server.get(&format!("{path}consistency=stale")).await.status, expected, "{path}");
+            assert_eq!(server.get(path).await.status, StatusCode::SERVICE_UNAVAILABLE, "{path}");
+        }
+    }
+}

@@ -26,6 +26,8 @@ const MAX_TOTALS: usize = 200_000;
 pub struct History {
     pub cluster: Arc<dyn Cluster>,
     pub archive: Option<Arc<Archive>>,
+    /// The time from which no peer is waited for, and a page ends early. A silent peer's events count as missing.
+    pub deadline: Option<Instant>,
 }
 
 /// One page of a search.
@@ -61,7 +63,7 @@ impl History {
     pub async fn search(&self, state: &Arc<State>, mut search: Search) -> Page {
         search.numbers = crate::run::overlap(&search.numbers, &(1..=state.last_event_number()));
         let (mut sources, mut found) = (Sources::window_first(self, state), Found::default());
-        let (limit, began) = (search.limit, Instant::now());
+        let (limit, end) = (search.limit, Instant::now() + self.cap_timeout(PAGE_TIME));
         while !search.numbers.is_empty() && limit > 0 {
             search.limit = limit - found.events.len();
             let (through, answer) = sources.read_next(&search, Request::Events).await;
@@ -69,7 +71,7 @@ impl History {
             let mut numbered = events.into_iter().map(|event| (event.number, event));
             let full_at = numbered.find_map(|(number, event)| (!found.add(event, limit)).then_some(number));
             search.numbers = search.beyond(full_at.unwrap_or(through));
-            if full_at.is_some() || began.elapsed() >= PAGE_TIME {
+            if full_at.is_some() || Instant::now() >= end {
                 break;
             }
         }
@@ -127,5 +129,10 @@ impl History {
             search.numbers = search.beyond(through);
         }
         Ok((totals, sources.missing))
+    }
+
+    /// Returns `longest`, capped by the time left until the deadline.
+    fn cap_timeout(&self, longest: Duration) -> Duration {
+        self.deadline.map_or(longest, |deadline| deadline.saturating_duration_since(Instant::now()).min(longest))
     }
 }

@@ -13,8 +13,8 @@ use crate::{ChainedEvent, EventFilter, Run, Totals};
 
 /// The estimated size at which a page of events ends early.
 const MAX_PAGE_BYTES: usize = 2 << 20;
-const RUNS_TIMEOUT: Duration = Duration::from_secs(1);
-const READ_TIMEOUT: Duration = Duration::from_secs(4);
+pub(crate) const RUNS_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// A range of event numbers.
 pub type Numbers = RangeInclusive<u64>;
@@ -72,18 +72,22 @@ pub(crate) enum Answer {
 }
 
 /// Sends a request to a peer's archive. Returns `None` if the peer cannot answer it.
-pub(crate) async fn ask_peer(cluster: &dyn Cluster, node: NodeId, request: &Request) -> Option<Answer> {
-    let timeout = if matches!(request, Request::Runs) { RUNS_TIMEOUT } else { READ_TIMEOUT };
+pub(crate) async fn ask_peer(
+    cluster: &dyn Cluster,
+    node: NodeId,
+    request: &Request,
+    timeout: Duration,
+) -> Option<Answer> {
     codec::decode(&cluster.ask_archive(node, codec::encode(request), timeout).await?).ok()?
 }
 
 /// Returns the runs of the live peers that have an archive, and whether all of them answered.
-pub(crate) async fn peer_runs(cluster: &dyn Cluster) -> (Vec<(NodeId, Run)>, bool) {
+pub(crate) async fn peer_runs(cluster: &dyn Cluster, timeout: Duration) -> (Vec<(NodeId, Run)>, bool) {
     let state = cluster.state();
     let asked =
         state.nodes().filter(|node| node.alive && node.id != cluster.node()).map(|node| (node.id, node.known_level()));
     let asked = Vec::from_iter(asked).into_iter().map(|(node, level)| async move {
-        match ask_peer(cluster, node, &Request::Runs).await {
+        match ask_peer(cluster, node, &Request::Runs, timeout).await {
             Some(Answer::Runs(runs)) => Some(Vec::from_iter(runs.into_iter().map(|run| (node, run)))),
             _ => (level < FULL_HISTORY).then(Vec::new),
         }

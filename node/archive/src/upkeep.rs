@@ -9,7 +9,7 @@ use flotilla_model::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::error::{ArchiveError, Result, blocking};
-use crate::request::{Answer, Request, ask_peer, peer_runs};
+use crate::request::{Answer, READ_TIMEOUT, RUNS_TIMEOUT, Request, ask_peer, peer_runs};
 use crate::store::numbers_of;
 use crate::{Archive, DAY_MS, Numbers, Run, Search, Store, run};
 
@@ -152,7 +152,7 @@ impl Upkeep {
         }
         drop(state);
         self.archive.sync().await;
-        let (mut offers, _) = peer_runs(&*self.cluster).await;
+        let (mut offers, _) = peer_runs(&*self.cluster, RUNS_TIMEOUT).await;
         offers.sort_by_key(|(_, run)| run.last);
         let (mut outcome, mut gaps) = (Ok(()), self.gaps());
         while let Some((node, offer)) = offers.pop() {
@@ -184,7 +184,7 @@ impl Upkeep {
         }
         let search = Search { newest_first: true, ..Search::of(run::overlap(gap, &offer.numbers())) };
         let ask = |search: Search| async move {
-            match ask_peer(&*self.cluster, node, &Request::Events(search)).await {
+            match ask_peer(&*self.cluster, node, &Request::Events(search), READ_TIMEOUT).await {
                 Some(Answer::Events(events)) => events,
                 _ => Vec::new(),
             }

@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use flotilla_auth::Verifier;
 use flotilla_auth::decoy::Decoys;
 use flotilla_cluster::Cluster;
+use flotilla_cluster::report::HookFailure;
 use flotilla_vfs::Storage;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -17,10 +18,11 @@ use crate::connection::Connection;
 use crate::gate::EndReason;
 use crate::ledger::Ledger;
 use crate::login_monitor::LoginMonitor;
+use crate::monitor::{HealthSource, Monitor};
 use crate::open_inodes::OpenInodes;
 use crate::registry::Registry;
 use crate::services::{CoreConfig, Services};
-use crate::storages::{StorageStatus, Storages};
+use crate::storages::{HomeStorage, StorageStatus, Storages};
 
 /// The session core of a node, shared by all its front ends.
 pub struct Core {
@@ -40,11 +42,13 @@ impl Core {
         let storages = Storages::new(Arc::clone(&cluster), storages, config.user_storage_factory.clone());
         let ledger = Ledger::start(Arc::clone(&cluster), Arc::clone(&storages), config.ledger.clone());
         let login_monitor = Arc::<LoginMonitor>::default();
+        let monitor = Monitor::new(Arc::clone(&registry), Arc::clone(&login_monitor));
         let agent = CoreCallbacks {
             node: cluster.node(),
             registry: Arc::clone(&registry),
             ledger: ledger.clone(),
             login_monitor: Arc::clone(&login_monitor),
+            monitor: Arc::clone(&monitor),
             storages: Arc::clone(&storages),
         };
         cluster.set_callbacks(Arc::new(agent));
@@ -53,8 +57,13 @@ impl Core {
             tokio::spawn(Arc::clone(&journal).run(Arc::clone(&cluster))),
             tokio::spawn(crate::lease_watch::run(Arc::clone(&cluster), Arc::clone(&registry))),
             tokio::spawn(Arc::clone(&storages).watch()),
+            tokio::spawn(Arc::clone(&monitor).run()),
         ];
-        let history = flotilla_archive::History { cluster: Arc::clone(&cluster), archive: config.archive.clone() };
+        let history = flotilla_archive::History {
+            cluster: Arc::clone(&cluster),
+            archive: config.archive.clone(),
+            deadline: None,
+        };
         watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_pending(history))));
         let (open_inodes, captures, draining) = (OpenInodes::default(), Captures::default(), CancellationToken::new());
         let services = Arc::new(Services {
@@ -67,6 +76,7 @@ impl Core {
             open_inodes,
             captures,
             login_monitor,
+            monitor,
         });
         watchers.push(tokio::spawn(crate::moves::run(Arc::clone(&services), draining.clone())));
         Arc::new(Core {
@@ -97,6 +107,21 @@ impl Core {
     /// Returns the status of each storage that is configured on this node.
     pub fn storages(&self) -> Vec<StorageStatus> {
         self.services.storages.status()
+    }
+
+    /// Returns what this node knows about the storage of a user's home, without contacting it.
+    pub fn home_storage(&self, user: &flotilla_model::User) -> HomeStorage {
+        self.services.storages.describe(&user.home)
+    }
+
+    /// Sets where the node's report gets its health from. Until then, the node gives no report.
+    pub fn set_health_source(&self, source: HealthSource) {
+        let _ = self.services.monitor.health.set(source);
+    }
+
+    /// Returns the failure of this node's latest queued hook call, if it failed.
+    pub fn hook_error(&self) -> Option<HookFailure> {
+        self.services.config.actions.as_ref()?.last_failure.lock().clone()
     }
 
     /// Stops admitting new sessions. Running sessions continue.

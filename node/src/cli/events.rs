@@ -41,6 +41,9 @@ enum EventsCommand {
         /// Selects the last file at the path before this time. Default: now.
         #[arg(long, value_parser = date::parse_until)]
         until: Option<u64>,
+        /// Reads the node's local state, which may be stale. Works without a quorum.
+        #[arg(long)]
+        stale: bool,
     },
     /// Sums up logins and transfers by user and whole day (UTC).
     #[command(after_help = "Example:\n  flotilla events totals --from 30d")]
@@ -50,6 +53,9 @@ enum EventsCommand {
         user: Option<String>,
         #[command(flatten)]
         times: Times,
+        /// Reads the node's local state, which may be stale. Works without a quorum.
+        #[arg(long)]
+        stale: bool,
     },
     /// Writes all matching events to stdout, oldest first.
     #[command(after_help = "Example:\n  flotilla events export --from 2027-01-01 --until 2027-01-31 --format csv")]
@@ -74,8 +80,10 @@ pub(super) async fn run(arguments: EventsArgs, globals: &Globals, out: &mut impl
         Some(_) if *arguments.list != ListArgs::default() => {
             Err(CliError::usage("write the options after the subcommand, as in `events export --user NAME`"))
         }
-        Some(EventsCommand::File { user, path, until }) => reports::file(&client.await?, user, path, until).await,
-        Some(EventsCommand::Totals { user, times }) => reports::totals(&client.await?, user, times).await,
+        Some(EventsCommand::File { user, path, until, stale }) => {
+            reports::file(&client.await?, user, path, until, stale).await
+        }
+        Some(EventsCommand::Totals { user, times, stale }) => reports::totals(&client.await?, user, times, stale).await,
         Some(EventsCommand::Export { filter, format }) => reports::export(&client.await?, &filter, format, out).await,
         Some(EventsCommand::Verify(arguments)) => verify::run(&arguments, format, out),
     }

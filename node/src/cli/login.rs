@@ -12,6 +12,7 @@ use super::cluster;
 use super::connect::Client;
 use super::failure::CliError;
 use super::output::Output;
+use super::user::consistency;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoginCommand {
@@ -30,9 +31,16 @@ pub enum LoginCommand {
         /// Maximum number of rows, up to 1000.
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1000))]
         limit: u32,
+        /// Reads the node's local state, which may be stale. Works without a quorum.
+        #[arg(long)]
+        stale: bool,
     },
     /// Lists temporarily banned addresses, with the end and the reason of each ban.
-    Held,
+    Held {
+        /// Reads the node's local state, which may be stale. Works without a quorum.
+        #[arg(long)]
+        stale: bool,
+    },
     /// Lifts the ban on an address, on all nodes.
     Release {
         /// An address or a range (ADDRESS/BITS). An IPv6 address stands for its /64.
@@ -46,12 +54,13 @@ const BAN_COLUMNS: &[&str] = &["address", "node", "node_name", "door", "ends_at"
 
 pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output, CliError> {
     match command {
-        LoginCommand::Refused { user, address, since, limit } => {
+        LoginCommand::Refused { user, address, since, limit, stale } => {
             let request = v1::ListRefusedLoginsRequest {
                 username: user.unwrap_or_default(),
                 address: address.unwrap_or_default(),
                 since: since.unwrap_or_default(),
                 page_size: limit,
+                consistency: consistency(stale),
             };
             let response = client.logins().list_refused_logins(request).await?.into_inner();
             let left = response.total.saturating_sub(response.logins.len() as u64);
@@ -67,8 +76,9 @@ pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output
                 output
             })
         }
-        LoginCommand::Held => {
-            let response = client.logins().list_held_addresses(v1::ListHeldAddressesRequest {}).await?.into_inner();
+        LoginCommand::Held { stale } => {
+            let request = v1::ListHeldAddressesRequest { consistency: consistency(stale) };
+            let response = client.logins().list_held_addresses(request).await?.into_inner();
             let names = cluster::names(client).await;
             let output =
                 Output::many(BAN_COLUMNS, response.addresses.iter().map(|address| ban_json(address, &names)).collect());

@@ -55,6 +55,7 @@ documented!(P1, P2, P3);
 documented!(P1, P2, P3, P4);
 documented!(P1, P2, P3, P4, P5);
 documented!(P1, P2, P3, P4, P5, P6);
+documented!(P1, P2, P3, P4, P5, P6, P7);
 
 impl<T> OperationPart for State<T> {}
 impl<T> OperationPart for Extension<T> {}

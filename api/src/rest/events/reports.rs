@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::search::time;
 use crate::human::date::{parse_from, parse_until};
 use crate::rest::extract::QueryParams;
-use crate::rest::reply::{ErrorResponse, JsonResponse};
+use crate::rest::reply::{ErrorResponse, JsonResponse, ReadOptions};
 use crate::service::events::{EventSearch, FileLife, Totals};
 use crate::service::{Caller, Service};
 
@@ -28,9 +28,10 @@ pub(crate) async fn file(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     QueryParams(FileQuery { username, path, until }): QueryParams<FileQuery>,
+    ReadOptions { stale }: ReadOptions,
 ) -> Result<JsonResponse<FileLife>, ErrorResponse> {
     let search = EventSearch { username, path, until_time: time("until", until, parse_until)?, ..Default::default() };
-    let (index, life) = service.file_life(&caller, search).await?;
+    let (index, life) = service.file_life(&caller, search, stale).await?;
     Ok(JsonResponse::at(index, life))
 }
 
@@ -48,10 +49,11 @@ pub(crate) async fn totals(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     QueryParams(TotalsQuery { username, from, until }): QueryParams<TotalsQuery>,
+    ReadOptions { stale }: ReadOptions,
 ) -> Result<JsonResponse<Totals>, ErrorResponse> {
     let (from_time, until_time) = (time("from", from, parse_from)?, time("until", until, parse_until)?);
     let search = EventSearch { username: username.unwrap_or_default(), from_time, until_time, ..Default::default() };
-    let (index, totals) = service.totals(&caller, search).await?;
+    let (index, totals) = service.totals(&caller, search, stale).await?;
     Ok(JsonResponse::at(index, totals))
 }
 
@@ -73,7 +75,8 @@ pub(crate) async fn user(
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
     QueryParams(UserQuery { at }): QueryParams<UserQuery>,
+    ReadOptions { stale }: ReadOptions,
 ) -> Result<JsonResponse<PastUser>, ErrorResponse> {
-    let (index, fields) = service.past_user(&caller, &username, time("at", Some(at), parse_until)?).await?;
+    let (index, fields) = service.past_user(&caller, &username, time("at", Some(at), parse_until)?, stale).await?;
     Ok(JsonResponse::at(index, PastUser { fields }))
 }

@@ -11,12 +11,12 @@ use crate::error::ApiError;
 use crate::service::Service;
 
 /// The part of the history that a client reads.
-pub(crate) struct EventCursor {
+pub struct EventCursor {
     pub changes_only: bool,
     pub position: Position,
 }
 
-pub(crate) enum Position {
+pub enum Position {
     /// Starts at the oldest retained event.
     Beginning,
     /// Starts after the newest event, so only future events are read.

@@ -28,7 +28,7 @@ impl Service {
         search: &Search,
         gaps: GapPolicy,
     ) -> Result<Page, ApiError> {
-        let mut page = self.history.search(state, search.clone()).await;
+        let mut page = self.bounded_history().search(state, search.clone()).await;
         match (gaps, page.missing.as_slice()) {
             // A reader who is told that events are gone skips them for good.
             (GapPolicy::Refuse | GapPolicy::Skip, [Gap { first, last, .. }, ..]) if page.is_worth_retry => {

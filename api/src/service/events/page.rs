@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_archive::Search;
+use flotilla_archive::{History, Search};
 use flotilla_model::{LogIndex, State};
 use schemars::JsonSchema;
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::gaps::GapPolicy;
 use super::view::Viewer;
@@ -19,18 +20,21 @@ const MAX_FULL_BYTES: usize = 32 << 20;
 const MAX_READ_TIME: Duration = Duration::from_secs(30);
 
 /// The options of a page. `ListEventsRequest` describes them.
-pub(crate) struct PageOptions {
+#[derive(Default)]
+pub struct PageOptions {
     pub limit: usize,
     pub newest_first: bool,
     pub before: u64,
     pub allow_short_page: bool,
     pub allow_missing: bool,
     pub with_proof: bool,
+    /// Reads what this node knows, without a quorum.
+    pub stale: bool,
 }
 
 /// A page of the history.
 #[derive(Default, Serialize, JsonSchema)]
-pub(crate) struct EventPage {
+pub struct EventPage {
     pub events: Vec<EventView>,
     /// The token for the next page. With `newest_first`, it resumes after `last`.
     pub resume_token: String,
@@ -48,7 +52,7 @@ pub(crate) struct EventPage {
 
 impl Service {
     /// Returns a page, with the log index as of which it was read.
-    pub(crate) async fn events(
+    pub async fn events(
         &self,
         caller: &Caller,
         from: EventCursor,
@@ -66,7 +70,7 @@ impl Service {
             Position::Beginning if limit > 0 => GapPolicy::Skip,
             _ => GapPolicy::Refuse,
         };
-        let state = self.state(false).await?;
+        let state = self.state(options.stale).await?;
         let read = async {
             let end = state.last_event_number().min(before.checked_sub(1).unwrap_or(u64::MAX));
             let numbers = self.start_of(&state, &from, gaps).await? + 1..=end;
@@ -75,6 +79,13 @@ impl Service {
             self.finish_page(&state, &search, page).await
         };
         Ok((state.applied_index(), in_time(read).await??))
+    }
+
+    /// Returns a reader that waits for peers for half of the request's remaining time. The other half is left to answer
+    /// with this node's events.
+    pub(super) fn bounded_history(&self) -> History {
+        let wait = request_context::cap_timeout(2 * MAX_READ_TIME) / 2;
+        History { deadline: Some(Instant::now() + wait), ..self.history.clone() }
     }
 
     /// Reads the page's events and gaps, and leaves the rest of the range in `search`.

@@ -20,7 +20,7 @@ const MAX_PATH_BYTES: usize = 4_096;
 
 /// The events of one file, over renames and across the users who see it.
 #[derive(Serialize, JsonSchema)]
-pub(crate) struct FileLife {
+pub struct FileLife {
     /// In the order in which they happened.
     pub events: Vec<EventView>,
     pub missing: Vec<MissingEvents>,
@@ -30,7 +30,7 @@ pub(crate) struct FileLife {
 
 /// The sums of logins and transfers, ordered by day and user.
 #[derive(Serialize, JsonSchema)]
-pub(crate) struct Totals {
+pub struct Totals {
     pub totals: Vec<DayTotal>,
     /// The ranges that the sums lack.
     pub missing: Vec<MissingEvents>,
@@ -38,7 +38,7 @@ pub(crate) struct Totals {
 
 /// The sums of one user's day.
 #[derive(Serialize, JsonSchema)]
-pub(crate) struct DayTotal {
+pub struct DayTotal {
     /// The date in UTC, such as 2027-01-31.
     pub day: String,
     pub username: String,
@@ -53,19 +53,20 @@ pub(crate) struct DayTotal {
 
 impl Service {
     /// Returns the life of the last file that the search's user had at its path before `until_time`.
-    pub(crate) async fn file_life(
+    pub async fn file_life(
         &self,
         caller: &Caller,
         search: EventSearch,
+        stale: bool,
     ) -> Result<(LogIndex, FileLife), ApiError> {
         let filter = caller.event_filter(search, false)?;
         Username::parse(&filter.username)?;
         if !(1..=MAX_PATH_BYTES).contains(&text::path_bytes(filter.path.as_bytes()).len()) {
             return Err(ApiError::field("path", format_args!("1 to {MAX_PATH_BYTES} bytes")));
         }
-        let state = self.state(false).await?;
+        let state = self.state(stale).await?;
         let viewer = Viewer::new(&state, &filter, false);
-        let life = in_time(self.history.file_life(&state, filter)).await?;
+        let life = in_time(self.bounded_history().file_life(&state, filter)).await?;
         let mut bytes = 0;
         let events = Vec::from_iter(life.events.iter().map(|event| viewer.show(event)).take_while(|event| {
             bytes += event.size();
@@ -76,10 +77,15 @@ impl Service {
     }
 
     /// Returns the totals for the search's user and times.
-    pub(crate) async fn totals(&self, caller: &Caller, search: EventSearch) -> Result<(LogIndex, Totals), ApiError> {
+    pub async fn totals(
+        &self,
+        caller: &Caller,
+        search: EventSearch,
+        stale: bool,
+    ) -> Result<(LogIndex, Totals), ApiError> {
         let filter = caller.event_filter(search, false)?;
-        let state = self.state(false).await?;
-        let found = in_time(self.history.totals(&state, filter)).await?;
+        let state = self.state(stale).await?;
+        let found = in_time(self.bounded_history().totals(&state, filter)).await?;
         let (by_role, gaps) = found.map_err(|error| ApiError::new(Code::TooLarge, error.to_string()))?;
         let mut merged = BTreeMap::<_, Total>::new();
         for (key, total) in by_role.0 {
@@ -95,19 +101,20 @@ impl Service {
     }
 
     /// Returns a user's fields just before `time`, as JSON text.
-    pub(crate) async fn past_user(
+    pub async fn past_user(
         &self,
         caller: &Caller,
         username: &str,
         time: u64,
+        stale: bool,
     ) -> Result<(LogIndex, BTreeMap<String, String>), ApiError> {
         caller.authorize(Verb::ReadEvents)?;
         let username = Username::parse(username)?;
         if time == 0 {
             return Err(ApiError::field("time", "a time is needed"));
         }
-        let state = self.state(false).await?;
-        let found = in_time(self.history.user_at(&state, &username, time)).await?;
+        let state = self.state(stale).await?;
+        let found = in_time(self.bounded_history().user_at(&state, &username, time)).await?;
         let role = found.as_ref().ok().and_then(|fields| serde_json::from_str::<String>(fields.get("role")?).ok());
         let at = date::display(time);
         match found {

@@ -16,7 +16,7 @@ const STATUSES: [(&str, Outcome); 4] = [
 ];
 
 /// A search as the client sent it. An empty field matches everything.
-pub(crate) type EventSearch = flotilla_proto::admin::v1::EventSearch;
+pub type EventSearch = flotilla_proto::admin::v1::EventSearch;
 
 impl Caller {
     /// Authorizes a search, and returns its filter with the caller's role.

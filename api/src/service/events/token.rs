@@ -14,7 +14,7 @@ pub(super) const CHANGES: &str = "changes";
 
 /// A position in the history: the cluster id, and the number and hash of the last event read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ResumeToken {
+pub struct ResumeToken {
     pub changes_only: bool,
     pub cluster: String,
     pub number: u64,
@@ -67,9 +67,9 @@ impl Service {
         if let Some(hash) = state.event_hash(number).or_else(of_change) {
             return Some(hash);
         }
-        match self.history.get(state, number.checked_add(1)?).await.and_then(|next| next.previous) {
+        match self.bounded_history().get(state, number.checked_add(1)?).await.and_then(|next| next.previous) {
             Some(hash) => Some(hash),
-            None => self.history.get(state, number).await.map(|event| event.hash),
+            None => self.bounded_history().get(state, number).await.map(|event| event.hash),
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::service::identity::split_actor;
 /// An event in the history.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Event")]
-pub(crate) struct EventView {
+pub struct EventView {
     pub number: u64,
     pub log_index: u64,
     /// Milliseconds since 1970.
@@ -44,7 +44,7 @@ pub(crate) struct EventView {
 /// The old and new value of a changed field. Secrets are redacted.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "FieldChange")]
-pub(crate) struct ChangeView {
+pub struct ChangeView {
     pub field: String,
     pub before: String,
     pub after: String,
@@ -52,7 +52,7 @@ pub(crate) struct ChangeView {
 
 /// A range of events that no reachable node has. They have expired, are lost, or are on a node that is away.
 #[derive(Clone, Copy, PartialEq, Serialize, JsonSchema)]
-pub(crate) struct MissingEvents {
+pub struct MissingEvents {
     pub first: u64,
     pub last: u64,
     /// The time of the event before the range, or 0 if there is none.

@@ -122,7 +122,7 @@ async fn readers_reach_beyond_the_window_and_never_skip_a_gap_silently() {
     }
     assert_eq!(stream.message().await.expect_err("a gap").code(), Code::OutOfRange);
 
-    let request = v1::GetFileLifeRequest { username: "ann".into(), path: "/b.txt".into(), until_time: 0 };
+    let request = v1::GetFileLifeRequest { username: "ann".into(), path: "/b.txt".into(), ..Default::default() };
     let life = server.events().get_file_life(request).await.expect("a life").into_inner();
     assert_eq!(Vec::from_iter(life.events.iter().map(|event| event.number)), [first, first + 1]);
     let request = v1::ListTotalsRequest { username: "ann".into(), ..Default::default() };

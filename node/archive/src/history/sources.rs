@@ -7,7 +7,7 @@ use flotilla_cluster::EventArchive;
 use flotilla_model::{Event, NodeId, State};
 
 use super::{Gap, History};
-use crate::request::{Answer, Found, Request, ask_peer, peer_runs};
+use crate::request::{Answer, Found, READ_TIMEOUT, RUNS_TIMEOUT, Request, ask_peer, peer_runs};
 use crate::run::overlap;
 use crate::{ChainedEvent, Run, Search, Totals};
 
@@ -67,7 +67,9 @@ impl<'a> Sources<'a> {
             let request = request(Search { numbers, ..search.clone() });
             let answer = match (source, &self.history.archive) {
                 (Some(Source::Archive), Some(archive)) => archive.read(request).await,
-                (Some(Source::Peer(node)), _) => ask_peer(&*self.history.cluster, node, &request).await,
+                (Some(Source::Peer(node)), _) => {
+                    ask_peer(&*self.history.cluster, node, &request, self.history.cap_timeout(READ_TIMEOUT)).await
+                }
                 (Some(_), _) => read_state(self.state, &request),
                 (None, _) if self.has_asked_peers => {
                     self.add_missing(run, search);
@@ -96,9 +98,11 @@ impl<'a> Sources<'a> {
         if let Some(archive) = &self.history.archive
             && archive.first_queued().is_some_and(|first| first <= self.state.events_compacted_through())
         {
-            self.has_failed |= tokio::time::timeout(QUEUE_TIMEOUT, archive.sync()).await != Ok(true);
+            self.has_failed |=
+                tokio::time::timeout(self.history.cap_timeout(QUEUE_TIMEOUT), archive.sync()).await != Ok(true);
         }
-        let (offers, have_all_answered) = peer_runs(&*self.history.cluster).await;
+        let (offers, have_all_answered) =
+            peer_runs(&*self.history.cluster, self.history.cap_timeout(RUNS_TIMEOUT)).await;
         self.has_failed |= !have_all_answered;
         self.runs.extend(offers.into_iter().map(|(node, run)| (Source::Peer(node), run)));
         self.add_archive();

@@ -38,7 +38,12 @@ impl Node {
         files.iter().for_each(|(name, bytes)| std::fs::write(folder.path().join(name), bytes).unwrap());
         let archive = Archive::start(folder.path()).unwrap();
         let view = Arc::new(View { state: Mutex::new(Arc::new(log.state.clone())), peer: OnceLock::new() });
-        Node { history: History { cluster: view.clone(), archive: Some(Arc::clone(&archive)) }, archive, view, folder }
+        Node {
+            history: History { cluster: view.clone(), archive: Some(Arc::clone(&archive)), deadline: None },
+            archive,
+            view,
+            folder,
+        }
     }
 
     pub fn connect(&self, peer: Node) {
@@ -101,8 +106,8 @@ impl Cluster for View {
     fn state(&self) -> Arc<State> {
         self.state.lock().clone()
     }
-    async fn ask_archive(&self, _: NodeId, request: Vec<u8>, _: Duration) -> Option<Vec<u8>> {
-        Some(self.peer.get()?.archive.answer(request).await)
+    async fn ask_archive(&self, _: NodeId, request: Vec<u8>, timeout: Duration) -> Option<Vec<u8>> {
+        Some(self.peer.get().filter(|_| !timeout.is_zero())?.archive.answer(request).await)
     }
     fn applied(&self) -> watch::Receiver<LogIndex> {
         unreachable!()

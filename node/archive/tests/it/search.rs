@@ -142,3 +142,12 @@ async fn a_page_of_large_events_ends_early_and_the_next_goes_on() {
     assert!(node.history.search(&node.state(), Search::of(1..=u64::MAX)).await.events.len() < 30);
     assert_eq!(numbers(&node.find(EventFilter::default()).await.events), numbers(&log.events));
 }
+
+#[tokio::test]
+async fn after_the_deadline_no_peer_is_waited_for_and_its_events_are_named_as_missing() {
+    let (log, mut node) = spread();
+    node.history.deadline = Some(tokio::time::Instant::now());
+    let page = node.find(EventFilter::default()).await;
+    assert!(gaps(&page.missing).contains(&(log.events[50].number, log.events[69].number)), "{:?}", page.missing);
+    assert_eq!(page.events.last(), log.events.last());
+}

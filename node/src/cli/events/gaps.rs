@@ -6,6 +6,7 @@ use flotilla_proto::admin::v1;
 use crate::cli::connect::Client;
 use crate::cli::failure::CliError;
 use crate::cli::output::Output;
+use crate::cli::user::consistency;
 
 const IN_DOUBT: &str = "file_events_in_doubt";
 
@@ -20,11 +21,16 @@ pub(super) fn report(mut output: Output, is_empty: bool, missing: &[v1::MissingE
 }
 
 /// Returns notes on the sessions whose last file events a node may have lost, for a search that would not show them.
-pub(super) async fn doubts(client: &Client, search: &v1::EventSearch) -> Result<Vec<String>, CliError> {
+pub(super) async fn doubts(client: &Client, search: &v1::EventSearch, stale: bool) -> Result<Vec<String>, CliError> {
     let (username, from_time) = (search.username.clone(), search.from_time);
     let doubts = v1::EventSearch { username, from_time, kinds: vec![IN_DOUBT.into()], ..Default::default() };
-    let request =
-        v1::ListEventsRequest { search: Some(doubts), allow_missing: true, page_size: 1_000, ..Default::default() };
+    let request = v1::ListEventsRequest {
+        search: Some(doubts),
+        allow_missing: true,
+        page_size: 1_000,
+        consistency: consistency(stale),
+        ..Default::default()
+    };
     let mut events = client.events().list_events(request).await?.into_inner().events;
     let since = |event: &v1::Event| event.details.get("since").and_then(|time| time.parse().ok()).unwrap_or(0);
     events.retain(|event| search.until_time == 0 || since(event) < search.until_time);
@@ -36,7 +42,8 @@ pub(super) async fn doubts(client: &Client, search: &v1::EventSearch) -> Result<
             date::display(event.timestamp)
         )
     };
-    Ok(events.last().map(note).into_iter().collect())
+    let lag = stale.then(|| "the newest events may be missing, because this read is stale".to_owned());
+    Ok(events.last().map(note).into_iter().chain(lag).collect())
 }
 
 fn describe(gap: &v1::MissingEvents) -> String {

@@ -11,6 +11,7 @@ use super::{Filter, gaps, old_node_error, row};
 use crate::cli::connect::Client;
 use crate::cli::failure::CliError;
 use crate::cli::output::{Format, Output};
+use crate::cli::user::consistency;
 
 const PAGE_EVENTS: usize = 1_000;
 const TAIL_EVENTS: usize = 100;
@@ -29,11 +30,15 @@ pub struct ListArgs {
     /// Stops after this many events. Default: all that match, but the last 100 without a filter or with --changes.
     #[arg(long)]
     pub limit: Option<NonZeroUsize>,
+    /// Reads the node's local state, which may be stale. Works without a quorum.
+    #[arg(long, conflicts_with = "follow")]
+    pub stale: bool,
 }
 
 impl ListArgs {
     fn is_newest_first(&self) -> bool {
-        let has_only_new_options = *self != ListArgs::default() && self.filter.on_old_node() == Filter::default();
+        let plain = ListArgs { stale: self.stale, ..ListArgs::default() };
+        let has_only_new_options = *self != plain && self.filter.on_old_node() == Filter::default();
         self.newest_first || has_only_new_options && !self.follow
     }
 
@@ -74,7 +79,7 @@ pub(in crate::cli) async fn list(
         ));
     }
     if let Some(search) = pages.request.search.filter(|search| !pages.is_old_node && is_about_files(search)) {
-        output.notes.extend(gaps::doubts(client, &search).await?);
+        output.notes.extend(gaps::doubts(client, &search, arguments.stale).await?);
     }
     gaps::report(output, pages.found == 0, &pages.missing)
         .map_err(|error| error.with_advice("a later --from searches only what is known"))
@@ -124,7 +129,13 @@ struct Probe {
 /// Asks for the events before the first. Only a node that ignores the newer fields returns one. Fails if such a node
 /// would ignore any of the arguments.
 async fn probe(client: &Client, arguments: &ListArgs) -> Result<Probe, CliError> {
-    let request = v1::ListEventsRequest { page_size: 1, newest_first: true, before: 1, ..Default::default() };
+    let request = v1::ListEventsRequest {
+        page_size: 1,
+        newest_first: true,
+        before: 1,
+        consistency: consistency(arguments.stale),
+        ..Default::default()
+    };
     let page = client.events().list_events(request).await?.into_inner();
     let is_old = !page.events.is_empty();
     if is_old && arguments.needs_new_node() {
@@ -155,6 +166,7 @@ impl<'a> Pages<'a> {
             newest_first: arguments.is_newest_first(),
             allow_short_page: true,
             allow_missing: !filter.is_resumed(),
+            consistency: consistency(arguments.stale),
             ..Default::default()
         };
         // An older node can read only forwards.

@@ -10,6 +10,7 @@ use super::{Filter, Times, gaps, new_call_error, row};
 use crate::cli::connect::Client;
 use crate::cli::failure::CliError;
 use crate::cli::output::Output;
+use crate::cli::user::consistency;
 
 const TOTAL_COLUMNS: &[&str] =
     &["day", "username", "logins", "uploads", "bytes_uploaded", "downloads", "bytes_downloaded", "failures"];
@@ -19,8 +20,14 @@ pub(super) async fn file(
     username: String,
     path: String,
     until: Option<u64>,
+    stale: bool,
 ) -> Result<Output, CliError> {
-    let request = v1::GetFileLifeRequest { username, path, until_time: until.unwrap_or_default() };
+    let request = v1::GetFileLifeRequest {
+        username,
+        path,
+        until_time: until.unwrap_or_default(),
+        consistency: consistency(stale),
+    };
     let life = client.events().get_file_life(request).await.map_err(new_call_error)?.into_inner();
     let mut output = row::output(&life.events);
     if life.truncated {
@@ -28,14 +35,24 @@ pub(super) async fn file(
     }
     // Any user who sees the file may have lost an event of it.
     let from_time = life.events.first().map_or(0, |event| event.timestamp);
-    output.notes.extend(gaps::doubts(client, &v1::EventSearch { from_time, ..Default::default() }).await?);
+    output.notes.extend(gaps::doubts(client, &v1::EventSearch { from_time, ..Default::default() }, stale).await?);
     gaps::report(output, life.events.is_empty(), &life.missing)
 }
 
 /// Lists the totals. The node bounds their number.
-pub(super) async fn totals(client: &Client, user: Option<String>, times: Times) -> Result<Output, CliError> {
+pub(super) async fn totals(
+    client: &Client,
+    user: Option<String>,
+    times: Times,
+    stale: bool,
+) -> Result<Output, CliError> {
     let (from_time, until_time) = (times.from.unwrap_or_default(), times.until.unwrap_or_default());
-    let request = v1::ListTotalsRequest { username: user.unwrap_or_default(), from_time, until_time };
+    let request = v1::ListTotalsRequest {
+        username: user.unwrap_or_default(),
+        from_time,
+        until_time,
+        consistency: consistency(stale),
+    };
     let mut parts = client.events().list_totals(request).await.map_err(new_call_error)?.into_inner();
     let (mut rows, mut missing) = (Vec::new(), Vec::new());
     while let Some(part) = parts.message().await? {

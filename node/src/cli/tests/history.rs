@@ -196,3 +196,12 @@ async fn a_removed_user_has_a_history_and_a_past() {
     assert_eq!((&past["description"], &past["status"]), (&json!(before), &json!(1)));
     assert_eq!(node.code(&["user", "show", "partner", "--at", "2h"]).await, failure::NOT_FOUND);
 }
+
+#[tokio::test]
+async fn a_stale_search_for_a_file_says_that_it_is_no_proof() {
+    let node = Node::with_files().await;
+    for words in ["--name absent.csv", "file partner /absent.csv"] {
+        assert!(node.events(words).await.notes.is_empty(), "{words}");
+        assert!(node.events(&format!("{words} --stale")).await.notes.concat().contains("may be missing"), "{words}");
+    }
+}

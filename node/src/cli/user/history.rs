@@ -26,19 +26,23 @@ pub struct HistoryArgs {
     /// Stops after this many events.
     #[arg(long)]
     limit: Option<NonZeroUsize>,
+    /// Reads the node's local state, which may be stale. Works without a quorum.
+    #[arg(long)]
+    stale: bool,
 }
 
 pub(super) async fn list(client: &Client, arguments: HistoryArgs, format: Format) -> Result<Output, CliError> {
-    let HistoryArgs { username, all, times, limit } = arguments;
+    let HistoryArgs { username, all, times, limit, stale } = arguments;
     let kind = if all { Vec::new() } else { KINDS.map(String::from).into() };
     let filter = Filter { user: Some(username), kind, times, ..Filter::default() };
-    let arguments = ListArgs { filter, follow: false, newest_first: true, limit };
+    let arguments = ListArgs { filter, follow: false, newest_first: true, limit, stale };
     events::list(client, &arguments, format, &mut std::io::stdout()).await
 }
 
 pub(super) async fn show_at(client: &Client, username: String, time: u64) -> Result<Output, CliError> {
     let (mut user, mut notes) = (json!({"username": username}), Vec::new());
-    let answer = client.events().get_past_user(v1::GetPastUserRequest { username, time }).await;
+    let request = v1::GetPastUserRequest { username, time, ..Default::default() };
+    let answer = client.events().get_past_user(request).await;
 
     for (field, text) in answer.map_err(events::new_call_error)?.into_inner().fields {
         user[&field] = serde_json::from_str(&text).unwrap_or_else(|_| {

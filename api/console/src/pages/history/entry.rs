@@ -1,0 +1,144 @@
+//! One entry of a timeline: a sentence with its mark and notes.
+
+use std::net::{IpAddr, SocketAddr};
+
+use flotilla_api::human::size;
+use flotilla_api::service::events::EventView;
+use flotilla_cluster::login_monitor::RefusedLogin;
+use flotilla_model::NodeId;
+use maud::{Markup, html};
+
+use super::{change_back, changes, file_entry, sentences};
+use crate::context::Context;
+use crate::pages::logins;
+use crate::ui::{self, Icon, Tone};
+
+pub struct Entry {
+    pub at: u64,
+    pub mark: Markup,
+    pub sentence: Markup,
+    pub notes: Markup,
+}
+
+impl Entry {
+    pub fn of(cx: &Context, event: &EventView, names_user: bool) -> Entry {
+        if event.object_type == "file" {
+            return file_entry::single(cx, event, names_user);
+        }
+        if event.kind.starts_with("session_") {
+            return session(cx, event, names_user);
+        }
+        let notes = html! {
+            (changes::differences(event, usize::MAX))
+            small {
+                (reason(event))
+                @if let Some(address) = address(event) { "From " (ui::code(address)) ". " }
+                (change_back::links(cx, event))
+            }
+        };
+        Entry { at: event.timestamp, mark: sentences::mark(event), sentence: sentences::of(cx, event), notes }
+    }
+
+    pub fn of_refusal(login: &RefusedLogin) -> Entry {
+        let sentence = html! {
+            "Login refused" @if login.times > 1 { " " (ui::plural(login.times, "time")) } ": " (ui::text(&login.reason))
+        };
+        let notes = html! { small { (logins::origin(login)) } };
+        Entry { at: login.at, mark: ui::mark(Tone::Bad, Icon::Bad), sentence, notes }
+    }
+}
+
+fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
+    let from = html! { @if let Some(address) = address(event) { "From " (ui::code(address)) } };
+    let moved = |name| size::display(number(event, name));
+    let (tone, icon, verb, notes) = match event.kind.as_str() {
+        "session_opened" => (
+            Tone::Soft,
+            Icon::Door,
+            "logged in",
+            html! {
+                (from) (method(detail(event, "method")))
+                @if let Some(key) = event.details.get("key") { " " (ui::code(key)) }
+            },
+        ),
+        "session_refused" => (Tone::Bad, Icon::Bad, "could not log in", html! { (reason(event)) (from) }),
+        "session_cut" => (Tone::Warn, Icon::Warn, "lost a session", ui::text(cut_reason(detail(event, "reason")))),
+        _ => (
+            Tone::Soft,
+            Icon::Dash,
+            "disconnected",
+            html! {
+                (reason(event)) (moved("bytes_uploaded")) " uploaded, " (moved("bytes_downloaded")) " downloaded."
+            },
+        ),
+    };
+    let sentence = html! {
+        (subject(cx, event, verb, names_user))
+        @if event.kind == "session_opened" { " on " (node(cx, &event.object_name)) }
+    };
+    Entry { at: event.timestamp, mark: ui::mark(tone, icon), sentence, notes: html! { small { (notes) } } }
+}
+
+fn cut_reason(reason: &str) -> &str {
+    match reason {
+        "UserDisabled" => "The user was disabled.",
+        "UserDeleted" => "The user was deleted.",
+        "UserChanged" => "The user's settings changed.",
+        "CredentialChanged" => "The password or key changed.",
+        "SessionLimitLowered" => "The session limit was lowered.",
+        "QuotaLowered" => "The quota was lowered.",
+        "Killed" => "An admin ended it.",
+        "EpochEnded" => "Its node failed or restarted.",
+        "FilesMoving" => "The files are moving.",
+        other => other,
+    }
+}
+
+/// Begins a sentence with the event's user and a verb, or with the verb alone.
+pub fn subject(cx: &Context, event: &EventView, verb: &str, names_user: bool) -> Markup {
+    html! {
+        @if names_user { (cx.user_link(username(event))) " " (verb) }
+        @else { (ui::sentence(verb).trim_end_matches('.')) }
+    }
+}
+
+/// Renders the name of the node with this id, or of the node of the session with this id.
+pub fn node(cx: &Context, id: &str) -> Markup {
+    let node = id.split('-').next().and_then(|number| number.parse().ok());
+    node.map_or_else(|| html! { "another node" }, |node| ui::text(cx.service.node_name(NodeId(node))))
+}
+
+/// Returns the words for a login method, with a leading space.
+pub fn method(method: &str) -> &'static str {
+    match method {
+        "password" => " by password",
+        "publickey" => " by key",
+        _ => "",
+    }
+}
+
+/// Renders the event's reason or error as a sentence, if it has one.
+pub fn reason(event: &EventView) -> Markup {
+    let reason = event.details.get("reason").or(event.details.get("error")).filter(|reason| !reason.is_empty());
+    html! { @if let Some(reason) = reason { (ui::text(ui::sentence(reason))) " " } }
+}
+
+/// Returns a detail of the event, or "".
+pub fn detail<'a>(event: &'a EventView, name: &str) -> &'a str {
+    event.details.get(name).map_or("", String::as_str)
+}
+
+pub fn number(event: &EventView, name: &str) -> u64 {
+    detail(event, name).parse().unwrap_or(0)
+}
+
+pub fn username(event: &EventView) -> &str {
+    if event.object_type == "user" { &event.object_name } else { detail(event, "username") }
+}
+
+/// Returns the address of the client or admin that caused the event.
+pub fn address(event: &EventView) -> Option<IpAddr> {
+    let text = event.details.get("address").or(event.details.get("remote_address")).unwrap_or(&event.source);
+    let address = text.parse().or_else(|_| text.parse().map(|socket: SocketAddr| socket.ip()));
+    address.ok().map(|address| address.to_canonical())
+}

@@ -1,0 +1,111 @@
+//! Describes file operations, alone and in runs.
+
+use flotilla_api::human::size;
+use flotilla_api::service::events::EventView;
+use maud::{Markup, html};
+
+use super::entry::{Entry, address, detail, number, reason, subject, username};
+use super::time_input;
+use crate::context::Context;
+use crate::ui::{self, Icon, Tone};
+
+/// Each operation with its words for a success and for a failure.
+const VERBS: [(&str, &str, &str); 9] = [
+    ("upload", "uploaded", "could not upload"),
+    ("download", "downloaded", "could not download"),
+    ("delete", "deleted", "could not delete"),
+    ("rename", "renamed", "could not rename"),
+    ("mkdir", "made the folder", "could not make the folder"),
+    ("rmdir", "removed the folder", "could not remove the folder"),
+    ("symlink", "linked", "could not link"),
+    ("hardlink", "hard-linked", "could not hard-link"),
+    ("ssh_cmd", "ran", "could not run"),
+];
+
+pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
+    let target = event.details.get("target");
+    let sentence = html! {
+        (subject(cx, event, verb(event), names_user)) " "
+        @if event.kind.starts_with("ssh_cmd") { (ui::code(detail(event, "command"))) " " }
+        (ui::code(&event.object_name))
+        @if let Some(target) = target { " to " (ui::code(target)) }
+    };
+    // The time selects this file, and not a later one of the same name.
+    let (path, until) = (target.unwrap_or(&event.object_name), (event.timestamp + 1).to_string());
+    let life = ui::url("/history/file", &[("user", username(event)), ("path", path), ("until", &until)]);
+    let bytes = size::display(number(event, "size"));
+    let notes = html! {
+        small {
+            (reason(event))
+            @match event.kind.as_str() {
+                "download" if detail(event, "reached_end") == "false" => { (bytes) ", not to the file's end. " },
+                "upload" | "download" => { (bytes) ". " },
+                "upload_failed" | "download_failed" => { "It stopped after " (bytes) ". " },
+                _ => {},
+            }
+            @if let Some(address) = address(event) { "From " (ui::code(address)) ". " }
+            @if is_about_one_file(event) && cx.path != "/history/file" { a href=(life) { "Follow the file" } }
+        }
+    };
+    Entry { at: event.timestamp, mark: mark(event), sentence, notes }
+}
+
+/// Returns whether two events are the same successful operation by one user in one folder.
+pub fn are_similar(one: &EventView, other: &EventView) -> bool {
+    is_about_one_file(one) && (&one.kind, username(one), folder(one)) == (&other.kind, username(other), folder(other))
+}
+
+/// Describes similar events, which are newest first and not empty. With `may_go_on`, older ones may belong to them.
+pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool) -> Entry {
+    let (newest, oldest) = (&run[0], &run[run.len() - 1]);
+    let sentence = html! {
+        (subject(cx, newest, verb(newest), names_user)) " " @if may_go_on { "at least " }
+        (ui::plural(run.len(), "file"))
+        @match newest.kind.as_str() { "upload" => " to ", "rename" => " in ", _ => " from " }
+        (ui::code(folder(newest)))
+    };
+    let from = if may_go_on { String::new() } else { time_input(oldest.timestamp) };
+    let until = time_input(newest.timestamp + 1_000);
+    let files = [
+        ("user", username(newest)),
+        ("kind", &newest.kind),
+        ("name", folder(newest)),
+        ("from", &from),
+        ("until", &until),
+    ];
+    let bytes = run.iter().map(|event| number(event, "size")).fold(0, u64::saturating_add);
+    let elapsed = newest.timestamp.saturating_sub(oldest.timestamp).saturating_add(number(oldest, "elapsed_ms"));
+    let partial = run.iter().filter(|event| detail(event, "reached_end") == "false").count();
+    let notes = html! {
+        small {
+            @if bytes > 0 { (size::display(bytes)) " within " } @else { "Within " }
+            (ui::duration(elapsed.max(1_000))) ". "
+            @if partial > 0 { (ui::count(partial)) " not to the file's end. " }
+            a href=(ui::url("/history", &files)) { "Show the files" }
+        }
+    };
+    Entry { at: newest.timestamp, mark: mark(newest), sentence, notes }
+}
+
+fn is_about_one_file(event: &EventView) -> bool {
+    ["upload", "download", "rename", "delete"].contains(&event.kind.as_str())
+}
+
+fn folder(event: &EventView) -> &str {
+    event.object_name.rsplit_once('/').map(|(folder, _)| folder).filter(|folder| !folder.is_empty()).unwrap_or("/")
+}
+
+fn verb(event: &EventView) -> &str {
+    let words = VERBS.into_iter().find(|(kind, ..)| event.kind.starts_with(kind));
+    words.map_or(&event.kind, |(kind, done, failed)| if event.kind == kind { done } else { failed })
+}
+
+fn mark(event: &EventView) -> Markup {
+    match event.kind.as_str() {
+        "upload" => html! { span.mark.up { (Icon::Up) } },
+        "download" => html! { span.mark.down { (Icon::Down) } },
+        kind if kind.ends_with("_refused") => ui::mark(Tone::Bad, Icon::Bad),
+        kind if kind.ends_with("_failed") => ui::mark(Tone::Warn, Icon::Warn),
+        _ => ui::mark(Tone::Soft, Icon::Box),
+    }
+}

@@ -1,0 +1,53 @@
+//! The words and the remedy for each cause of a refused login.
+
+use flotilla_api::Verb;
+use maud::{Markup, html};
+
+use crate::context::Context;
+use crate::pages::user::edit_url;
+use crate::ui;
+
+pub struct Cause {
+    pub words: &'static str,
+    pub remedy: &'static str,
+}
+
+/// Explains a cause as the API names it.
+pub fn cause(code: &str) -> Cause {
+    let (words, remedy) = match code {
+        "disabled" => ("Disabled", "Enable the user if it should have access."),
+        "expired" => ("Expired", "Set a later expiry date."),
+        "address" => ("Address not allowed", "Allow the address if it is the partner's."),
+        "method" => ("Method not allowed", "Allow the method, or ask the partner to use the other one."),
+        "protocol" => ("Protocol not allowed", "Remove SSH from the user's denied protocols."),
+        "unknown_user" => ("No such user", "Check the spelling of the name."),
+        "wrong_credential" => ("Wrong password or key", "Ask the partner to check it, or set a new one."),
+        "no_key_taken" => ("No key accepted", "Compare the partner's public key with the user's keys."),
+        "nothing_tried" => ("No credential offered", "Ask the partner whether the client finds its key or password."),
+        "session_limit" => ("All sessions in use", "Raise the limit, or end an idle session."),
+        "no_session" => ("Session could not start", "The credential was right. Check the home and its storage."),
+        "unavailable" => ("Service unavailable", "Check the cluster. The partner can try again."),
+        "no_common_algorithm" => ("No common algorithm", "Update the client, or widen sftp.algorithms."),
+        "proxy_header" => ("Bad PROXY header", "Check the balancer and sftp.trusted_proxies."),
+        "held_off" => ("Address held", "Correct the failing client, and then release the address."),
+        "too_many_connections" => ("Too many connections", "Raise that limit, or have the client open fewer."),
+        _ => ("Refused", ""),
+    };
+    Cause { words, remedy }
+}
+
+/// Renders the link to the page with the remedy, if there is one and the caller may use it.
+pub fn remedy_button(cx: &Context, username: &str, cause: &str) -> Markup {
+    let edit = |label, section| (label, Verb::UpdateUser, edit_url(username, section));
+    let (label, verb, url) = match cause {
+        "disabled" if cx.path != "/user" => ("Open the user", Verb::GetUser, ui::url("/user", &[("name", username)])),
+        "expired" => edit("Change the expiry", "rules"),
+        "address" => edit("Change the addresses", "rules"),
+        "method" => edit("Change the methods", "rules"),
+        "wrong_credential" | "no_key_taken" => edit("Change the login", "login"),
+        "session_limit" => edit("Change the limit", "limits"),
+        "no_session" | "unavailable" => ("Check the cluster", Verb::GetStatus, ui::url("/cluster", &[])),
+        _ => return Markup::default(),
+    };
+    html! { @if cx.may(verb) { a.button.slim href=(url) { (label) } } }
+}

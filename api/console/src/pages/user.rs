@@ -1,0 +1,102 @@
+//! The page of one user: its last problem, usage, sessions, timeline and settings.
+
+mod actions;
+mod activity;
+mod partner;
+mod settings;
+mod usage;
+
+use std::sync::Arc;
+
+use flotilla_api::Verb;
+use flotilla_api::service::user_search::UserState;
+use flotilla_api::service::wall_ms;
+use flotilla_model::{Status, User};
+use maud::{Markup, html};
+
+use self::activity::RecentActivity;
+use self::usage::Usage;
+use crate::context::Context;
+use crate::reply::{Outcome, Page};
+use crate::route::Route;
+use crate::ui::{self, Icon};
+
+pub fn routes() -> Vec<Route> {
+    vec![
+        Route::get("/user", Verb::GetUser, show),
+        Route::post("/user/enable", Verb::UpdateUser, actions::enable),
+        Route::post("/user/disable", Verb::UpdateUser, actions::disable),
+        Route::post("/user/delete", Verb::DeleteUser, actions::delete),
+    ]
+}
+
+async fn show(cx: Arc<Context>) -> Outcome {
+    let (state, stored) = cx.service.user(&cx.caller, cx.query("name"), false).await?;
+    // Templates learn only whether there is a password.
+    let user = &User { password_hash: stored.password_hash.as_ref().map(|_| String::new()), ..User::clone(&stored) };
+    let (name, last_used) = (user.username.as_str(), state.activity(&user.username));
+    let (usage, activity, partner) = futures::join!(
+        Usage::read(&cx, &state, user),
+        RecentActivity::read(&cx, name),
+        partner::card(&cx, &state, name),
+    );
+    let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()));
+    let content = html! {
+        (cx.live("heading", heading))
+        (cx.live("problem", activity.problem(&cx, user, &last_used)))
+        (cx.live("usage", usage.figures(user)))
+        div.split[cx.may(Verb::ListSessions) || cx.may(Verb::ReadEvents)] {
+            div.stack {
+                (cx.live("sessions", usage.sessions_card(&cx, name)))
+                (cx.live("timeline", activity.timeline_card(&cx, name)))
+            }
+            div.stack {
+                (cx.live("rights", settings::permissions(&cx, user)))
+                (cx.live("credentials", settings::login(&cx, user, &last_used)))
+                (cx.live("folder", settings::home(&cx, user, &usage, &last_used)))
+                (partner)
+            }
+        }
+    };
+    Ok(Page::new(name, content).into())
+}
+
+fn heading(cx: &Context, user: &User, state: UserState) -> Markup {
+    let about = Vec::from_iter([user.description.as_str(), &user.email].into_iter().filter(|text| !text.is_empty()));
+    html! {
+        div.head {
+            div {
+                p.small { a href=(ui::url("/users", &[])) { "Users" } " /" }
+                div.row {
+                    h1 { (ui::text(&user.username)) }
+                    (super::users::state_pill(state))
+                    @if let Some(role) = &user.role { span.pill { "role: " (ui::text(role)) } }
+                }
+                @if !about.is_empty() { p.soft { (ui::text(about.join(" · "))) } }
+            }
+            div.row { (buttons(cx, user)) }
+        }
+    }
+}
+
+fn buttons(cx: &Context, user: &User) -> Markup {
+    let (name, revision) = (user.username.as_str(), user.revision.to_string());
+    let fields = [("name", name), ("revision", &revision)];
+    html! {
+        a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
+        @if cx.may(Verb::CreateUser) { a.button href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
+        @match user.status {
+            Status::Enabled => (cx.post_button("/user/disable", &fields, "danger", "Disable…")),
+            Status::Disabled => (cx.post_button("/user/enable", &fields, "", "Enable")),
+        }
+        (cx.post_button("/user/delete", &fields, "danger", "Delete…"))
+        @if cx.may(Verb::UpdateUser) {
+            a.button.main href=(ui::url("/user/edit", &[("name", name)])) { (Icon::Edit) "Edit" }
+        }
+    }
+}
+
+/// Returns the address of a place in the user's form.
+pub fn edit_url(name: &str, anchor: &str) -> String {
+    format!("{}#{anchor}", ui::url("/user/edit", &[("name", name)]))
+}

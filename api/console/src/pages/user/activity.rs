@@ -1,0 +1,138 @@
+//! A user's timeline, and the notice about its last refused login or failed upload.
+
+use flotilla_api::service::events::{EventSearch, EventView};
+use flotilla_api::service::logins::LoginFilter;
+use flotilla_api::service::wall_ms;
+use flotilla_api::{ApiError, Verb};
+use flotilla_archive::DAY_MS;
+use flotilla_cluster::login_monitor::RefusedLogin;
+use flotilla_model::{Activity, FileStatus, User};
+use maud::{Markup, html};
+
+use super::edit_url;
+use crate::context::Context;
+use crate::pages::history::{Found, KIND_GROUPS, Query, Timeline, detail};
+use crate::pages::logins;
+use crate::ui::{self, Tone};
+
+/// How far back the page looks. It is read again each second, so it leaves the rest to the History page.
+const DAYS: u64 = 30;
+const MAX_EVENTS: usize = 300;
+const MAX_ENTRIES: usize = 12;
+
+pub struct RecentActivity {
+    events: Result<Found, ApiError>,
+    /// The refused logins, newest first.
+    refusals: Vec<RefusedLogin>,
+    /// The reason why refused logins may be missing.
+    refusals_warning: Option<Markup>,
+    failed_upload: Option<EventView>,
+}
+
+impl RecentActivity {
+    /// Reads as much as the caller may see.
+    pub async fn read(cx: &Context, name: &str) -> RecentActivity {
+        let since = (wall_ms() / DAY_MS).saturating_sub(DAYS) * DAY_MS;
+        let search = EventSearch { username: name.to_owned(), from_time: since, ..Default::default() };
+        let failures = Query::new(search.clone(), "upload_failed,upload_refused", 1);
+        let filter = LoginFilter { username: name.to_owned(), since, ..Default::default() };
+        let (events, failures, report) = futures::join!(
+            Query::new(search, cx.query("kind"), MAX_EVENTS).run(cx),
+            failures.read(cx),
+            cx.service.refused_logins(&cx.caller, &filter, false),
+        );
+        let refusals_warning = match &report {
+            Ok(report) => logins::silent_nodes(cx, &report.unanswered, "refused logins"),
+            Err(error) => Some(html! { "Refused logins are left out: " (ui::text(&error.message)) "." }),
+        };
+        let refusals = report.into_iter().flat_map(|report| report.rows).map(|(_, login)| login).collect();
+        let failed_upload = failures.ok().and_then(|mut page| page.events.pop());
+        RecentActivity { events, refusals, refusals_warning, failed_upload }
+    }
+
+    /// Renders the newest problem with its remedy. One that a success has followed is grey, and goes after a day.
+    pub fn problem(&self, cx: &Context, user: &User, last: &Activity) -> Markup {
+        let refusal = self.refusals.first().map(|login| Problem::of_refusal(cx, user, login, last));
+        let upload = self.failed_upload.as_ref().map(|event| Problem::of_upload(cx, event, last));
+        let problems = refusal.into_iter().chain(upload).filter(|one| one.at >= user.created_at);
+        let current = problems.filter(|one| one.success.is_none() || wall_ms().saturating_sub(one.at) < DAY_MS);
+        let worst = current.max_by_key(|one| (one.success.is_none(), one.at));
+        worst.map(|problem| problem.notice(user)).unwrap_or_default()
+    }
+
+    pub fn timeline_card(self, cx: &Context, name: &str) -> Markup {
+        if !cx.may(Verb::ReadEvents) {
+            return Markup::default();
+        }
+        let kind = cx.query("kind");
+        let has_logins = ["", "logins"].contains(&kind);
+        let refusals = if has_logins { self.refusals } else { Vec::new() };
+        let content = match self.events {
+            Ok(mut found) => {
+                found.coverage.warnings.extend(self.refusals_warning.filter(|_| has_logins));
+                let all = html! { a href=(ui::url("/history", &[("user", name), ("kind", kind)])) { "Whole history" } };
+                Timeline::of_user(cx, found, &refusals, MAX_ENTRIES).render(all)
+            }
+            Err(error) => ui::unavailable(&error),
+        };
+        let tabs = KIND_GROUPS.map(|(group, label)| (label, cx.url_with(&[("kind", group)]), group == kind));
+        ui::card("Timeline", ui::tabs("Kinds", tabs), content)
+    }
+}
+
+/// A refused login or a failed upload.
+struct Problem<'a> {
+    at: u64,
+    title: Markup,
+    reason: &'a str,
+    remedy: &'static str,
+    button: Markup,
+    /// A sentence about a later success.
+    success: Option<&'static str>,
+}
+
+impl<'a> Problem<'a> {
+    fn of_refusal(cx: &Context, user: &User, login: &'a RefusedLogin, last: &Activity) -> Self {
+        Problem {
+            at: login.at,
+            title: html! { "A login from " (ui::text(login.address)) " was refused" },
+            reason: &login.reason,
+            remedy: logins::cause(&login.cause).remedy,
+            button: logins::remedy_button(cx, user.username.as_str(), &login.cause),
+            success: (last.last_login > login.at).then_some("The user has logged in since."),
+        }
+    }
+
+    fn of_upload(cx: &Context, event: &'a EventView, last: &Activity) -> Self {
+        let reason = event.details.get("reason").map_or("no reason was recorded", String::as_str);
+        let (remedy, section) = match reason {
+            _ if reason.contains("is larger than") => ("Raise the limit for one file.", Some("limits")),
+            _ if detail(event, "status").parse() == Ok(FileStatus::QuotaExceeded as u8) => {
+                ("Raise the quota, or have files removed.", Some("limits"))
+            }
+            _ if reason.contains("is not allowed here") => {
+                ("Allow it, or have another folder used.", Some("permissions"))
+            }
+            _ if reason.contains("hook") => ("Look at the hook's log.", None),
+            _ if reason.contains("no such file") => ("Check that the folder exists.", None),
+            _ => ("The partner can try again.", None),
+        };
+        let button = html! {
+            @if let Some(section) = section.filter(|_| cx.may(Verb::UpdateUser)) {
+                a.button.slim href=(edit_url(detail(event, "username"), section)) { "Change the " (section) }
+            }
+        };
+        let title = html! { "The upload of " (ui::text(&event.object_name)) " failed" };
+        let success = (last.last_upload > event.timestamp).then_some("A later upload succeeded.");
+        Problem { at: event.timestamp, title, reason, remedy, button, success }
+    }
+
+    fn notice(self, user: &User) -> Markup {
+        let text = html! {
+            b { (self.title) } " (" (ui::time(self.at)) "): " (ui::text(self.reason)) ". "
+            (self.success.unwrap_or(self.remedy))
+            @if self.success.is_none() && user.updated_at > self.at { " The settings have changed since." }
+        };
+        ui::notice(if self.success.is_some() { Tone::Soft } else { Tone::Warn }, text, self.button)
+    }
+}

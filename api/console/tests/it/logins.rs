@@ -1,0 +1,49 @@
+//! Tests of the Logins page.
+
+use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, RefusedLogin};
+use flotilla_model::NodeId;
+
+use crate::fixture::{HOSTILE, HOSTILE_SHOWN, Site};
+
+/// Makes the node report two attempts for each name and cause, and one held address.
+pub fn refuse(site: &Site, refusals: &[(&str, &str)]) {
+    let at = flotilla_api::service::wall_ms() + 60_000;
+    let rows = Vec::from_iter(refusals.iter().map(|&(name, cause)| RefusedLogin {
+        at,
+        times: 2,
+        username: name.into(),
+        address: [192, 0, 2, 9].into(),
+        method: "publickey".into(),
+        client: HOSTILE.into(),
+        cause: cause.into(),
+        reason: "the node's reason".into(),
+    }));
+    let held = BannedAddress { source: "192.0.2.66".into(), door: "sftp".into(), until: at, reason: String::new() };
+    let answer = move |query| match query {
+        LoginQuery::Refused => Some(LoginReport::Refused(rows.clone())),
+        LoginQuery::Held => Some(LoginReport::Held(vec![held.clone()])),
+        LoginQuery::Release { .. } => Some(LoginReport::Released),
+    };
+    site.cluster.doors.lock().expect("no panic while held").insert(NodeId(1), Box::new(answer));
+}
+
+#[tokio::test]
+async fn refusals_are_grouped_with_their_remedy_and_an_address_is_released_once() {
+    let site = Site::start();
+    let (root, tenant) = (site.root(), site.tenant("north"));
+    site.add_user("acme", |_| {});
+    site.add_user("polar", |user| user.role = Some(site.role("north")));
+    root.get("/logins").await.shows("No answer from node1").lacks("No address is held").lacks("No refusal");
+
+    refuse(&site, &[("acme", "expired"), ("acme", "expired"), ("polar", "address"), (HOSTILE, "unknown_user")]);
+    let page = root.get("/logins").await;
+    page.shows("acme: Expired, 4 times").shows("Change the expiry").shows("Strangers: 2 attempts").shows(HOSTILE_SHOWN);
+    tenant.get("/logins").await.shows("polar: Address not").lacks("acme").lacks("Strangers").lacks("192.0.2.66");
+    let invalid = root.get("/logins?address=nowhere").await;
+    assert!(invalid.status == 400 && invalid.html.contains(r#"value="nowhere""#));
+
+    for _click in 0..2 {
+        root.submit(&page.form("/logins/release")).await.shows("Released 192.0.2.66.");
+    }
+    assert_eq!(root.get("/history").await.text().matches("root released 192.0.2.66").count(), 1);
+}
