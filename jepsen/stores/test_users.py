@@ -141,3 +141,12 @@ def test_a_short_password_gets_a_warning_unless_a_setting_refuses_it(cluster, cl
     strict = cluster_with("[admin]\nmin_password_length = 10\n", 1)
     assert "min_password_length" in strict.rest("POST", "users", strict.record(password="größe 789", password_kind="clear")).text
     assert "warnings" not in ok(strict.rest("POST", "users", strict.record(password="größe 7890"))).json()
+
+
+def test_the_folders_of_permissions_are_made_once(cluster, anywhere, user_on):
+    user = user_on(anywhere, permissions={"/": ["list"], "/in/new": ["list", "upload"]})
+    for made in [["/in", "/in/new"], []]:
+        assert cluster.rest("POST", f"users/{user.name}/folders").json() == {"made": made}
+    sftp = user.client()
+    assert sftp.listdir("in") == ["new"]
+    sftp.write("in/new/f", b"x")

@@ -1,7 +1,7 @@
 //! The gRPC service `Users`, which creates, reads, updates and deletes users.
 
 use flotilla_auth::name;
-use flotilla_model::{State, User, Username};
+use flotilla_model::{State, User, UserPatch, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::users_server::Users;
 use flotilla_proto::convert;
@@ -12,7 +12,11 @@ use super::reply::{
     answer, caller, is_stale, page_after, page_size, page_token, password_kind, request_id, result, status,
 };
 use crate::error::ApiError;
+use crate::service::dry_run::{AccessAnswer, AccessQuestion, Finding};
+use crate::service::filesystem::WithSecret;
 use crate::service::input::UserInput;
+use crate::service::presets::Preset;
+use crate::service::user_search::{UserQuery, UserSummary};
 use crate::service::{AppliedChange, Caller};
 
 /// The prefix that ties a page token to the list of users.
@@ -22,15 +26,23 @@ const LIST: &str = "users";
 impl Users for GrpcAdapter {
     async fn create_user(&self, request: Request<v1::CreateUserRequest>) -> Result<Response<v1::UserChange>, Status> {
         let caller = caller(&request)?;
-        let v1::CreateUserRequest { user, password, request_id: id } = request.into_inner();
+        let v1::CreateUserRequest { user, password, request_id: id, preset, make_folders } = request.into_inner();
         let id = request_id(&id)?;
         let user = user.ok_or_else(|| ApiError::field("user", "missing"))?;
         let username = name::username(&user.username).map_err(ApiError::from)?;
-        let spec = self.service.spec(&username, input(user, password)?).await?;
+        let mut input = input(user, password)?;
+        if !preset.is_empty() {
+            Preset::parse(&preset)?.add_to(&mut input.permissions);
+        }
+        let spec = self.service.spec(&username, input).await?;
         let created = self.service.create_user(&caller, id, username, spec).await?;
+        let folders_made = match make_folders || !preset.is_empty() {
+            true => Some(self.service.make_first_folders(&caller, &created).await),
+            false => None,
+        };
         let (index, result) = (created.changed.index, Some(result(&created.changed)));
         let user = Some(self.user_message(&created.state, &created.user));
-        Ok(answer(index, v1::UserChange { user, result }))
+        Ok(answer(index, v1::UserChange { user, result, folders_made }))
     }
 
     async fn get_user(&self, request: Request<v1::GetUserRequest>) -> Result<Response<v1::GetUserResponse>, Status> {
@@ -63,17 +75,89 @@ impl Users for GrpcAdapter {
         Ok(answer(log_index, page))
     }
 
+    async fn find_users(
+        &self,
+        request: Request<v1::FindUsersRequest>,
+    ) -> Result<Response<v1::FindUsersResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::FindUsersRequest { filter, sort, page_size: size, page_token, consistency } = request.into_inner();
+        let query = UserQuery { filter, sort, page_token, limit: page_size(size)? };
+        let (state, found) = self.service.find_users(&caller, &query, is_stale(consistency)?).await?;
+        let page = v1::FindUsersResponse {
+            users: self.found_messages(&state, &found.users),
+            next_page_token: found.next_page_token,
+            log_index: state.applied_index(),
+            total: found.total as u64,
+            matched: found.matched.map(|count| count as u64),
+            searched: found.searched as u64,
+            incomplete: found.incomplete,
+        };
+        Ok(answer(page.log_index, page))
+    }
+
+    async fn get_watchlist(
+        &self,
+        request: Request<v1::GetWatchlistRequest>,
+    ) -> Result<Response<v1::GetWatchlistResponse>, Status> {
+        let caller = caller(&request)?;
+        let (state, list) = self.service.user_watchlist(&caller, is_stale(request.get_ref().consistency)?).await?;
+        let list = v1::GetWatchlistResponse {
+            counted_at: list.counted_at,
+            near_quota_count: list.near_quota.count as u64,
+            near_quota: self.found_messages(&state, &list.near_quota.worst),
+            near_expiry_count: list.near_expiry.count as u64,
+            near_expiry: self.found_messages(&state, &list.near_expiry.worst),
+            log_index: state.applied_index(),
+        };
+        Ok(answer(list.log_index, list))
+    }
+
     async fn update_user(&self, request: Request<v1::UpdateUserRequest>) -> Result<Response<v1::UserChange>, Status> {
         let caller = caller(&request)?;
         let request = request.into_inner();
         let id = request_id(&request.request_id)?;
-        let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
-        let username = name::username(&user.username).map_err(ApiError::from)?;
-        let mask = request.update_mask.unwrap_or_default().paths;
-        let patch = self.service.patch(&username, &mask, input(user, request.password)?).await?;
         let expected = request.expected_revision;
+        let (username, patch) = self.patch_of(request).await?;
         let changed = self.service.update_user(&caller, id, username.clone(), expected, patch).await?;
         Ok(self.user_changed(&caller, &username, &changed))
+    }
+
+    async fn preview_update(
+        &self,
+        request: Request<v1::UpdateUserRequest>,
+    ) -> Result<Response<v1::UpdatePreview>, Status> {
+        let (caller, expected) = (caller(&request)?, request.get_ref().expected_revision);
+        let (username, patch) = self.patch_of(request.into_inner()).await?;
+        let preview = self.service.preview_update(&caller, username, expected, patch).await?;
+        let message = v1::UpdatePreview {
+            open_sessions: preview.open_sessions as u64,
+            ending_sessions: preview.ending_sessions as u64,
+            session_ids: preview.session_ids.iter().map(ToString::to_string).collect(),
+            log_index: preview.log_index,
+        };
+        Ok(answer(preview.log_index, message))
+    }
+
+    async fn check_access(
+        &self,
+        request: Request<v1::CheckAccessRequest>,
+    ) -> Result<Response<v1::CheckAccessResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::CheckAccessRequest { username, address, method, permission, folder } = request.into_inner();
+        let question = AccessQuestion { address, method, permission, folder };
+        let AccessAnswer { allowed, findings, log_index } =
+            self.service.check_access(&caller, &username, &question).await?;
+        let shown = |Finding { check, allowed, rule }| v1::AccessFinding { check: check.into(), allowed, rule };
+        let findings = findings.into_iter().map(shown).collect();
+        Ok(answer(log_index, v1::CheckAccessResponse { allowed, findings, log_index }))
+    }
+
+    async fn make_folders(
+        &self,
+        request: Request<v1::MakeFoldersRequest>,
+    ) -> Result<Response<v1::MakeFoldersResponse>, Status> {
+        let made = self.service.make_folders(&caller(&request)?, &request.get_ref().username).await?;
+        Ok(answer(self.service.applied_index(), v1::MakeFoldersResponse { made }))
     }
 
     async fn delete_user(
@@ -90,6 +174,14 @@ impl Users for GrpcAdapter {
 }
 
 impl GrpcAdapter {
+    async fn patch_of(&self, request: v1::UpdateUserRequest) -> Result<(Username, WithSecret<UserPatch>), ApiError> {
+        let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
+        let username = name::username(&user.username)?;
+        let mask = request.update_mask.unwrap_or_default().paths;
+        let patch = self.service.patch(&username, &mask, input(user, request.password)?).await?;
+        Ok((username, patch))
+    }
+
     fn user_message(&self, state: &State, user: &User) -> v1::User {
         let account = state.account(user.account).map(std::sync::Arc::as_ref);
         let filesystem = self.service.filesystem_shown(state, &user.username).map(|shown| shown.to_string());
@@ -103,12 +195,22 @@ impl GrpcAdapter {
         }
     }
 
+    fn found_messages(&self, state: &State, rows: &[UserSummary]) -> Vec<v1::FoundUser> {
+        let message = |row: &UserSummary| v1::FoundUser {
+            user: state.user(&row.username).map(|user| self.user_message(state, user)),
+            state: row.state.word().to_owned(),
+            quota_percent: row.quota_percent,
+            quota_counted: row.is_counted,
+        };
+        rows.iter().map(message).collect()
+    }
+
     /// Builds the response to updating a user. It includes the user's current record, unless the user has since been
     /// deleted or hidden from the caller.
     fn user_changed(&self, caller: &Caller, username: &Username, changed: &AppliedChange) -> Response<v1::UserChange> {
         let state = self.service.local_state();
         let user = state.user(username).filter(|user| caller.sees(user)).map(|user| self.user_message(&state, user));
-        answer(changed.index, v1::UserChange { user, result: Some(result(changed)) })
+        answer(changed.index, v1::UserChange { user, result: Some(result(changed)), folders_made: None })
     }
 }
 

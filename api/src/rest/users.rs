@@ -5,15 +5,18 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_auth::name;
-use flotilla_model::{User, UserPatch};
+use flotilla_model::{User, UserPatch, UserSpec, Username};
 use schemars::JsonSchema;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use super::extract::{JsonBody, Page, QueryParams};
 use super::json::{UserBody, UserShown};
 use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
+use crate::service::filesystem::WithSecret;
+use crate::service::input::UserInput;
+use crate::service::presets::Preset;
 use crate::service::users::{CreatedUser, OmittedFields, UserFilter};
 use crate::service::{Caller, Service};
 
@@ -56,15 +59,32 @@ pub(super) async fn get(
     Ok(JsonResponse::at(state.applied_index(), shown(&service, &state, &user)).revision(user.revision))
 }
 
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct CreateQuery {
+    /// `full`, `drop-box` or `pick-up`. It adds its entries to `permissions`, which may be `{}`, and makes the folders.
+    preset: Option<String>,
+    /// Makes the folders that the permissions name. A failure gives a `Flotilla-Warning` that starts with `folders:`.
+    make_folders: bool,
+}
+
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
+    QueryParams(query): QueryParams<CreateQuery>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Result<JsonResponse<UserShown, 201>, ErrorResponse> {
     let username = name::username(&body.username).map_err(ApiError::from)?;
-    let spec = service.spec(&username, body.into()).await?;
+    let mut input = UserInput::from(body);
+    if let Some(name) = &query.preset {
+        Preset::parse(name)?.add_to(&mut input.permissions);
+    }
+    let spec = service.spec(&username, input).await?;
     let created = service.create_user(&caller, id_header.request_id, username.clone(), spec).await?;
+    if query.make_folders || query.preset.is_some() {
+        service.make_first_folders(&caller, &created).await;
+    }
     let CreatedUser { changed, state, user } = created;
     let answer = JsonResponse::of(&changed, shown(&service, &state, &user)).revision(user.revision);
     Ok(answer.header("location", &super::reply::location("users", username.as_str())))
@@ -85,13 +105,7 @@ pub(super) async fn replace(
     Path(username): Path<String>,
     JsonBody(body): JsonBody<UserBody>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    let username = name::username(&username).map_err(ApiError::from)?;
-    if !body.username.is_empty() && name::username(&body.username).as_ref() != Ok(&username) {
-        return Err(ApiError::field("username", "a user cannot be renamed").into());
-    }
-    let status = body.status.is_none();
-    let spec = service.spec(&username, body.into()).await?;
-    let omitted = OmittedFields { status, password: spec.record.password_hash.is_none() };
+    let (username, spec, omitted) = replacement(&service, &username, body).await?;
     let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
     let mut changed = service.replace_user(&caller, id, username.clone(), expected, spec, omitted).await?;
     let revision = changed.index;
@@ -105,6 +119,22 @@ pub(super) async fn replace(
         }
     }
     Ok(done(&changed, "User updated").revision(revision))
+}
+
+/// Validates the body of a request that replaces a user.
+pub(super) async fn replacement(
+    service: &Service,
+    username: &str,
+    body: UserBody,
+) -> Result<(Username, WithSecret<UserSpec>, OmittedFields), ApiError> {
+    let username = name::username(username)?;
+    if !body.username.is_empty() && name::username(&body.username).as_ref() != Ok(&username) {
+        return Err(ApiError::field("username", "a user cannot be renamed"));
+    }
+    let status = body.status.is_none();
+    let spec = service.spec(&username, body.into()).await?;
+    let omitted = OmittedFields { status, password: spec.record.password_hash.is_none() };
+    Ok((username, spec, omitted))
 }
 
 pub(super) async fn delete(
@@ -131,4 +161,19 @@ pub(super) async fn remove_password(
     let ChangeHeaders { request_id, expected_revision } = change_headers;
     let changed = service.update_user(&caller, request_id, username, expected_revision, patch.into()).await?;
     Ok(done(&changed, "Password removed"))
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct MadeFolders {
+    /// The folders that were missing, as the user sees them.
+    made: Vec<String>,
+}
+
+pub(super) async fn make_folders(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    Path(username): Path<String>,
+) -> Result<JsonResponse<MadeFolders>, ErrorResponse> {
+    let made = service.make_folders(&caller, &username).await?;
+    Ok(JsonResponse::at(service.applied_index(), MadeFolders { made }))
 }

@@ -17,7 +17,7 @@ pub(crate) use password::{Password, is_lock, password, password_length};
 
 /// The largest uid or gid, as in SFTPGo.
 const MAX_ID: u32 = i32::MAX as u32;
-const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
+pub(super) const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
 const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
 /// SFTPGo's protocols and login methods that this server does not offer. Denying them to a user has no effect.
 const NOT_OFFERED: [&str; 6] = [
@@ -85,7 +85,7 @@ pub(crate) fn permissions(named: BTreeMap<String, Vec<String>>) -> Result<BTreeM
 }
 
 /// Normalizes a folder path, removing trailing and repeated slashes.
-fn folder(path: &str) -> Result<String, ApiError> {
+pub(super) fn folder(path: &str) -> Result<String, ApiError> {
     let names: Vec<&str> = path.split('/').filter(|name| !matches!(*name, "" | ".")).collect();
     if !path.starts_with('/') || names.contains(&"..") {
         return Err(ApiError::field("permissions", format_args!("{path:?} is not an absolute path")));

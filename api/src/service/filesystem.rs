@@ -155,7 +155,7 @@ impl Service {
         }
     }
 
-    pub(crate) fn filesystem_shown(&self, state: &State, username: &Username) -> Option<Value> {
+    pub fn filesystem_shown(&self, state: &State, username: &Username) -> Option<Value> {
         self.filesystems.as_ref()?.show(state.filesystem(username)?).ok()
     }
 

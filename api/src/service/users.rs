@@ -125,7 +125,7 @@ impl Service {
         keep_role(caller, &mut spec.role)?;
         let keep_password = omitted.password;
         let change = if omitted.status {
-            let patch = all_but_status(spec, keep_password);
+            let patch = omitted.patch(spec);
             UserChange::Update(UpdateUser { username, expected_revision, patch })
         } else {
             UserChange::Replace(ReplaceUser { username, expected_revision, spec, keep_password })
@@ -178,21 +178,23 @@ impl Service {
             Some(_) => {}
             None => self.warn_of_dropped_store(&change),
         }
-        let command = match (caller.role.clone(), sealed) {
-            (Some(role), None) => Command::ChangeOfRole(TenantChange { role, change }),
-            // Stored keys, or the node's own, could give access to other tenants' files.
-            (Some(_), Some(_)) => {
-                return Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it"));
-            }
-            (None, Some(sealed)) => Command::WithFilesystem(WithFilesystem { change, sealed }),
-            (None, None) => change.into(),
-        };
-        self.change(caller, id, command).await
+        self.change(caller, id, user_command(caller, change, sealed)?).await
+    }
+}
+
+/// Returns the command that makes a change within the caller's role.
+pub(super) fn user_command(caller: &Caller, change: UserChange, sealed: Option<Vec<u8>>) -> Result<Command, ApiError> {
+    match (caller.role.clone(), sealed) {
+        (Some(role), None) => Ok(Command::ChangeOfRole(TenantChange { role, change })),
+        // Stored keys, or the node's own, could give access to other tenants' files.
+        (Some(_), Some(_)) => Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it")),
+        (None, Some(sealed)) => Ok(Command::WithFilesystem(WithFilesystem { change, sealed })),
+        (None, None) => Ok(change.into()),
     }
 }
 
 /// If the caller is restricted to a role, sets a user's `role` to that role. Fails if `role` names a different one.
-fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
+pub(super) fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
     match &caller.role {
         None => Ok(()),
         Some(own) if role.as_ref().is_none_or(|role| role == own) => {
@@ -203,9 +205,11 @@ fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), ApiError> {
     }
 }
 
-/// Converts full user settings into a patch that overwrites every field except the status and, with `keep_password`,
-/// the password.
-fn all_but_status(spec: UserSpec, keep_password: bool) -> UserPatch {
-    let all = UserPatch::from(spec);
-    UserPatch { status: None, password_hash: all.password_hash.filter(|_| !keep_password), ..all }
+impl OmittedFields {
+    /// Converts full user settings into a patch that overwrites every field except the omitted ones.
+    pub(crate) fn patch(self, spec: UserSpec) -> UserPatch {
+        let all = UserPatch::from(spec);
+        let status = all.status.filter(|_| !self.status);
+        UserPatch { status, password_hash: all.password_hash.filter(|_| !self.password), ..all }
+    }
 }

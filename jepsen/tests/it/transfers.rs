@@ -55,6 +55,11 @@ async fn a_removed_upload_frees_its_quota_and_is_not_resumed_onto_the_old_file()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_preset_makes_its_folders_and_allows_what_it_says() {
+    play(&Lab::start(1).await.unwrap(), "presets", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_links_scp_and_checksums_are_counted_judged_and_told() {
     let lab = Lab::start(2).await.unwrap();
     for part in ["replacing", "extensions", "by_scp", "bad_scp", "commands", "rights", "events"] {

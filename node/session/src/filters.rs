@@ -68,10 +68,13 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
     Ok(())
 }
 
+/// Returns the first range that contains `address`. A range that does not parse matches no address.
+pub fn matching_range(ranges: &[String], address: IpAddr) -> Option<&String> {
+    ranges.iter().find(|range| range.parse::<Cidr>().is_ok_and(|range| range.contains(address)))
+}
+
 fn address_allowed(filters: &Filters, address: IpAddr) -> bool {
-    // A range that does not parse matches no address.
-    let contains = |block: &String| block.parse::<Cidr>().is_ok_and(|block| block.contains(address));
-    let within = |blocks: &[String]| blocks.iter().any(contains);
+    let within = |ranges: &[String]| matching_range(ranges, address).is_some();
     !within(&filters.denied_ip) && (filters.allowed_ip.is_empty() || within(&filters.allowed_ip))
 }
 

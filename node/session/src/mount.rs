@@ -79,15 +79,7 @@ impl MountState {
         lease: &Arc<Lease>,
     ) -> Result<Self, String> {
         let account_id = entering.account;
-        let storage =
-            services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
-        let own = |id: u32| (id != 0).then_some(id);
-        let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
-        let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
-        let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
-        let checked = services.storages.user_storages.check_passphrase(&user.username, &storage.storage, &*root).await;
-        checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
-
+        let (storage, root) = open_home_root(services, user, account_id).await?;
         let account = services.ledger.enter(entering, Arc::clone(lease)).await.map_err(|error| error.to_string())?;
         Ok(MountState {
             account_id,
@@ -110,6 +102,23 @@ impl MountState {
             account.leave().await;
         }
     }
+}
+
+/// Opens the user's home, and creates it if it is missing. The storage's marker and passphrase are checked.
+pub(crate) async fn open_home_root(
+    services: &Services,
+    user: &User,
+    account_id: AccountId,
+) -> Result<(Arc<StorageState>, Arc<dyn Root>), String> {
+    let storage = services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
+    let own = |id: u32| (id != 0).then_some(id);
+    let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
+    let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
+    let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
+    let checked = services.storages.user_storages.check_passphrase(&user.username, &storage.storage, &*root).await;
+    checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
+
+    Ok((storage, root))
 }
 
 impl Session {

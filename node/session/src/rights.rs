@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use flotilla_model::rights::{PathMatch, Permissions, entry_from, rights_in};
+use flotilla_model::rights::{PathMatch, Permissions, deciding_entry, entry_from, rights_in};
 use flotilla_model::{Permission, User};
 use flotilla_vfs::{FileKind, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 use parking_lot::Mutex;
@@ -75,6 +75,13 @@ fn in_both(one: &[Permission], other: &[Permission]) -> Vec<Permission> {
 pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> bool {
     let (entries, folder) = user.normalized(folder);
     rights_in(&entries, &folder).iter().any(|held| covers(*held, wanted))
+}
+
+/// Returns whether the user has a permission in `folder`, and the path of the entry that decides it.
+pub fn explain(user: Arc<User>, case_folding: bool, folder: &VPath, wanted: Permission) -> (bool, String) {
+    let user = StorageUser::new(user, case_folding);
+    let (entries, path) = user.normalized(folder);
+    (allows(&user, folder, wanted), deciding_entry(&entries, &path).map_or("/", |(entry, _)| entry).to_owned())
 }
 
 /// Returns whether the user has permissions set for several paths, so that a symlink could lead to a folder with other

@@ -71,6 +71,17 @@ pub struct StorageStatus {
     pub refused: Option<String>,
 }
 
+/// The properties of a home's storage that decide access.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct HomeStorage {
+    /// Whether the storage ignores case.
+    pub case_folding: bool,
+    /// Whether it is a configured storage that failed its last check.
+    pub is_refused: bool,
+    /// Whether the store verifies the user's password.
+    pub checks_password: bool,
+}
+
 /// This node's configured storages and per-user storages.
 pub struct Storages {
     pub(crate) user_storages: UserStorageCache,
@@ -102,6 +113,15 @@ impl Storages {
             StorageStatus { name: state.name.clone(), refused: state.refused.load().as_ref().clone() }
         };
         self.by_name.values().map(one).collect()
+    }
+
+    pub(crate) fn describe(&self, home: &Root) -> HomeStorage {
+        let (state, factory) = (self.by_name.get(&home.storage).map(ArcSwap::load_full), &self.user_storages.factory);
+        HomeStorage {
+            case_folding: state.as_ref().is_some_and(|state| state.storage.capability().case_folding),
+            is_refused: state.is_some_and(|state| state.check().is_err()),
+            checks_password: factory.as_ref().is_some_and(|factory| factory.checks_password(Some(home))),
+        }
     }
 
     pub(crate) fn names(&self) -> Vec<StorageName> {

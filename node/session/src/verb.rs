@@ -28,6 +28,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
+pub(crate) use self::make_dir::NEW_FOLDER_MODE;
 use crate::files::*;
 use crate::session::Session;
 

@@ -1,7 +1,10 @@
 //! The `flotilla user` commands, which manage SFTP users.
 
+mod dry_run;
+mod folders;
 mod history;
 mod key;
+mod list;
 
 use std::path::PathBuf;
 
@@ -24,6 +27,7 @@ pub enum UserCommand {
     #[command(alias = "create")]
     #[command(after_help = "Examples:
   flotilla user add partner --quota-size 10GiB --max-sessions 2
+  flotilla user add partner --key-file partner.pub --no-password --preset drop-box
   flotilla user add partner --key-file partner.pub --no-password --permission /=list,download")]
     Add {
         username: String,
@@ -37,9 +41,18 @@ pub enum UserCommand {
         /// Creates the user in the disabled state.
         #[arg(long)]
         disabled: bool,
+        #[command(flatten)]
+        folders: folders::FolderOptions,
     },
-    /// Lists users in order of name.
-    List {
+    /// Makes the home and the missing folders that a user's permissions name.
+    MakeFolders { username: String },
+    /// Checks whether a user may log in and do something in a folder, and names the rules that decide.
+    #[command(after_help = "Example:\n  flotilla user check partner --permission upload --folder /in")]
+    Check(dry_run::CheckArgs),
+    /// Lists, filters and sorts users.
+    List(list::ListArgs),
+    /// Lists the users who are over 90 % of a quota or expire within 14 days.
+    Watchlist {
         /// Reads the node's local state, which may be stale. Works without a quorum.
         #[arg(long)]
         stale: bool,
@@ -67,6 +80,9 @@ pub enum UserCommand {
         /// Disables the user and ends their sessions.
         #[arg(long)]
         disable: bool,
+        /// Shows which sessions would end, and changes nothing.
+        #[arg(long)]
+        dry_run: bool,
         /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
@@ -153,14 +169,17 @@ const COLUMNS: &[&str] = &[
 
 pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -> Result<Output, CliError> {
     match command {
-        UserCommand::Add { username, fields, password, password_kind, disabled } => {
-            add(client, username, *fields, (password, password_kind), disabled).await
+        UserCommand::Add { username, fields, password, password_kind, disabled, folders } => {
+            add(client, username, *fields, (password, password_kind), disabled, folders).await
         }
-        UserCommand::List { stale } => Ok(Output::many(COLUMNS, all(client, stale, to_json).await?)),
+        UserCommand::MakeFolders { username } => folders::make(client, username).await,
+        UserCommand::Check(arguments) => dry_run::check(client, arguments).await,
+        UserCommand::List(arguments) => list::list(client, arguments).await,
+        UserCommand::Watchlist { stale } => list::watchlist(client, stale).await,
         UserCommand::History(arguments) => history::list(client, arguments, format).await,
         UserCommand::Show { username, at: Some(time) } => history::show_at(client, username, time).await,
         UserCommand::Show { username, at: None } => Ok(Output::one(to_json(&get(client, username).await?))),
-        UserCommand::Update { username, fields, enable, disable, expected_revision } => {
+        UserCommand::Update { username, fields, enable, disable, dry_run, expected_revision } => {
             let mut change = UserEdit { expected_revision, ..UserEdit::of(&username) };
             if fields.has_filters() {
                 let current = get(client, username.clone()).await?;
@@ -175,6 +194,9 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
             }
             if change.mask.is_empty() {
                 return Err(CliError::usage("nothing to change: give an option, `--help` lists them"));
+            }
+            if dry_run {
+                return dry_run::update(client, change).await;
             }
             confirm_dropped_store(client, &change).await?;
             update(client, change, &format!("user {username} is updated")).await
@@ -196,10 +218,12 @@ async fn add(
     fields: UserFields,
     (password, kind): (PasswordSource, PasswordKind),
     disabled: bool,
+    folders::FolderOptions { preset, make_folders }: folders::FolderOptions,
 ) -> Result<Output, CliError> {
-    let all = v1::Permissions { names: vec!["*".to_owned()] };
-    let mut user =
-        v1::User { username: username.clone(), permissions: [("/".to_owned(), all)].into(), ..Default::default() };
+    let mut user = v1::User { username: username.clone(), ..Default::default() };
+    if preset.is_none() {
+        user.permissions.insert("/".to_owned(), v1::Permissions { names: vec!["*".to_owned()] });
+    }
     fields.apply(&mut user, &mut Vec::new())?;
     user.password_kind = kind.wire();
     if disabled {
@@ -209,9 +233,14 @@ async fn add(
     if password.is_none() && user.public_keys.is_empty() {
         return Err(CliError::usage("a user needs a password or a public key to log in"));
     }
-    let request = v1::CreateUserRequest { user: Some(user), password, request_id: client.request_id.clone() };
+    let (make_folders, preset) = (make_folders || preset.is_some(), preset.unwrap_or_default());
+    let request_id = client.request_id.clone();
+    let request = v1::CreateUserRequest { user: Some(user), password, request_id, preset, make_folders };
     let answer = client.users().create_user(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
+    if make_folders {
+        folders::require_made(&username, &answer)?;
+    }
     Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
 }
 
@@ -245,17 +274,20 @@ impl UserEdit {
         let user = v1::User { username: username.to_owned(), ..Default::default() };
         UserEdit { user, mask: Vec::new(), password: None, expected_revision: None }
     }
+
+    fn request(self, client: &Client) -> v1::UpdateUserRequest {
+        v1::UpdateUserRequest {
+            user: Some(self.user),
+            update_mask: Some(FieldMask { paths: self.mask }),
+            password: self.password,
+            expected_revision: self.expected_revision,
+            request_id: client.request_id.clone(),
+        }
+    }
 }
 
 pub(super) async fn update(client: &Client, change: UserEdit, what: &str) -> Result<Output, CliError> {
-    let request = v1::UpdateUserRequest {
-        user: Some(change.user),
-        update_mask: Some(FieldMask { paths: change.mask }),
-        password: change.password,
-        expected_revision: change.expected_revision,
-        request_id: client.request_id.clone(),
-    };
-    let answer = client.users().update_user(request).await;
+    let answer = client.users().update_user(change.request(client)).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     Ok(with_user(Output::changed(what, answer.result), answer.user))
 }

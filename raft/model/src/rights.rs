@@ -32,14 +32,19 @@ pub enum PathMatch {
 
 /// Returns the permissions that apply in the folder with this absolute path.
 pub fn rights_in<'a>(permissions: &'a Permissions, folder: &[u8]) -> &'a [Permission] {
-    let mut deciding: Option<(Rank, &[Permission])> = None;
+    deciding_entry(permissions, folder).map_or(&[], |(_, rights)| rights)
+}
+
+/// Returns the path and the permissions of the entry that applies in the folder with this absolute path.
+pub fn deciding_entry<'a>(permissions: &'a Permissions, folder: &[u8]) -> Option<(&'a str, &'a [Permission])> {
+    let mut deciding: Option<(Rank, _)> = None;
     for (entry, rights) in permissions {
         let rank = rank(entry, folder);
         if rank.is_some_and(|rank| deciding.is_none_or(|(highest, _)| rank > highest)) {
-            deciding = rank.map(|rank| (rank, rights.as_slice()));
+            deciding = rank.map(|rank| (rank, (entry.as_str(), rights.as_slice())));
         }
     }
-    deciding.map_or(&[], |(_, rights)| rights)
+    deciding.map(|(_, entry)| entry)
 }
 
 /// Searches `permissions` for a key that names `path` or a path below it, and returns how that key matches. An exact
@@ -84,7 +89,8 @@ pub(crate) fn has_patterns(permissions: &Permissions) -> bool {
     permissions.keys().any(|path| is_pattern(path))
 }
 
-fn is_pattern(name: &str) -> bool {
+/// Returns whether a path or a name contains a wildcard or an escape.
+pub fn is_pattern(name: &str) -> bool {
     name.contains(['*', '?', '[', '\\'])
 }
 

@@ -36,7 +36,7 @@ impl Client<'_> {
         let result = match ask {
             UserOp::Create { value, enabled, .. } => {
                 let (user, password) = (Some(self.record(*value, *enabled)), Some(password(*value)));
-                let create = v1::CreateUserRequest { user, password, request_id };
+                let create = v1::CreateUserRequest { user, password, request_id, ..Default::default() };
                 admin.create_by_grpc(create, ADMIN).await.map(|done| done.result)
             }
             UserOp::Update { value, enabled, expect, .. } => {

@@ -9,7 +9,7 @@ use crate::path::VPath;
 use crate::session::Session;
 
 /// The default mode of a new folder. The backend's umask applies.
-const NEW_FOLDER_MODE: u32 = 0o777;
+pub(crate) const NEW_FOLDER_MODE: u32 = 0o777;
 
 pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> Result<(), FileError> {
     let (mount, path) = session.resolve(path)?;

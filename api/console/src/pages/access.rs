@@ -1,0 +1,95 @@
+//! The page that checks whether a user may log in and do something in a folder.
+
+use std::sync::Arc;
+
+use flotilla_api::Verb;
+use flotilla_api::service::dry_run::{AccessAnswer, AccessQuestion, Finding, operations};
+use maud::{Markup, html};
+
+use crate::context::Context;
+use crate::reply::{Outcome, Page};
+use crate::route::Route;
+use crate::ui::{self, Form, Icon, Tone};
+
+/// The query's fields, which are also the options of `flotilla user check`.
+const FIELDS: [&str; 4] = ["address", "method", "permission", "folder"];
+
+pub fn routes() -> Vec<Route> {
+    vec![Route::get("/user/access", Verb::GetUser, show)]
+}
+
+async fn show(cx: Arc<Context>) -> Outcome {
+    let name = cx.query("name");
+    let [address, method, permission, folder] = FIELDS.map(|field| cx.query(field).to_owned());
+    let question = AccessQuestion { address, method, permission, folder };
+    let (result, error) = match cx.service.check_access(&cx.caller, name, &question).await {
+        Ok(answer) => (findings(&cx, &answer), None),
+        Err(error) if error.field.as_deref().is_some_and(|field| FIELDS.contains(&field)) => {
+            let is_submitted = cx.visit.query.iter().any(|(field, _)| FIELDS.contains(&field));
+            let why =
+                if is_submitted { "Correct the question." } else { "This user has address rules. Give an address." };
+            (ui::card("Answer", "", ui::empty(Icon::Ask, "No answer yet", why, "")), is_submitted.then_some(error))
+        }
+        Err(error) => return Err(error),
+    };
+    let subtitle = html! { "What would happen if " (cx.user_link(name)) " came now? Nothing is changed." };
+    let content = html! {
+        (ui::heading("Check access", subtitle, ""))
+        (ui::card("Question", "", question_form(&cx, &Form::new(&cx.visit.query, error.as_ref()))))
+        (result)
+    };
+    Ok(Page::new(format!("Check access of {name}"), content).with_error(error.as_ref()).into())
+}
+
+fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
+    let methods = [("", "Key or password"), ("publickey", "Key"), ("password", "Password")];
+    let operations = [("", "log in")].into_iter().chain(operations().map(|one| (one.name(), one.name())));
+    html! { form.pad.form method="get" action=(ui::url(cx.path, &[])) {
+        (ui::hidden([("name", cx.query("name"))]))
+        div.columns {
+            (form.field("address", "From address").hint("Such as 192.0.2.7.").text())
+            (form.field("method", "With").select(&methods))
+            (form.field("permission", "Operation").select(&Vec::from_iter(operations)))
+            (form.field("folder", "In folder").placeholder("/").text())
+        }
+        div.row { button.button.main { "Check" } }
+    } }
+}
+
+fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
+    let verdict = match (answer.allowed, cx.caller.has_quorum()) {
+        (false, _) => ui::pill(Tone::Bad, "Refused"),
+        (true, true) => ui::pill(Tone::Good, "Allowed"),
+        (true, false) => ui::pill(Tone::Warn, "Refused until a quorum is back"),
+    };
+    let mut command = Vec::from(["user", "check", cx.query("name")].map(str::to_owned));
+    for field in FIELDS.into_iter().filter(|field| cx.visit.query.has(field)) {
+        command.extend([format!("--{field}"), cx.query(field).to_owned()]);
+    }
+    let content = html! {
+        ul.list { @for one in &answer.findings { (finding(cx, one)) } }
+        footer {
+            (ui::command(&command))
+            p.small.under { "Banned addresses, quotas, hooks, symlinks and missing folders are not checked." }
+        }
+    };
+    ui::card(html! { "Answer " (verdict) }, "", content)
+}
+
+fn finding(cx: &Context, finding: &Finding) -> Markup {
+    let (title, anchor) = match finding.check {
+        "login" => ("Login rules", "rules"),
+        "credential" => ("Credential", "login"),
+        "session" => ("New session", "limits"),
+        "storage" => ("Storage", "home"),
+        _ => ("Permission", "permissions"),
+    };
+    let (tone, word) = if finding.allowed { (Tone::Good, "passed") } else { (Tone::Bad, "failed") };
+    html! { li {
+        (ui::mark(tone, tone.icon()))
+        div { (ui::text(ui::sentence(&finding.rule))) small { (title) ": " (word) } }
+        @if !finding.allowed && cx.may(Verb::UpdateUser) {
+            a.button.slim href={ (ui::url("/user/edit", &[("name", cx.query("name"))])) "#" (anchor) } { "Edit" }
+        }
+    } }
+}

@@ -1,0 +1,100 @@
+//! The page for a new user, which may start with the settings of another.
+
+use std::sync::Arc;
+
+use flotilla_api::service::presets::{PRESETS, Preset};
+use flotilla_api::service::users::CreatedUser;
+use flotilla_api::{ApiError, Code, Verb};
+use flotilla_auth::name;
+use flotilla_model::Username;
+use maud::html;
+
+use super::settings::Settings;
+use super::view::UserForm;
+use super::{grid, input};
+use crate::context::Context;
+use crate::fields::Fields;
+use crate::reply::{Outcome, Page};
+use crate::{failure, ui};
+
+/// The settings that a duplicate does not get, because they belong to one partner.
+const NOT_COPIED: [&str; 6] = ["public_keys", "home_dir", "filesystem", "email", "description", "additional_info"];
+
+pub async fn show(cx: Arc<Context>) -> Outcome {
+    let mut values = match cx.query("copy") {
+        "" => Fields::from_iter([("preset", PRESETS[0].name)]),
+        original => {
+            let (state, user) = cx.service.user(&cx.caller, original, false).await?;
+            let mut values = Settings::of_user(&cx.service, &state, &user).to_form().without(&NOT_COPIED);
+            if cx.service.storage_folders().iter().any(|(name, _)| *name == user.home.storage) {
+                values.set("storage", &user.home.storage);
+            }
+            values
+        }
+    };
+    values.set("make_folders", "yes");
+    page(&cx, &values, None).await
+}
+
+pub async fn submit(cx: Arc<Context>) -> Outcome {
+    if cx.form.has(grid::ADD_ROW) {
+        return page(&cx, &cx.form, None).await;
+    }
+    let created = match create(&cx).await {
+        Ok(created) => created,
+        Err(error) if error.code == Code::AlreadyExists => {
+            return page(&cx, &cx.form, Some(&ApiError { field: Some("username".into()), ..error })).await;
+        }
+        Err(error) => return page(&cx, &cx.form, Some(&failure::for_form(error)?)).await,
+    };
+    let name = created.user.username.as_str();
+    let folders = match cx.form.has("make_folders") {
+        false => "",
+        true if cx.service.make_first_folders(&cx.caller, &created).await => ", and its folders are ready",
+        true => ", but lacks folders. Its Edit page can make them",
+    };
+    let next = if cx.may(Verb::GetUser) { ui::url("/user", &[("name", name)]) } else { ui::url("/user/new", &[]) };
+    Ok(cx.changed(&created.changed, format!("{name} is created{folders}.")).at(next))
+}
+
+async fn create(cx: &Context) -> Result<CreatedUser, ApiError> {
+    let username = name::username(cx.form.get("username").trim());
+    let username = username.map_err(|error| ApiError::field("username", error.reason))?;
+    let original = match cx.query("copy") {
+        "" => None,
+        original => Some(cx.service.user(&cx.caller, original, false).await?.1),
+    };
+    let settings = Settings::of_form(&cx.form, &Settings::default())?;
+    let mut input = input::parse(&settings, cx.form.get("password"), original.as_deref())?;
+    if input.password.is_none() && input.public_keys.is_empty() {
+        return Err(ApiError::field("public_keys", "a user needs a public key or a password to log in"));
+    }
+    if cx.form.has("preset") {
+        Preset::parse(cx.form.get("preset"))?.add_to(&mut input.permissions);
+    }
+    if input.home_dir.is_empty() && cx.form.has("storage") {
+        input.home_dir = home_in_storage(cx, &username)?;
+    }
+    let mut spec = cx.service.spec(&username, input).await?;
+    spec.record.groups = original.map(|user| user.groups.clone()).unwrap_or_default();
+    cx.service.create_user(&cx.caller, cx.request_id(), username, spec).await
+}
+
+fn home_in_storage(cx: &Context, username: &Username) -> Result<String, ApiError> {
+    let chosen = cx.service.storage_folders().iter().find(|(name, _)| name.as_str() == cx.form.get("storage"));
+    let (_, folder) = chosen.ok_or_else(|| ApiError::field("storage", "this node has no such storage"))?;
+    Ok(folder.join(username.as_str()).to_string_lossy().into_owned())
+}
+
+async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Outcome {
+    let (title, subtitle) = match cx.query("copy") {
+        "" => ("New user".to_owned(), "A name, a key or a password, and a preset are enough."),
+        original => (
+            format!("Duplicate {original}"),
+            "Permissions, limits and login rules are copied. Keys, password, home and an own store are not.",
+        ),
+    };
+    let form = UserForm::new(cx, values, error).await.for_new_user();
+    let content = html! { (ui::heading(ui::text(&title), subtitle, "")) (form) };
+    Ok(Page::new(title, content).with_error(error).into())
+}

@@ -1,0 +1,104 @@
+//! Parses the form's texts into the input of the service, which validates it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_api::ApiError;
+use flotilla_api::human::{date, size};
+use flotilla_api::service::checks::PasswordKind;
+use flotilla_api::service::input::UserInput;
+use flotilla_model::{Filters, User};
+use serde_json::Value;
+
+use super::grid;
+use super::settings::{Settings, is_folder};
+use crate::fields::Fields;
+use crate::ui;
+
+/// Parses the settings. `stored` is the edited or duplicated user, and gives what the form does not show.
+pub fn parse(settings: &Settings, password: &str, stored: Option<&User>) -> Result<UserInput, ApiError> {
+    let form = settings.to_form();
+    let keys = |text: &str| flotilla_auth::key::file::read(text).map_err(|error| error.to_string());
+    // The API accepts times that are too early for `date::parse`.
+    let stored_expiry = |text: &str| stored.map(|user| user.expiration_date).filter(|ms| ms.to_string() == text);
+    let expiry = |text: &str| stored_expiry(text).map_or_else(|| date::parse(text), Ok);
+    if form.has("home_dir") && !form.get("filesystem").trim().is_empty() {
+        return Err(ApiError::field("home_dir", "a user with its own store has no home folder"));
+    }
+    Ok(UserInput {
+        status: form.parse("status", status)?,
+        expiration_date: form.parse("expiration_date", expiry)?.unwrap_or(0),
+        password: (!password.is_empty()).then(|| password.to_owned()),
+        password_kind: PasswordKind::Clear,
+        public_keys: form.parse("public_keys", keys)?.unwrap_or_default(),
+        home_dir: form.get("home_dir").trim().to_owned(),
+        filesystem: form.parse("filesystem", store)?.unwrap_or_default(),
+        uid: form.number("uid")?.unwrap_or(0),
+        gid: form.number("gid")?.unwrap_or(0),
+        max_sessions: form.number("max_sessions")?.unwrap_or(0),
+        quota_size: form.parse("quota_size", size::parse)?.unwrap_or(0),
+        quota_files: form.number("quota_files")?.unwrap_or(0),
+        permissions: permissions(settings, stored)?,
+        upload_bandwidth: form.number("upload_bandwidth")?.unwrap_or(0),
+        download_bandwidth: form.number("download_bandwidth")?.unwrap_or(0),
+        filters: filters(&form, stored)?,
+        email: form.get("email").trim().to_owned(),
+        description: form.get("description").to_owned(),
+        additional_info: form.get("additional_info").to_owned(),
+        groups: Vec::new(),
+        role: form.get("role").trim().to_owned(),
+    })
+}
+
+/// Returns the fields of the API that hold these changed settings.
+pub fn mask(changed: &BTreeSet<&str>) -> Vec<String> {
+    let fields = changed.iter().map(|key| match *key {
+        "allowed_ip" | "denied_ip" | "denied_login_methods" | "max_upload_file_size" => "filters",
+        // This field covers both kinds of home, and an empty folder for the default one.
+        "home_dir" => "filesystem",
+        key if is_folder(key) => "permissions",
+        key => key,
+    });
+    BTreeSet::from_iter(fields).into_iter().map(str::to_owned).collect()
+}
+
+/// Splits a list at commas and white space.
+pub fn words(text: &str) -> Vec<String> {
+    text.split(',').flat_map(str::split_whitespace).map(str::to_owned).collect()
+}
+
+fn status(text: &str) -> Result<u32, String> {
+    match text {
+        "disabled" => Ok(0),
+        "enabled" => Ok(1),
+        _ => Err("choose enabled or disabled".to_owned()),
+    }
+}
+
+fn store(text: &str) -> Result<Value, String> {
+    let store: Value = serde_json::from_str(text).map_err(|error| format!("this is not JSON: {error}"))?;
+    if store["provider"].is_null() { Err("the settings name no provider".to_owned()) } else { Ok(store) }
+}
+
+fn filters(form: &Fields, stored: Option<&User>) -> Result<Filters, ApiError> {
+    Ok(Filters {
+        allowed_ip: words(form.get("allowed_ip")),
+        denied_ip: words(form.get("denied_ip")),
+        denied_login_methods: words(form.get("denied_login_methods")),
+        max_upload_file_size: form.parse("max_upload_file_size", size::parse)?.unwrap_or(0),
+        ..stored.map(|user| user.filters.clone()).unwrap_or_default()
+    })
+}
+
+/// Parses the grid. A row that shows a stored folder retains that exact path, with any invisible characters.
+fn permissions(settings: &Settings, stored: Option<&User>) -> Result<BTreeMap<String, Vec<String>>, ApiError> {
+    let stored = stored.into_iter().flat_map(|user| user.permissions.keys());
+    let stored = BTreeMap::from_iter(stored.map(|path| (ui::visible(path), path.as_str())));
+    let mut permissions = BTreeMap::new();
+    for (shown, held) in settings.folders() {
+        let path = stored.get(shown).copied().unwrap_or(shown.trim_end());
+        if permissions.insert(path.to_owned(), words(held)).is_some() {
+            return Err(grid::listed_twice(path));
+        }
+    }
+    Ok(permissions)
+}

@@ -1,0 +1,166 @@
+//! A user's settings as the texts of the form. Comparing two sets of texts tells what an admin has changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flotilla_api::human::{date, size};
+use flotilla_api::{ApiError, Service};
+use flotilla_model::{State, Status, User};
+
+use super::grid;
+use crate::fields::Fields;
+use crate::ui;
+
+/// The name and label of each input that shows a stored setting.
+pub const INPUTS: [(&str, &str); 20] = [
+    ("public_keys", "Public keys"),
+    ("quota_size", "Space"),
+    ("quota_files", "Files"),
+    ("max_upload_file_size", "Largest file"),
+    ("upload_bandwidth", "Upload speed (KB/s)"),
+    ("download_bandwidth", "Download speed (KB/s)"),
+    ("max_sessions", "Sessions"),
+    ("status", "State"),
+    ("expiration_date", "Last day"),
+    ("denied_login_methods", "Logs in with"),
+    ("allowed_ip", "Allowed addresses"),
+    ("denied_ip", "Denied addresses"),
+    ("home_dir", "Home folder"),
+    ("filesystem", "Store settings"),
+    ("uid", "Owner (uid)"),
+    ("gid", "Group (gid)"),
+    ("role", "Role"),
+    ("email", "E-mail"),
+    ("description", "Description"),
+    ("additional_info", "Notes"),
+];
+
+pub fn label(name: &str) -> &str {
+    INPUTS.iter().find(|(known, _)| *known == name).map_or(name, |(_, label)| label)
+}
+
+/// Returns whether a key of [`Settings`] is a row of the grid.
+pub fn is_folder(key: &str) -> bool {
+    key.starts_with('/')
+}
+
+/// The text of each input by its name, and the comma-separated permissions of each folder by its path.
+#[derive(Clone, Default)]
+pub struct Settings(pub BTreeMap<String, String>);
+
+impl Settings {
+    /// Returns the texts that a browser sends back if nobody touches them. No number is rounded.
+    pub fn of_user(service: &Service, state: &State, user: &User) -> Settings {
+        let (filters, store) = (&user.filters, service.filesystem_shown(state, &user.username));
+        let one_line = |text: &str| text.replace(['\r', '\n'], "");
+        let inputs = [
+            ("public_keys", user.public_keys.join("\n")),
+            ("quota_size", exact_size(user.quota_size)),
+            ("quota_files", number(user.quota_files)),
+            ("max_upload_file_size", exact_size(filters.max_upload_file_size)),
+            ("upload_bandwidth", number(user.upload_bandwidth)),
+            ("download_bandwidth", number(user.download_bandwidth)),
+            ("max_sessions", number(user.max_sessions.into())),
+            ("status", if user.status == Status::Enabled { "enabled" } else { "disabled" }.to_owned()),
+            ("expiration_date", exact_date(user.expiration_date)),
+            ("denied_login_methods", filters.denied_login_methods.join(",")),
+            ("allowed_ip", filters.allowed_ip.join("\n")),
+            ("denied_ip", filters.denied_ip.join("\n")),
+            ("home_dir", if store.is_some() { String::new() } else { one_line(&service.home_dir(&user.home)) }),
+            ("filesystem", store.map(|store| format!("{store:#}")).unwrap_or_default()),
+            ("uid", number(user.uid.into())),
+            ("gid", number(user.gid.into())),
+            ("role", user.role.as_ref().map(ToString::to_string).unwrap_or_default()),
+            ("email", one_line(&user.email)),
+            ("description", user.description.clone()),
+            ("additional_info", user.additional_info.clone()),
+        ];
+        let inputs = inputs.map(|(name, text)| (name.to_owned(), text.replace("\r\n", "\n").replace('\r', "\n")));
+        let folders = user.permissions.iter().map(|(path, held)| {
+            (ui::visible(path), grid::in_order(&Vec::from_iter(held.iter().map(|one| one.name()))))
+        });
+        Settings(folders.chain(inputs).collect())
+    }
+
+    /// Reads a posted form. An input that it lacks has its text from `base`.
+    pub fn of_form(form: &Fields, base: &Settings) -> Result<Settings, ApiError> {
+        let mut texts = grid::read(form)?;
+        for (name, _) in INPUTS {
+            texts.insert(name.to_owned(), form.all(name).first().copied().unwrap_or(base.get(name)).to_owned());
+        }
+        Ok(Settings(texts))
+    }
+
+    pub fn to_form(&self) -> Fields {
+        let mut form = Fields::from_iter(INPUTS.map(|(name, _)| (name, self.get(name))));
+        grid::write(self.folders(), &mut form);
+        form
+    }
+
+    /// Encodes the texts for a hidden field.
+    pub fn encode(&self) -> String {
+        Fields::from_iter(&self.0).encode()
+    }
+
+    pub fn decode(encoded: &str) -> Settings {
+        Settings(form_urlencoded::parse(encoded.as_bytes()).into_owned().collect())
+    }
+
+    pub fn get(&self, key: &str) -> &str {
+        self.0.get(key).map_or("", String::as_str)
+    }
+
+    pub fn folders(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.0.iter().filter(|(key, _)| is_folder(key))
+    }
+
+    /// Returns the keys whose texts differ, or that only one side has.
+    pub fn differences<'a>(&'a self, other: &'a Settings) -> BTreeSet<&'a str> {
+        let keys = self.0.keys().chain(other.0.keys());
+        keys.filter(|key| self.0.get(*key) != other.0.get(*key)).map(String::as_str).collect()
+    }
+
+    /// Applies the changes from `base` to `self` on top of `current`. Folders and public keys merge one by one.
+    pub fn rebased(&self, base: &Settings, current: &Settings) -> Settings {
+        let mut merged = current.0.clone();
+        for key in self.differences(base) {
+            match self.0.get(key) {
+                Some(own) if key == "public_keys" => {
+                    merged.insert(key.into(), merge_lines(own, base.get(key), current.get(key)))
+                }
+                Some(own) => merged.insert(key.into(), own.clone()),
+                None => merged.remove(key),
+            };
+        }
+        Settings(merged)
+    }
+}
+
+/// Removes from `own` the lines that `current` has lost since `base`, and appends those that it has gained.
+fn merge_lines(own: &str, base: &str, current: &str) -> String {
+    let [in_own, in_base, in_current] = [own, base, current].map(|text| BTreeSet::from_iter(text.lines()));
+    let retained = own.lines().filter(|line| in_current.contains(line) || !in_base.contains(line));
+    let gained = current.lines().filter(|line| !in_base.contains(line) && !in_own.contains(line));
+    Vec::from_iter(retained.chain(gained)).join("\n")
+}
+
+/// Formats a number for which 0 means "not set".
+fn number(value: u64) -> String {
+    if value == 0 { String::new() } else { value.to_string() }
+}
+
+fn exact_size(bytes: u64) -> String {
+    let decimal =
+        [(12, "TB"), (9, "GB"), (6, "MB")].map(|(power, unit)| format!("{} {unit}", bytes / 10_u64.pow(power)));
+    exact(bytes, [size::display(bytes)].into_iter().chain(decimal), size::parse)
+}
+
+fn exact_date(ms: u64) -> String {
+    let second = date::display(ms).replace(" UTC", "");
+    let day = second.split(' ').next().unwrap_or_default().to_owned();
+    exact(ms, [day, second], date::parse)
+}
+
+/// Returns the first text that parses back to `value`, or else the plain number.
+fn exact(value: u64, texts: impl IntoIterator<Item = String>, parse: fn(&str) -> Result<u64, String>) -> String {
+    texts.into_iter().find(|text| value != 0 && parse(text) == Ok(value)).unwrap_or_else(|| number(value))
+}

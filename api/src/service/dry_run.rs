@@ -1,0 +1,68 @@
+//! Dry runs. They apply the real command to a clone of the state, so they have no rules of their own.
+
+mod access;
+
+use flotilla_model::command::{UpdateUser, UserChange};
+use flotilla_model::{
+    Command, CommandId, Entry, Envelope, LogIndex, Refusal, SessionId, State, UserPatch, Username, WallTime,
+};
+
+pub use self::access::{AccessAnswer, AccessQuestion, Finding, operations};
+use super::filesystem::WithSecret;
+use super::users::{MAX_PAGE, keep_role, user_command};
+use super::{Caller, Service, unsupported, wall_ms};
+use crate::access::Verb;
+use crate::error::ApiError;
+
+/// What a change of a user would do to its sessions.
+#[derive(Clone, Debug)]
+pub struct UpdatePreview {
+    pub log_index: LogIndex,
+    /// The number of the user's sessions, without those that are ending already.
+    pub open_sessions: usize,
+    /// The number of those that the change would end.
+    pub ending_sessions: usize,
+    /// The first [`MAX_PAGE`] sessions that would end.
+    pub session_ids: Vec<SessionId>,
+}
+
+impl Service {
+    /// Returns the sessions that [`Service::update_user`] would end now, or its refusal. Nothing is changed, and a new
+    /// store is not contacted.
+    pub async fn preview_update(
+        &self,
+        caller: &Caller,
+        username: Username,
+        expected_revision: Option<LogIndex>,
+        WithSecret { record: mut patch, sealed }: WithSecret<UserPatch>,
+    ) -> Result<UpdatePreview, ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
+        patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
+        let before = self.state(false).await?;
+        let change = UserChange::Update(UpdateUser { username: username.clone(), expected_revision, patch });
+        unsupported::check_change(&before, &change)?;
+        let command = user_command(caller, change, sealed)?;
+        command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
+        let after = apply_to_clone(&before, CommandId::Unnumbered, command)?;
+
+        let is_open = |state: &State, id| state.session(id).is_some_and(|row| state.session_cut(row).is_none());
+        let open = Vec::from_iter(before.user_sessions(&username).map(|row| row.id).filter(|id| is_open(&before, *id)));
+        let ending = open.iter().copied().filter(|id| !is_open(&after, *id));
+        Ok(UpdatePreview {
+            log_index: before.applied_index(),
+            open_sessions: open.len(),
+            ending_sessions: ending.clone().count(),
+            session_ids: ending.take(MAX_PAGE).collect(),
+        })
+    }
+}
+
+/// Returns the state that `command` would lead to. A clone is cheap, because it shares the tables' rows.
+fn apply_to_clone(state: &State, id: CommandId, command: Command) -> Result<State, Refusal> {
+    command.check_bounds()?;
+    let commands = vec![Envelope { id, actor: "dry run".into(), command }];
+    let entry = Entry { time: state.time(), wall: WallTime(wall_ms()), commands };
+    let mut clone = state.clone();
+    clone.apply(state.applied_index() + 1, &entry).replies.pop().transpose()?;
+    Ok(clone)
+}

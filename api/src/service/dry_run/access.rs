@@ -1,0 +1,180 @@
+//! Answers whether a user may log in and do something in a folder, and names the rule that decides. The verdicts come
+//! from the functions that sessions use.
+
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+
+use flotilla_model::command::OpenSession;
+use flotilla_model::{Amount, Command, CommandId, Filters, LogIndex, Permission, Refusal, State, User};
+use flotilla_session::filters::{LoginAttempt, LoginForbidden, check_login, matching_range};
+use flotilla_session::{HomeStorage, Protocol, VPath, rights};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::apply_to_clone;
+use crate::access::Verb;
+use crate::error::ApiError;
+use crate::service::checks::LOGIN_METHODS;
+use crate::service::{Caller, Service, wall_ms};
+
+/// What to check. Each field may be empty.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct AccessQuestion {
+    /// The client's IP address. It is required if the user has address rules.
+    pub address: String,
+    /// `password` or `publickey`. By default either will do.
+    pub method: String,
+    /// A permission for one operation, such as `upload` or `delete_files`. The default is `list` if a folder is given.
+    pub permission: String,
+    /// The folder as the user sees it. The default is `/`. Without folder and permission, only the login is checked.
+    pub folder: String,
+}
+
+/// The result of an access check.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct AccessAnswer {
+    /// Whether every finding allows it.
+    pub allowed: bool,
+    pub findings: Vec<Finding>,
+    #[serde(skip)]
+    pub log_index: LogIndex,
+}
+
+/// The result of one step of an access check.
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+pub struct Finding {
+    /// `login`, `credential`, `session`, `storage` or `permission`.
+    pub check: &'static str,
+    pub allowed: bool,
+    /// The rule that decides, in words.
+    pub rule: String,
+}
+
+/// The rule that allows a step, or the one that refuses it.
+type Verdict = Result<String, String>;
+
+/// Returns the permissions that an operation can need. The others stand for several of these, or have no effect.
+pub fn operations() -> impl Iterator<Item = Permission> {
+    use Permission::{Any, Copy, Delete, Rename};
+    Permission::NAMES.into_iter().map(|(one, _)| one).filter(|one| !matches!(one, Any | Delete | Rename | Copy))
+}
+
+impl Service {
+    /// Checks a login over SSH, and one operation. It touches no files, so it sees no symlinks or missing folders. It
+    /// does not check bans, quotas or hooks.
+    pub async fn check_access(
+        &self,
+        caller: &Caller,
+        username: &str,
+        question: &AccessQuestion,
+    ) -> Result<AccessAnswer, ApiError> {
+        caller.authorize(Verb::GetUser)?;
+        let (state, user) = self.find(caller, username, false).await?;
+        let home = self.core.as_ref().map(|core| core.home_storage(&user)).unwrap_or_default();
+        let address = question.address(&user.filters)?;
+        let merit =
+            |method: &&'static str| (credential(&user, method, home).is_ok(), login(&user, address, method).is_ok());
+        let method = question.methods().max_by_key(merit);
+        let method = method.ok_or_else(|| ApiError::field("method", "it is neither password nor publickey"))?;
+
+        let verdicts = [
+            ("login", Some(login(&user, address, method))),
+            ("credential", Some(credential(&user, method, home))),
+            ("session", session(&state, &user, method)),
+            ("storage", home.is_refused.then(|| Err(format!("this node cannot use storage {}", user.home.storage)))),
+            ("permission", question.operation()?.map(|(wanted, folder)| permission(&user, home, wanted, &folder))),
+        ];
+        let findings = Vec::from_iter(verdicts.into_iter().filter_map(|(check, verdict)| {
+            verdict.map(|verdict| Finding { check, allowed: verdict.is_ok(), rule: verdict.unwrap_or_else(|why| why) })
+        }));
+        Ok(AccessAnswer { allowed: findings.iter().all(|one| one.allowed), findings, log_index: state.applied_index() })
+    }
+}
+
+impl AccessQuestion {
+    fn address(&self, filters: &Filters) -> Result<IpAddr, ApiError> {
+        match self.address.trim() {
+            "" if filters.allowed_ip.is_empty() && filters.denied_ip.is_empty() => Ok(Ipv4Addr::UNSPECIFIED.into()),
+            "" => Err(ApiError::field("address", "this user has address rules, so give the client's address")),
+            text => text.parse().map_err(|_| ApiError::field("address", "it is not an address like 192.0.2.7")),
+        }
+    }
+
+    fn methods(&self) -> impl Iterator<Item = &'static str> {
+        LOGIN_METHODS.into_iter().filter(|method| self.method.is_empty() || self.method == *method)
+    }
+
+    fn operation(&self) -> Result<Option<(Permission, VPath)>, ApiError> {
+        let wanted = match self.permission.as_str() {
+            "" if self.folder.is_empty() => return Ok(None),
+            "" => Permission::List,
+            name => operations().find(|one| one.name() == name).ok_or_else(|| {
+                let known = Vec::from_iter(operations().map(Permission::name)).join(", ");
+                ApiError::field("permission", format_args!("{name:?} is none of {known}"))
+            })?,
+        };
+        Ok(Some((wanted, VPath::parse(self.folder.as_bytes()).map_err(|error| ApiError::field("folder", error))?)))
+    }
+}
+
+fn login(user: &User, address: IpAddr, method: &'static str) -> Verdict {
+    let Filters { allowed_ip, denied_ip, .. } = &user.filters;
+    let range = match (matching_range(denied_ip, address), matching_range(allowed_ip, address)) {
+        (Some(range), _) => format!("{range} is denied"),
+        (None, Some(range)) => format!("{range} is allowed"),
+        (None, None) if allowed_ip.is_empty() => "no address rule applies".to_owned(),
+        (None, None) => format!("the allowed addresses are {}", allowed_ip.join(", ")),
+    };
+    match check_login(user, LoginAttempt { address, protocol: Protocol::Ssh, method, wall_ms: wall_ms() }) {
+        Ok(()) => Ok(format!("user is enabled, and {range}")),
+        Err(why @ LoginForbidden::Address(_)) => Err(format!("{why}: {range}")),
+        Err(why) => Err(why.to_string()),
+    }
+}
+
+fn credential(user: &User, method: &str, home: HomeStorage) -> Verdict {
+    let has_password = user.password_hash.is_some();
+    match method {
+        "password" if home.checks_password => Ok("the user's store checks the password".into()),
+        "password" if has_password => Ok("user has a password".into()),
+        "password" => Err("user has no password".into()),
+        _ if !user.public_keys.is_empty() => Ok("user has a public key".into()),
+        _ if has_password || home.checks_password => Err("user has no public key".into()),
+        _ => Err("user has neither a public key nor a password".into()),
+    }
+}
+
+/// Opens a session in a clone of the state. Returns `None` for a refusal that [`login`] reports.
+fn session(state: &State, user: &User, method: &str) -> Option<Verdict> {
+    /// A command number that no node has reached.
+    const UNUSED: u64 = u64::MAX / 2;
+    let Some(node) = state.nodes().find(|node| node.alive) else { return Some(Err("no node has a lease".into())) };
+    let id = CommandId::Node { node: node.id, epoch: node.last_epoch, number: UNUSED, answered_below: UNUSED };
+    let open = OpenSession {
+        username: user.username.clone(),
+        incarnation: user.incarnation,
+        credential_revision: user.credential_revision,
+        remote: String::new(),
+        protocol: Protocol::Ssh.name().into(),
+        method: method.into(),
+        ahead: Amount::ZERO,
+    };
+    let usage = match user.max_sessions {
+        0 => "there is no session limit".to_owned(),
+        limit => format!("{} of {limit} sessions are in use", state.slots_in_use(&user.username)),
+    };
+    match apply_to_clone(state, id, Command::OpenSession(open)) {
+        Ok(_) => Some(Ok(usage)),
+        Err(Refusal::UserDisabled { .. } | Refusal::UserExpired { .. }) => None,
+        Err(Refusal::SessionLimitReached { .. }) => Some(Err(usage)),
+        Err(refusal) => Some(Err(refusal.to_string())),
+    }
+}
+
+fn permission(user: &Arc<User>, home: HomeStorage, wanted: Permission, folder: &VPath) -> Verdict {
+    match rights::explain(Arc::clone(user), home.case_folding, folder, wanted) {
+        (true, entry) => Ok(format!("the entry for {entry} allows {}", wanted.name())),
+        (false, entry) => Err(format!("the entry for {entry} does not allow {}", wanted.name())),
+    }
+}

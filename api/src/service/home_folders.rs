@@ -1,0 +1,53 @@
+//! Makes the folders that a user's permissions name, through the node's session core.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flotilla_model::User;
+use flotilla_session::{Core, FolderReport};
+use tokio::time::Instant;
+
+use super::users::CreatedUser;
+use super::{Caller, Service, request_context};
+use crate::access::Verb;
+use crate::error::{ApiError, Code};
+use crate::human::value::sanitize;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Service {
+    /// Adds the node's session core, through which the service reaches users' homes.
+    pub fn with_core(self, core: Arc<Core>) -> Service {
+        Service { core: Some(core), ..self }
+    }
+
+    /// Makes the missing folders of a user, and returns them. It can be repeated, also after a failure.
+    pub async fn make_folders(&self, caller: &Caller, username: &str) -> Result<Vec<String>, ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
+        let (_, user) = self.find(caller, username, false).await?;
+        self.make_folders_of(caller, &user).await
+    }
+
+    /// Makes the folders of a user that the caller has just created, and returns whether they all exist. A failure
+    /// becomes a warning of the response, because the user stays.
+    pub async fn make_first_folders(&self, caller: &Caller, created: &CreatedUser) -> bool {
+        let made = self.make_folders_of(caller, &created.user).await;
+        made.map_err(|error| request_context::warn(error.message)).is_ok()
+    }
+
+    async fn make_folders_of(&self, caller: &Caller, user: &Arc<User>) -> Result<Vec<String>, ApiError> {
+        let FolderReport { made, problems } = match &self.core {
+            Some(core) => core.make_folders(user, Instant::now() + request_context::cap_timeout(TIMEOUT)).await,
+            None => FolderReport { made: Vec::new(), problems: vec!["this node serves no files".into()] },
+        };
+        if !made.is_empty() {
+            let (by, username) = (caller.actor(), user.username.as_str());
+            tracing::info!(sender = "admin", by, username, folders = made.join(", "), "folders were made");
+        }
+        if problems.is_empty() {
+            return Ok(made);
+        }
+        let text = format!("folders: not all were made: {}", sanitize(&problems.join("; ")));
+        Err(ApiError { definite: false, ..ApiError::new(Code::Conflict, text) })
+    }
+}

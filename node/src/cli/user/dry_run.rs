@@ -1,0 +1,52 @@
+//! The commands `user check` and `user update --dry-run`, which change nothing.
+
+use clap::Args;
+use flotilla_proto::admin::v1;
+use serde_json::json;
+
+use super::UserEdit;
+use crate::cli::connect::Client;
+use crate::cli::failure::CliError;
+use crate::cli::output::{Output, table};
+
+#[derive(Args, Clone, Debug)]
+pub struct CheckArgs {
+    username: String,
+    /// The client's IP address. Required if the user has address rules.
+    #[arg(long)]
+    address: Option<String>,
+    /// Login method: password or publickey. By default either will do.
+    #[arg(long)]
+    method: Option<String>,
+    /// Operation to check, such as upload or delete_files. Default: list, if a folder is given.
+    #[arg(long)]
+    permission: Option<String>,
+    /// Folder as the user sees it. Default: /.
+    #[arg(long)]
+    folder: Option<String>,
+}
+
+pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Output, CliError> {
+    let request = v1::CheckAccessRequest {
+        username: arguments.username,
+        address: arguments.address.unwrap_or_default(),
+        method: arguments.method.unwrap_or_default(),
+        permission: arguments.permission.unwrap_or_default(),
+        folder: arguments.folder.unwrap_or_default(),
+    };
+    let answer = client.users().check_access(request).await?.into_inner();
+    let row = |one: &v1::AccessFinding| json!({"check": one.check, "allowed": one.allowed, "rule": one.rule});
+    let findings = Vec::from_iter(answer.findings.iter().map(row));
+    let verdict = if answer.allowed { "allowed" } else { "refused" };
+    let text = format!("{verdict}\n{}", table(&["check", "allowed", "rule"], &findings));
+    Ok(Output::preformatted(json!({"allowed": answer.allowed, "findings": findings}), text))
+}
+
+pub(super) async fn update(client: &Client, change: UserEdit) -> Result<Output, CliError> {
+    let v1::UpdatePreview { open_sessions, ending_sessions, session_ids, .. } =
+        client.users().preview_update(change.request(client)).await?.into_inner();
+    let mut text = format!("this would end {ending_sessions} of {open_sessions} sessions; nothing is changed\n");
+    text.extend(session_ids.iter().map(|id| format!("{id}\n")));
+    let value = json!({"open_sessions": open_sessions, "ending_sessions": ending_sessions, "session_ids": session_ids});
+    Ok(Output::preformatted(value, text))
+}
