@@ -54,6 +54,7 @@ listen = [{ address = "10.77.0.$2:2022", proxy_protocol = "required" }]
 trusted_proxies = ["10.77.0.10"]
 [admin]
 listen = "10.77.0.$2:8080"
+trusted_proxies = ["10.77.0.10"]
 [admin.tls]
 [health]
 listen = "10.77.0.$2:8081"
@@ -113,6 +114,7 @@ wait_for 30 "three voters" voters 3
 
 say "a balancer and a user"
 FLOTILLA_LB_SOCKET=$work/haproxy.sock FLOTILLA_NODE1=10.77.0.1:2022 FLOTILLA_NODE2=10.77.0.2:2022 FLOTILLA_NODE3=10.77.0.3:2022 \
+  FLOTILLA_ADMIN1=10.77.0.1:8080 FLOTILLA_ADMIN2=10.77.0.2:8080 FLOTILLA_ADMIN3=10.77.0.3:8080 \
   ip netns exec $tag-balancer haproxy -db -f "$here/../deploy/haproxy/haproxy.cfg" >"$work/balancer/out" 2>&1 &
 echo $! >"$work/balancer/pid"
 ssh-keygen -q -t ed25519 -N '' -f "$work/alice"
@@ -161,6 +163,7 @@ serve_on sftp4
 wait_for 30 "the restored node is ready" ready sftp4 4
 kill -9 "$(cat "$work/balancer/pid")"
 FLOTILLA_LB_SOCKET=$work/haproxy2.sock FLOTILLA_NODE1=10.77.0.4:2022 FLOTILLA_NODE2=10.77.0.2:2022 FLOTILLA_NODE3=10.77.0.3:2022 \
+  FLOTILLA_ADMIN1=10.77.0.4:8080 FLOTILLA_ADMIN2=10.77.0.2:8080 FLOTILLA_ADMIN3=10.77.0.3:8080 \
   ip netns exec $tag-balancer haproxy -db -f "$here/../deploy/haproxy/haproxy.cfg" >"$work/balancer/out" 2>&1 &
 echo $! >"$work/balancer/pid"
 wait_for 30 "the restored cluster serves" sftp_batch "get two.bin $work/restored.bin"

@@ -2,8 +2,10 @@
 //! loopback.
 
 mod accept;
+mod client;
 mod limiter;
 mod local;
+mod proxies;
 mod tls;
 
 use std::net::SocketAddr;
@@ -13,7 +15,6 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
-use axum::http::uri::Scheme;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
@@ -24,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::accept::{HttpListener, Timeouts};
 use self::local::LocalListener;
+pub use self::proxies::{AddressHeader, TrustedProxies};
 pub use self::tls::{Tls, TlsError, TlsMaterial};
 use crate::access::Verb;
 use crate::readiness::Readiness;
@@ -45,6 +47,17 @@ pub struct Config {
     pub health: Option<SocketAddr>,
     /// The path of the local Unix socket, if any (see `local.rs`).
     pub local: Option<PathBuf>,
+    /// The routes of the web console. Only the admin listener serves them.
+    pub console: Option<Router>,
+    /// The proxies in front of the admin listener.
+    pub proxies: TrustedProxies,
+}
+
+impl Config {
+    /// Returns the settings for a single listener without TLS, console or proxies.
+    pub fn new(listen: SocketAddr) -> Config {
+        Config { listen, tls: None, health: None, local: None, console: None, proxies: TrustedProxies::default() }
+    }
 }
 
 /// An admin server that is bound to its addresses but not yet running.
@@ -82,22 +95,29 @@ impl ApiServer {
         let shutdown = CancellationToken::new();
         let logged = axum::middleware::from_fn(requests::log);
         let calls = grpc::routes(Arc::clone(&service), readiness, shutdown.clone()).layer(logged.clone());
-        let rest = rest::routes(Arc::clone(&service), shutdown.clone()).layer(logged);
+        let rest = rest::routes(Arc::clone(&service), shutdown.clone()).layer(logged.clone());
         let calls = rest.merge(calls);
         let local =
             config.local.map(|path| LocalListener::bind(&path, without_last_slash(calls.clone()))).transpose()?;
-        let scheme = if config.tls.is_some() { Scheme::HTTPS } else { Scheme::HTTP };
-        let admin = calls.layer(axum::Extension(scheme)).merge(plain.clone()).merge(metrics);
+        let console = config.console.unwrap_or_default().layer(axum::Extension(shutdown.clone())).layer(logged);
+        let admin = console.merge(calls).merge(plain.clone()).merge(metrics);
         let (admin, plain) = (without_last_slash(admin), without_last_slash(plain));
         let health = match config.health {
             Some(address) => {
                 let listener = bind("health.listen", address).await?;
-                Some(HttpListener { listener, router: plain, tls: None, timeouts: Timeouts::SHORT })
+                let proxies = TrustedProxies::default();
+                Some(HttpListener { listener, router: plain, tls: None, proxies, timeouts: Timeouts::SHORT })
             }
             None => None,
         };
         let listener = bind("admin.listen", config.listen).await?;
-        let admin = HttpListener { listener, router: admin, tls: config.tls, timeouts: Timeouts::DEFAULT };
+        let admin = HttpListener {
+            listener,
+            router: admin,
+            tls: config.tls,
+            proxies: config.proxies,
+            timeouts: Timeouts::DEFAULT,
+        };
         Ok(ApiServer { admin, health, local, shutdown, service })
     }
 

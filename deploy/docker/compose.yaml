@@ -1,5 +1,6 @@
 # Three nodes behind HAProxy on one machine: docker compose -f deploy/docker/compose.yaml up --build
 # SFTP on port 2022 of this machine. The first admin token: docker compose exec node1 cat /var/lib/flotilla/admin.token
+# The console asks for that token at https://localhost:8443/web/admin
 version: "3.9"
 
 x-node: &node
@@ -29,6 +30,8 @@ services:
       FLOTILLA_NODE__NAME: node1
       FLOTILLA_PEERS__ADVERTISE: node1:8082
       FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.0/24"]'
+      FLOTILLA_ADMIN__TRUSTED_PROXIES: '["172.29.22.200"]'
+      FLOTILLA_ADMIN__TLS__NAMES: '["localhost"]'
     volumes: [node1:/var/lib/flotilla, files:/srv/flotilla]
   node2:
     <<: *node
@@ -37,6 +40,8 @@ services:
       FLOTILLA_PEERS__ADVERTISE: node2:8082
       FLOTILLA_JOIN_TOKEN_FILE: /join/node2
       FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.0/24"]'
+      FLOTILLA_ADMIN__TRUSTED_PROXIES: '["172.29.22.200"]'
+      FLOTILLA_ADMIN__TLS__NAMES: '["localhost"]'
     volumes: [node2:/var/lib/flotilla, files:/srv/flotilla, join:/join:ro]
   node3:
     <<: *node
@@ -67,7 +72,8 @@ services:
 
   balancer:
     image: haproxy:2.8-bookworm
-    networks: [sftp]
+    networks:
+      sftp: {ipv4_address: 172.29.22.200}
     restart: unless-stopped
     environment:
       FLOTILLA_LB_BIND: ":2022"
@@ -75,8 +81,12 @@ services:
       FLOTILLA_NODE1: node1:2022
       FLOTILLA_NODE2: node2:2022
       FLOTILLA_NODE3: node3:2022
+      FLOTILLA_LB_ADMIN: ":8443"
+      FLOTILLA_ADMIN1: node1:8080
+      FLOTILLA_ADMIN2: node2:8080
+      FLOTILLA_ADMIN3: node3:8080
     volumes: [../haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro]
-    ports: ["2022:2022"]
+    ports: ["2022:2022", "127.0.0.1:8443:8443"]
     # Names must be known when it starts.
     depends_on:
       node1: {condition: service_started}

@@ -10,14 +10,19 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use crate::lab::Lab;
+use crate::launch;
+use crate::net::Plane;
 
 /// HAProxy's address. The nodes trust PROXY headers only from it.
 pub const BALANCER: &str = "127.0.0.1";
+/// The address from which HAProxy reaches the admin listeners. Tests reach them directly from 127.0.0.1.
+const ADMIN_SOURCE: &str = "127.0.0.2";
 
 /// Returns the `conf.d` fragment that a node needs to run behind the balancer.
 pub fn node_config(node: u16, offset: u16) -> String {
     format!(
-        "[sftp]\ntrusted_proxies = [\"{BALANCER}\"]\nlisten = [\n  {{ address = \"127.0.0.1:{}\" }},\n  \
+        "[admin]\ntrusted_proxies = [\"{ADMIN_SOURCE}\"]\n\
+         [sftp]\ntrusted_proxies = [\"{BALANCER}\"]\nlisten = [\n  {{ address = \"127.0.0.1:{}\" }},\n  \
          {{ address = \"127.0.0.1:{}\", proxy_protocol = \"required\" }},\n]\n[health]\nlisten = \"127.0.0.1:{}\"\n",
         2021 + offset + node,
         proxied_port(node, offset),
@@ -67,6 +72,10 @@ impl Balancer {
     pub fn port(&self) -> u16 {
         port(self.offset)
     }
+    /// Returns the port for the console, REST and gRPC.
+    pub fn admin_port(&self) -> u16 {
+        admin_port(self.offset)
+    }
     /// Returns the port on which the node requires a PROXY header.
     pub fn proxied_port(&self, node: usize) -> u16 {
         proxied_port(node as u16, self.offset)
@@ -100,6 +109,10 @@ fn port(offset: u16) -> u16 {
     2029 + offset
 }
 
+fn admin_port(offset: u16) -> u16 {
+    7987 + offset
+}
+
 fn stats_port(offset: u16) -> u16 {
     7986 + offset
 }
@@ -112,10 +125,14 @@ fn run(offset: u16, folder: &Path) -> Result<Child> {
         .arg(config)
         .env("FLOTILLA_LB_SOCKET", folder.join("haproxy.sock"))
         .env("FLOTILLA_LB_BIND", format!("127.0.0.1:{}", port(offset)))
+        .env("FLOTILLA_LB_ADMIN", format!("127.0.0.1:{}", admin_port(offset)))
+        .env("FLOTILLA_LB_SOURCE", ADMIN_SOURCE)
         .env("FLOTILLA_LB_STATS", format!("127.0.0.1:{}", stats_port(offset)));
     for node in 1..=3 {
+        let admin = launch::port(offset, Plane::Admin, node.into());
         command
             .env(format!("FLOTILLA_NODE{node}"), format!("127.0.0.1:{}", proxied_port(node, offset)))
+            .env(format!("FLOTILLA_ADMIN{node}"), format!("127.0.0.1:{admin}"))
             .env(format!("FLOTILLA_HEALTH{node}"), health_port(node, offset).to_string());
     }
     let log = std::fs::OpenOptions::new().create(true).append(true).open(folder.join("haproxy.log"))?;

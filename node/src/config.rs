@@ -25,6 +25,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use flotilla_api::{AddressHeader, TrustedProxies};
 use flotilla_raft::StoreChoice;
 pub use flotilla_ssh::{Listen, ProxyProtocol};
 pub use flotilla_vfs::Durability;
@@ -125,12 +126,26 @@ impl PeersSection {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AdminSection {
-    /// REST, gRPC, metrics and health on one listener. Anything but loopback needs `[admin.tls]`.
+    /// The console, REST, gRPC, metrics and health on one listener. Anything but loopback needs `[admin.tls]`.
     pub listen: SocketAddr,
     /// The minimum number of characters in a new user or admin password. Hashes and imports are not checked.
     pub min_password_length: usize,
+    /// Serves the web console at `/web/admin`.
+    pub console: bool,
+    /// How long a login to the console lasts, from 1 to 720 hours.
+    pub console_hours: u64,
+    /// Addresses or CIDR ranges of proxies. They must name each client in `proxy_header`.
+    pub trusted_proxies: Vec<String>,
+    /// `proxy-protocol` for proxies that pass TCP through, or `x-forwarded-for` for HTTP proxies.
+    pub proxy_header: AddressHeader,
     /// TLS for the listener. An empty section uses this node's certificate from the cluster's CA.
     pub tls: Option<AdminTlsSection>,
+}
+
+impl AdminSection {
+    pub fn proxies(&self) -> Result<TrustedProxies> {
+        Ok(TrustedProxies { addresses: sftp::ranges(&self.trusted_proxies)?, header: self.proxy_header })
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -209,7 +224,15 @@ impl Default for SubsystemSection {
 
 impl Default for AdminSection {
     fn default() -> Self {
-        AdminSection { listen: SocketAddr::from(([127, 0, 0, 1], 8080)), min_password_length: 0, tls: None }
+        AdminSection {
+            listen: SocketAddr::from(([127, 0, 0, 1], 8080)),
+            min_password_length: 0,
+            console: true,
+            console_hours: 12,
+            trusted_proxies: Vec::new(),
+            proxy_header: AddressHeader::default(),
+            tls: None,
+        }
     }
 }
 

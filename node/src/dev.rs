@@ -1,5 +1,6 @@
-//! `flotilla dev`: a cluster on loopback as child processes of this binary, with a demo user and an admin token.
+//! `flotilla dev`: a cluster on loopback as child processes of this binary, with a demo user, an admin and a token.
 
+mod admin;
 mod ports;
 
 use std::fs::{File, TryLockError};
@@ -77,6 +78,7 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
         children.push(start_node(&binary, &dir, node)?);
     }
     wait_ready(&arguments, &mut children, &dir).await?;
+    admin::ensure_exists(arguments.ports(1).admin, &dir).await?;
     write_shell_settings(&arguments, &binary, &dir)?;
     describe(&arguments, &binary, &dir);
     for (number, child) in (1..).zip(&children) {
@@ -315,7 +317,12 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
 
 /// Whether `/readyz` answers 200.
 async fn is_ready(port: u16) -> bool {
-    get(port, "/readyz", "").await.is_ok_and(|answer| answer.get(9..12) == Some("200"))
+    get(port, "/readyz", "").await.is_ok_and(|answer| status(&answer) == "200")
+}
+
+/// Returns the status code of a raw HTTP response.
+fn status(answer: &str) -> &str {
+    answer.get(9..12).unwrap_or_default()
 }
 
 /// Returns the number of voters that a node reports.
@@ -327,9 +334,15 @@ async fn voters(port: u16, token: &str) -> usize {
 
 /// Sends an HTTP GET and returns the raw response.
 async fn get(port: u16, path: &str, header: &str) -> Result<String> {
+    send(port, &format!("GET {path}"), header, "").await
+}
+
+/// Sends an HTTP request and returns the raw response. `call` is the method and the path.
+async fn send(port: u16, call: &str, header: &str, body: &str) -> Result<String> {
     let ask = async {
         let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{header}Connection: close\r\n\r\n");
+        let head = format!("{call} HTTP/1.1\r\nHost: localhost\r\n{header}Connection: close\r\n");
+        let request = format!("{head}Content-Length: {}\r\n\r\n{body}", body.len());
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();
         stream.take(1 << 20).read_to_string(&mut answer).await?;
@@ -349,6 +362,7 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
         binary.display(),
         dir.display()
     );
+    println!("console:  http://127.0.0.1:{}/web/admin   ({})", first.admin, admin::how_to_log_in(dir));
     println!("files:    {}/files/demo", dir.display());
     println!("shell:    . {}   (`flotilla` and its settings, in another terminal)", quoted(&dir.join(SHELL_ENV_FILE)));
 }

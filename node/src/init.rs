@@ -222,8 +222,21 @@ pub fn init(arguments: InitArgs) -> Result<()> {
     eprintln!("cluster {cluster_id} is created; this is node 1");
     eprintln!("admin token: {}", token_file.display());
     eprintln!("start it:    {}", how_to_start(&arguments.machine.config));
+    if config.admin.console {
+        eprintln!("console:     {} (it asks for that token, and creates the first admin)", console_url(&config));
+    }
     eprintln!("then, for each further node: flotilla cluster token, and there flotilla join - (it reads the token)");
     Ok(())
+}
+
+/// Returns the console's URL. A listener on all addresses is named by the host that the other nodes use.
+fn console_url(config: &Config) -> String {
+    let (listen, peers) = (config.admin.listen, config.peers.address());
+    let scheme = if config.admin.tls.is_some() { "https" } else { "http" };
+    match peers.rsplit_once(':').filter(|_| listen.ip().is_unspecified()) {
+        Some((host, _)) => format!("{scheme}://{host}:{}/web/admin", listen.port()),
+        None => format!("{scheme}://{listen}/web/admin"),
+    }
 }
 
 /// Returns the command that starts a node with this configuration on this machine.

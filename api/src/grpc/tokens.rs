@@ -33,6 +33,17 @@ impl Tokens for GrpcAdapter {
         Ok(answer(changed.index, v1::LogoutResponse { result: Some(result(&changed)) }))
     }
 
+    async fn change_password(
+        &self,
+        request: Request<v1::ChangePasswordRequest>,
+    ) -> Result<Response<v1::ChangePasswordResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::ChangePasswordRequest { current_password, new_password, request_id: id } = request.into_inner();
+        let changed =
+            self.service.change_own_password(&caller, request_id(&id)?, current_password, new_password).await?;
+        Ok(answer(changed.index, v1::ChangePasswordResponse { result: Some(result(&changed)) }))
+    }
+
     async fn create_api_key(
         &self,
         request: Request<v1::CreateApiKeyRequest>,

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::ConnectInfo;
+use axum::response::IntoResponse;
+use flotilla_net::proxy::{self, ProxyHeader};
+use http::uri::Scheme;
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
@@ -20,14 +22,16 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
+use super::client::Client;
 use super::limiter::{ConnectionLimiter, ConnectionPermit, InFlightGuard};
+use super::proxies::{AddressHeader, TrustedProxies};
 use super::tls::{self, Tls};
-use crate::peer::CertificateName;
+use crate::rest::ErrorResponse;
 
 /// How long a listener waits for its clients.
 #[derive(Clone, Copy)]
 pub(super) struct Timeouts {
-    /// The time allowed for the TLS handshake. The client then has the same time again to send its first bytes.
+    /// The time allowed for each of the PROXY header, the TLS handshake and the first bytes of HTTP.
     first_bytes: Duration,
     /// The timeout for a request's headers. It is also the idle timeout of an HTTP/1 connection.
     head: Duration,
@@ -56,6 +60,7 @@ pub(super) struct HttpListener {
     pub listener: TcpListener,
     pub router: Router,
     pub tls: Option<Arc<Tls>>,
+    pub proxies: TrustedProxies,
     pub timeouts: Timeouts,
 }
 
@@ -70,11 +75,13 @@ impl HttpListener {
             };
             let Some((tcp, peer, permit)) = accepted else { continue };
             let (router, tls, timeouts) = (self.router.clone(), self.tls.clone(), self.timeouts);
-            let stop = stop.clone();
+            let (header, permit, stop) = (self.proxies.header_from(peer.ip()), Arc::new(permit), stop.clone());
+            let is_http_proxy = header == Some(AddressHeader::XForwardedFor);
+            let client = Client { address: peer, scheme: Scheme::HTTP, certificate: None, is_http_proxy };
+            let conn_service = ConnectionService { router, client, permit: Arc::clone(&permit) };
             tokio::spawn(async move {
-                let permit = Arc::new(permit);
                 let ended = tokio::select! {
-                    ended = handle_connection(tcp, peer, router, tls, timeouts, &permit, &stop) => ended,
+                    ended = handle_connection(tcp, conn_service, header, tls, timeouts, &stop) => ended,
                     () = permit.evicted() => Err("it had no request and gave way to another one".to_owned()),
                 };
                 if let Err(error) = ended {
@@ -108,24 +115,39 @@ async fn next(
 }
 
 async fn handle_connection(
-    tcp: TcpStream,
-    peer: SocketAddr,
-    router: Router,
+    mut tcp: TcpStream,
+    mut conn_service: ConnectionService,
+    header: Option<AddressHeader>,
     tls: Option<Arc<Tls>>,
     timeouts: Timeouts,
-    permit: &Arc<ConnectionPermit>,
     stop: &CancellationToken,
 ) -> Result<(), String> {
     let _ = tcp.set_nodelay(true);
-    match tls {
-        None => serve_http(tcp, connection_service(router, peer, None, permit), timeouts, stop).await,
-        Some(tls) => {
-            let shaken = tokio::time::timeout(timeouts.first_bytes, tls.acceptor().accept(tcp)).await;
-            let stream = shaken.map_err(|_| "TLS handshake took too long")?.map_err(|e| format!("TLS: {e}"))?;
-            let name = tls::name_of(stream.get_ref().1.peer_certificates());
-            serve_http(stream, connection_service(router, peer, name, permit), timeouts, stop).await
-        }
+    let mut read_ahead = Vec::new();
+    if header == Some(AddressHeader::ProxyProtocol) {
+        let read = tokio::time::timeout(timeouts.first_bytes, read_proxy_header(&mut tcp, &mut conn_service)).await;
+        read_ahead = read.map_err(|_| "no PROXY header in time")??;
     }
+    let (reader, writer) = tcp.into_split();
+    let io = tokio::io::join(Cursor::new(read_ahead).chain(reader), writer);
+    let Some(tls) = tls else { return serve_http(io, conn_service, timeouts, stop).await };
+    let shaken = tokio::time::timeout(timeouts.first_bytes, tls.acceptor().accept(io)).await;
+    let stream = shaken.map_err(|_| "TLS handshake took too long")?.map_err(|e| format!("TLS: {e}"))?;
+    conn_service.client.scheme = Scheme::HTTPS;
+    conn_service.client.certificate = tls::name_of(stream.get_ref().1.peer_certificates());
+    serve_http(stream, conn_service, timeouts, stop).await
+}
+
+/// Reads a PROXY header, and attributes the connection to the client that it names. Returns the bytes read after it.
+async fn read_proxy_header(tcp: &mut TcpStream, conn_service: &mut ConnectionService) -> Result<Vec<u8>, String> {
+    let (header, read_ahead) = proxy::read(tcp).await.map_err(|error| format!("admin.trusted_proxies: {error}"))?;
+    if let ProxyHeader::Proxied { source, .. } = header {
+        if !conn_service.permit.reassign(source.ip()) {
+            return Err(format!("too many requests from {source} are under way"));
+        }
+        conn_service.client.address = source;
+    }
+    Ok(read_ahead)
 }
 
 /// Drives a connection to completion, and shuts it down gracefully on `$stop`. This is a macro because HTTP/1 and
@@ -181,34 +203,24 @@ async fn serve_http(
     served.map_err(|error| error.to_string())
 }
 
-/// The state shared by one connection's requests: the router, and the permit from the connection limiter.
+/// The state shared by one connection's requests: the router, the client, and the connection limiter's permit.
 #[derive(Clone)]
 struct ConnectionService {
     router: Router,
+    client: Client,
     permit: Arc<ConnectionPermit>,
-}
-
-fn connection_service(
-    router: Router,
-    peer: SocketAddr,
-    name: Option<CertificateName>,
-    permit: &Arc<ConnectionPermit>,
-) -> ConnectionService {
-    let router = router.layer(axum::Extension(ConnectInfo(peer)));
-    let router = match name {
-        Some(name) => router.layer(axum::Extension(name)),
-        None => router,
-    };
-    ConnectionService { router, permit: Arc::clone(permit) }
 }
 
 async fn answer(
     conn_service: ConnectionService,
-    request: http::Request<Incoming>,
+    mut request: http::Request<Incoming>,
 ) -> Result<http::Response<GuardedBody>, Infallible> {
     // The connection was evicted and is about to close. Do not start the request.
     let Some(in_flight) = conn_service.permit.begin() else { return std::future::pending().await };
-    let response = conn_service.router.oneshot(request).await?;
+    let response = match conn_service.client.annotate(&mut request) {
+        Ok(()) => conn_service.router.oneshot(request).await?,
+        Err(error) => ErrorResponse(error).into_response(),
+    };
     Ok(response.map(|body| GuardedBody { body, _in_flight: in_flight }))
 }
 

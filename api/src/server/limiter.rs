@@ -64,7 +64,7 @@ impl ConnectionLimiter {
 
     fn try_take(self: &Arc<Self>, source: IpAddr) -> AdmitOutcome {
         let mut table = self.table.lock();
-        if table.rows.len() >= MAX_BUSY_PER_SOURCE && table.busy(source) >= MAX_BUSY_PER_SOURCE {
+        if table.is_too_busy(source) {
             return AdmitOutcome::Refused;
         }
         if table.rows.len() >= MAX_CONNECTIONS {
@@ -93,8 +93,9 @@ impl ConnectionLimiter {
 }
 
 impl Table {
-    fn busy(&self, source: IpAddr) -> usize {
-        self.rows.values().filter(|row| row.source == source && row.requests > 0).count()
+    fn is_too_busy(&self, source: IpAddr) -> bool {
+        let busy = self.rows.values().filter(|row| row.source == source && row.requests > 0);
+        self.rows.len() >= MAX_BUSY_PER_SOURCE && busy.count() >= MAX_BUSY_PER_SOURCE
     }
 
     /// Picks the connection to evict: among the idle ones, it prefers the client address with the most connections, and
@@ -118,6 +119,13 @@ impl ConnectionPermit {
     /// Waits until the connection is evicted.
     pub(super) async fn evicted(&self) {
         self.evicted.cancelled().await;
+    }
+
+    /// Counts a proxy's connection for its client. Returns `false` if that client has too many busy connections.
+    pub(super) fn reassign(&self, client: IpAddr) -> bool {
+        let (mut table, source) = (self.limiter.table.lock(), network(client));
+        table.rows.entry(self.id).and_modify(|row| row.source = source);
+        !table.is_too_busy(source)
     }
 
     /// Protects the connection from eviction during a request. Returns `None` if it is already evicted, in which case
@@ -183,6 +191,14 @@ mod tests {
         assert!(few.iter().chain([&new]).all(|permit| !permit.evicted.is_cancelled()));
         drop(working);
         assert_eq!(limiter.table.lock().rows.len(), MAX_CONNECTIONS);
+    }
+
+    #[test]
+    fn a_busy_client_of_a_proxy_leaves_places_for_its_other_clients() {
+        let limiter = Arc::new(ConnectionLimiter::default());
+        let proxied = |client| Some(taken(&limiter, 1)).filter(|permit| permit.reassign(from(client)))?.begin();
+        let _busy: Vec<_> = (0..MAX_BUSY_PER_SOURCE).map(|_| proxied(2).expect("its place")).collect();
+        assert!(proxied(2).is_none() && proxied(3).is_some());
     }
 
     #[tokio::test]

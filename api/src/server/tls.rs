@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use flotilla_cluster::report::Certificate;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -60,17 +61,26 @@ impl TlsMaterial {
 /// A listener's reloadable TLS configuration.
 pub struct Tls {
     config: ArcSwap<ServerConfig>,
+    certificate: ArcSwap<Certificate>,
 }
 
 impl Tls {
     pub fn new(material: &TlsMaterial) -> Result<Arc<Tls>, TlsError> {
-        Ok(Arc::new(Tls { config: ArcSwap::new(server_config(material)?) }))
+        let (config, certificate) = server_config(material)?;
+        Ok(Arc::new(Tls { config: ArcSwap::new(config), certificate: ArcSwap::from_pointee(certificate) }))
     }
 
     /// Replaces the configuration for new connections. On an error, the old one stays in use.
     pub fn replace(&self, material: &TlsMaterial) -> Result<(), TlsError> {
-        self.config.store(server_config(material)?);
+        let (config, certificate) = server_config(material)?;
+        self.config.store(config);
+        self.certificate.store(Arc::new(certificate));
         Ok(())
+    }
+
+    /// Returns the validity of the certificate in use.
+    pub fn certificate(&self) -> Certificate {
+        Certificate::clone(&self.certificate.load())
     }
 
     pub(super) fn acceptor(&self) -> tokio_rustls::TlsAcceptor {
@@ -78,10 +88,11 @@ impl Tls {
     }
 }
 
-fn server_config(material: &TlsMaterial) -> Result<Arc<ServerConfig>, TlsError> {
+fn server_config(material: &TlsMaterial) -> Result<(Arc<ServerConfig>, Certificate), TlsError> {
     let chain = certificates("certificate", &material.chain_pem)?;
     let leaf = chain.first().ok_or(TlsError::Empty("certificate"))?;
-    let expires = validity(leaf)?.not_after.timestamp();
+    let Validity { not_before, not_after } = validity(leaf)?;
+    let expires = not_after.timestamp();
     let key = PrivateKeyDer::from_pem_slice(material.key_pem.as_bytes()).map_err(|e| TlsError::Pem("key", e))?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(provider)
@@ -94,7 +105,7 @@ fn server_config(material: &TlsMaterial) -> Result<Arc<ServerConfig>, TlsError> 
     let mut config = builder.with_single_cert(chain, key).map_err(TlsError::Pair)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     metrics::gauge!("flotilla_certificate_expires_seconds", "certificate" => "admin").set(expires as f64);
-    Ok(Arc::new(config))
+    Ok((Arc::new(config), Certificate::from_seconds("admin", not_before.timestamp(), expires)))
 }
 
 fn client_verifier(material: &TlsMaterial) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base64::Engine;
 use flotilla_auth::name;
 use flotilla_auth::text::is_hidden;
 use flotilla_model::command::{DeleteToken, PutApiKey, WriteCondition};
@@ -35,6 +36,12 @@ pub struct ApiKeyView {
 }
 
 const KIND: RecordKind = RecordKind::ApiKey;
+
+/// Derives a new key's id from the request id, so that a retry finds the same key.
+pub fn key_id(request: RequestId) -> Result<Name, ApiError> {
+    let id = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(request.0.to_be_bytes());
+    Ok(name::record_name(&format!("k{id}"))?)
+}
 
 /// Returns the token as an API key, or `None` for other kinds of token.
 pub(crate) fn view(token: &Token) -> Option<ApiKeyView> {
@@ -101,7 +108,7 @@ impl Service {
     }
 
     /// Returns a warning sentence if the key has full access, or else an empty string.
-    pub(crate) fn full_access_warning(&self, id: &Name) -> String {
+    pub fn full_access_warning(&self, id: &Name) -> String {
         let state = self.local_state();
         let admin = state.api_key(id).and_then(|row| state.record::<AdminSpec>(row.admin()?));
         let admin = admin.filter(|admin| admin.spec.permissions.iter().any(|held| held == "*"));

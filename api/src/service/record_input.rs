@@ -84,11 +84,11 @@ const EMPTY: AdminSpec = AdminSpec {
 };
 
 /// The names of all admin fields except the password, as written in a gRPC update mask.
-const ADMIN_FIELDS: [&str; 8] =
+pub const ADMIN_FIELDS: [&str; 8] =
     ["status", "permissions", "email", "description", "additional_info", "role", "allow_list", "allow_api_key_auth"];
 
 /// Validates one field of `input` and copies it to `spec`.
-pub(crate) fn set_admin_field(spec: &mut AdminSpec, input: &AdminInput, field: &str) -> Result<(), ApiError> {
+pub fn set_admin_field(spec: &mut AdminSpec, input: &AdminInput, field: &str) -> Result<(), ApiError> {
     match field {
         "status" => spec.status = checks::required_status(input.status)?,
         "permissions" => {

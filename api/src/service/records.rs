@@ -191,7 +191,7 @@ impl Service {
         Ok(changed)
     }
 
-    fn warn<S: RecordPolicy>(&self, before: &State, name: &Name) {
+    pub(super) fn warn<S: RecordPolicy>(&self, before: &State, name: &Name) {
         let after = self.local_state();
         if let (Some(before), Some(row)) = (before.record::<S>(name), after.record::<S>(name)) {
             S::warn(&after, name, &before.spec, &row.spec);

@@ -74,7 +74,7 @@ async fn a_watcher_does_not_keep_a_stopping_listener() {
 async fn the_local_socket_speaks_rest_too_and_asks_for_no_token() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("admin.sock");
-    let config = Config { listen: ([127, 0, 0, 1], 0).into(), tls: None, health: None, local: Some(path.clone()) };
+    let config = Config { local: Some(path.clone()), ..Config::new(([127, 0, 0, 1], 0).into()) };
     let service = Arc::new(Service::new(Switched::start(), vec![]));
     let metrics = PrometheusBuilder::new().build_recorder().handle();
     let server = ApiServer::bind(config, service, Arc::new(Reasons::default()), metrics).await.expect("bound");
@@ -151,7 +151,7 @@ async fn whoever_holds_all_connections_keeps_nobody_out() {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).expect("more descriptors");
     let free = std::net::TcpListener::bind("127.0.0.1:0").and_then(|free| free.local_addr()).expect("a free port");
-    let config = Config { listen: ([127, 0, 0, 1], 0).into(), tls: None, health: Some(free), local: None };
+    let config = Config { health: Some(free), ..Config::new(([127, 0, 0, 1], 0).into()) };
     let service = std::sync::Arc::new(Service::new(Switched::start(), Vec::new()));
     let metrics = PrometheusBuilder::new().build_recorder().handle();
     let server = ApiServer::bind(config, service, std::sync::Arc::new(Reasons::default()), metrics).await;

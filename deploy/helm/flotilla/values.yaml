@@ -34,6 +34,11 @@ files:
 admin:
   # A TLS secret (tls.crt, tls.key) for the admin listener; empty: a certificate of the cluster's own CA.
   tlsSecret: ""
+  # Serves the web console at /web/admin.
+  console: true
+  # The proxies before the admin listener, and the header that they must send: proxy-protocol or x-forwarded-for.
+  trustedProxies: []
+  proxyHeader: proxy-protocol
 
 # Further keys of flotilla.toml, as TOML.
 extraConfig: ""

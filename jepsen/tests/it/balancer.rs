@@ -10,6 +10,7 @@ use flotilla_jepsen::balancer::{Balancer, OpenSshSession, node_config};
 use flotilla_jepsen::client::pattern;
 use flotilla_jepsen::lab::Lab;
 use rustix::process::Signal;
+use serde_json::json;
 
 use crate::life_restart::{Client, ClientResults};
 
@@ -67,6 +68,43 @@ async fn connections_are_balanced_and_show_the_clients_own_address_and_nobody_ca
     lab.until(Duration::from_secs(20), "no session is left", async || Ok(sessions(&lab, 1).await.0.is_empty()))
         .await
         .unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn wrong_admin_logins_hold_off_only_their_own_address_and_admins_reach_the_last_live_node() {
+    // The base64 of `ann:correct horse` and `ann:guess`.
+    let (right, wrong, guesser) = ("YW5uOmNvcnJlY3QgaG9yc2U=", "YW5uOmd1ZXNz", "127.0.0.9");
+    let (lab, balancer) = behind_a_balancer().await;
+    let rest = lab.rest(3).unwrap();
+    let filters = json!({"allow_list": [format!("{CLIENT}/32")]});
+    let ann = json!({"username": "ann", "password": "correct horse", "permissions": ["*"], "filters": filters});
+    assert_eq!(rest.post("/api/v2/admins", &ann).await.unwrap().0, 201);
+    let get = |from: &str, path: &str, pair: &str| {
+        let request =
+            format!("GET {path} HTTP/1.0\r\nAuthorization: Basic {pair}\r\nX-Forwarded-For: {CLIENT}\r\n\r\n");
+        let answer = talk(from, balancer.admin_port(), request.as_bytes());
+        String::from_utf8_lossy(answer.get(9..12).unwrap_or_default()).into_owned()
+    };
+    let log_in = |from, pair| get(from, "/api/v2/token", pair);
+    assert_eq!(log_in(guesser, right), "401", "broken promise: a forged header passes the allow list");
+
+    // Each node counts for itself, and the balancer takes them in turns.
+    let held = async || {
+        let is_throttled = log_in(guesser, wrong) == "429";
+        let (_, held) = rest.get("/api/v2/logins/held").await?;
+        let rows = held["addresses"].as_array().unwrap();
+        assert!(rows.iter().all(|row| row["address"] == guesser), "{held}");
+        Ok(is_throttled && !rows.is_empty())
+    };
+    lab.until(SOON, "the guesser is held off", held).await.unwrap();
+    assert_eq!([(); 3].map(|()| log_in(CLIENT, right)), ["200"; 3]);
+    let (_, events) = rest.get("/api/v2/events").await.unwrap();
+    assert!(events.to_string().contains(&format!("{CLIENT}:")), "{events}");
+
+    lab.signal(1, Signal::KILL).unwrap();
+    lab.signal(2, Signal::KILL).unwrap();
+    let reached = async || Ok(!balancer.is_up(3).await? && get(CLIENT, "/readyz", "") == "503");
+    lab.until(SOON, "admins reach a node that is not ready", reached).await.unwrap();
 }
 
 /// Sends bytes from an address and reads until the other side closes, for at most 20 s.

@@ -9,6 +9,7 @@ use super::api_key;
 use super::connect::Client;
 use super::failure::CliError;
 use super::output::{Data, Output};
+use super::own_password::ChangePasswordArgs;
 use super::user::{PasswordKind, PasswordSource};
 
 #[derive(Subcommand, Clone, Debug)]
@@ -56,6 +57,8 @@ pub enum AdminsCommand {
         #[arg(long)]
         expected_revision: Option<u64>,
     },
+    /// Changes your own password. Asks for the current one, and needs no token.
+    ChangePassword(ChangePasswordArgs),
     /// Sets the password and revokes the admin's login tokens. Lists their API keys, which stay valid.
     Passwd {
         username: String,
@@ -169,6 +172,7 @@ pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Outpu
             let answer = client.changed(client.admins().delete_admin(request).await)?;
             Ok(Output::changed(&format!("admin {username} is deleted"), answer.result))
         }
+        AdminsCommand::ChangePassword(_) => unreachable!("it makes its own connection"),
         AdminsCommand::Passwd { username, password, password_kind } => {
             let password = password.read(&username)?;
             let password = password.ok_or_else(|| CliError::usage("--no-password: disable the admin instead"))?;

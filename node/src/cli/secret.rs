@@ -10,7 +10,20 @@ const MAX_BYTES: u64 = 4096;
 
 /// Reads a password from a file, or from stdin for `-`. Strips trailing line endings.
 pub(super) fn from_file(path: &Path) -> Result<String, CliError> {
-    let bad = |why: String| CliError::usage(format!("--password-file {}: {why}", path.display()));
+    read_file("--password-file", path)
+}
+
+/// Reads an existing password from `file`, or else prompts for it once.
+pub(super) fn current(file: Option<&Path>) -> Result<String, CliError> {
+    match file {
+        Some(file) => read_file("--current-password-file", file),
+        None if std::io::stdin().is_terminal() => ask("Current password: ".to_owned()),
+        None => Err(CliError::usage("no terminal to ask for a password: give --current-password-file FILE")),
+    }
+}
+
+fn read_file(flag: &str, path: &Path) -> Result<String, CliError> {
+    let bad = |why: String| CliError::usage(format!("{flag} {}: {why}", path.display()));
     let read = |from: &mut dyn Read| {
         let mut bytes = Vec::new();
         from.take(MAX_BYTES).read_to_end(&mut bytes).map(|_| bytes)
@@ -34,8 +47,6 @@ pub(super) fn prompt(username: &str) -> Result<Option<String>, CliError> {
     if !std::io::stdin().is_terminal() {
         return Err(CliError::usage("no terminal to ask for a password: give --password-file FILE (- is stdin)"));
     }
-    let ask =
-        |text: String| rpassword::prompt_password(text).map_err(|error| CliError::other(format!("password: {error}")));
     let first = ask(format!("Password for {username}: "))?;
     if first.is_empty() {
         return Ok(None);
@@ -44,4 +55,8 @@ pub(super) fn prompt(username: &str) -> Result<Option<String>, CliError> {
         return Err(CliError::usage("the two passwords differ"));
     }
     Ok(Some(first))
+}
+
+fn ask(text: String) -> Result<String, CliError> {
+    rpassword::prompt_password(text).map_err(|error| CliError::other(format!("password: {error}")))
 }

@@ -35,6 +35,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     peers(config, &mut found);
     storages(config, &mut found);
+    address_ranges(config, &mut found);
     sftp(config, &mut found);
     admin(config, &mut found);
     listeners(config, &mut found);
@@ -99,10 +100,11 @@ fn storages(config: &Config, found: &mut ProblemCollector<'_>) {
     }
 }
 
-fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
+fn address_ranges(config: &Config, found: &mut ProblemCollector<'_>) {
     let ranges = [
         ("sftp.trusted_proxies", &config.sftp.trusted_proxies),
         ("sftp.penalties.exempt", &config.sftp.penalties.exempt),
+        ("admin.trusted_proxies", &config.admin.trusted_proxies),
     ];
     for (key, texts) in ranges {
         for (number, text) in texts.iter().enumerate() {
@@ -112,6 +114,9 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
             }
         }
     }
+}
+
+fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
     let required = |listen: &super::Listen| listen.proxy_protocol == ProxyProtocol::Required;
     if config.sftp.trusted_proxies.is_empty()
         && let Some(number) = config.sftp.listen.iter().position(required)
@@ -146,6 +151,10 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
 }
 
 fn admin(config: &Config, found: &mut ProblemCollector<'_>) {
+    if !(1..=720).contains(&config.admin.console_hours) {
+        let what = format!("{} is out of range", config.admin.console_hours);
+        found.note("admin.console_hours", what, "give 1 to 720; 12 is usual");
+    }
     let Some(tls) = &config.admin.tls else {
         if !config.admin.listen.ip().is_loopback() {
             found.note(

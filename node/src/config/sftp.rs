@@ -168,6 +168,6 @@ impl PenaltiesSection {
     }
 }
 
-fn ranges(texts: &[String]) -> Result<Vec<Cidr>> {
+pub(super) fn ranges(texts: &[String]) -> Result<Vec<Cidr>> {
     texts.iter().map(|text| Ok(text.parse()?)).collect()
 }

@@ -18,6 +18,13 @@ data:
 
     [admin]
     listen = "0.0.0.0:8080"
+    {{- if eq (toString .Values.admin.console) "false" }}
+    console = false
+    {{- end }}
+    {{- if .Values.admin.trustedProxies }}
+    trusted_proxies = {{ .Values.admin.trustedProxies | toJson }}
+    proxy_header = {{ .Values.admin.proxyHeader | default "proxy-protocol" | quote }}
+    {{- end }}
     [admin.tls]
     {{- if .Values.admin.tlsSecret }}
     certificate_file = "/etc/flotilla-tls/tls.crt"

@@ -1,0 +1,80 @@
+//! Creates a role, and changes its description.
+
+use std::sync::Arc;
+
+use flotilla_api::ApiError;
+use flotilla_model::RoleSpec;
+use maud::html;
+
+use super::{form_card, is_outdated, list_url, parse_name, taken_at};
+use crate::context::Context;
+use crate::failure;
+use crate::fields::Fields;
+use crate::reply::{Outcome, Page, Reply};
+use crate::ui::{self, Form, Tone};
+
+pub const PURPOSE: &str = "An admin with a role sees only the users of that role.";
+
+pub async fn show_new(cx: Arc<Context>) -> Outcome {
+    Ok(new_page(&cx, None))
+}
+
+pub async fn create(cx: Arc<Context>) -> Outcome {
+    try_create(&cx).await.or_else(|error| Ok(new_page(&cx, Some(&taken_at("name", failure::for_form(error)?)))))
+}
+
+async fn try_create(cx: &Context) -> Outcome {
+    let name = parse_name("name", cx.form.get("name").trim())?;
+    let (change, _, role) = cx.service.create_record(&cx.caller, cx.request_id(), name, posted(cx)).await?;
+    Ok(cx.changed(&change, format!("Role {} is created.", role.name)).at(list_url()))
+}
+
+fn posted(cx: &Context) -> RoleSpec {
+    RoleSpec { description: cx.form.get("description").to_owned() }
+}
+
+fn new_page(cx: &Context, error: Option<&ApiError>) -> Reply {
+    let form = Form::new(&cx.form, error);
+    let fields = html! {
+        (form.field("name", "Name").autocomplete("off").required().autofocus().text())
+        (form.field("description", "Description").text())
+    };
+    let content = html! { (ui::heading("New role", PURPOSE, "")) (form_card(cx, &form, fields, "Create role")) };
+    Page::new("New role", content).with_error(error).into()
+}
+
+pub async fn show(cx: Arc<Context>) -> Outcome {
+    Ok(edit_page(&cx, &stored_values(&cx).await?, None, None))
+}
+
+async fn stored_values(cx: &Context) -> Result<Fields, ApiError> {
+    let (_, role) = cx.service.record::<RoleSpec>(&cx.caller, cx.query("name"), false).await?;
+    Ok(Fields::from_iter([("description", role.spec.description.clone()), ("revision", role.revision.to_string())]))
+}
+
+pub async fn update(cx: Arc<Context>) -> Outcome {
+    let (name, revision) = (parse_name("name", cx.query("name"))?, cx.form.number("revision")?);
+    match cx.service.replace_record(&cx.caller, cx.request_id(), name.clone(), revision, posted(&cx)).await {
+        Ok(change) => Ok(cx.changed(&change, format!("Role {name} is saved.")).at(list_url())),
+        Err(error) => {
+            let stored = if is_outdated(&error) { stored_values(&cx).await.ok() } else { None };
+            Ok(edit_page(&cx, &cx.form, Some(&failure::for_form(error)?), stored.as_ref()))
+        }
+    }
+}
+
+/// Renders the form. `stored` holds the role's current values if the posted form was outdated.
+fn edit_page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: Option<&Fields>) -> Reply {
+    let (name, form) = (cx.query("name"), Form::new(values, error));
+    let revision = ("revision", stored.unwrap_or(values).get("revision"));
+    let fields = html! {
+        (form.field("description", "Description").text()) (ui::hidden([revision]))
+        @if let Some(stored) = stored {
+            (ui::notice(Tone::Warn, html! { "The description is now: " (ui::text(stored.get("description"))) }, ""))
+        }
+    };
+    let title = format!("Role {name}");
+    let delete = cx.post_button("/admins/role/delete", &[("name", name), revision], "danger", "Delete");
+    let content = html! { (ui::heading(ui::text(&title), PURPOSE, delete)) (form_card(cx, &form, fields, "Save")) };
+    Page::new(title, content).with_error(error).into()
+}

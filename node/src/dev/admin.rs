@@ -1,0 +1,46 @@
+//! The admin with which one logs in to the console of `flotilla dev`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::{START_TIMEOUT, get, send, status};
+use crate::secrets::{random_text, write_secret};
+
+const PASSWORD_FILE: &str = "admin.password";
+
+/// Creates the admin `admin` through the node at `port`. An existing admin of that name is left as it is.
+pub(super) async fn ensure_exists(port: u16, dir: &Path) -> Result<()> {
+    let header = format!("Authorization: Bearer {}\r\n", std::fs::read_to_string(dir.join("admin.token"))?.trim());
+    let end = tokio::time::Instant::now() + START_TIMEOUT;
+    loop {
+        let mut answer = get(port, "/api/v2/admins/admin", &header).await.unwrap_or_default();
+        if status(&answer) == "404" {
+            answer = send(port, "POST /api/v2/admins", &header, &record(dir)?).await.unwrap_or_default();
+        }
+        if status(&answer).starts_with('2') {
+            return Ok(());
+        }
+        ensure!(tokio::time::Instant::now() < end, "the console's admin cannot be created: {answer}");
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+}
+
+/// Returns the admin as JSON, and writes its password file if there is none.
+fn record(dir: &Path) -> Result<String> {
+    let file = dir.join(PASSWORD_FILE);
+    if !file.exists() {
+        write_secret(&file, random_text(20).as_bytes())?;
+    }
+    let hash = flotilla_auth::hash_password(std::fs::read_to_string(file)?.trim().as_bytes())?;
+    Ok(json!({"username": "admin", "password": hash, "permissions": ["*"]}).to_string())
+}
+
+pub(super) fn how_to_log_in(dir: &Path) -> String {
+    match dir.join(PASSWORD_FILE) {
+        file if file.exists() => format!("log in as admin, with the password in {}", file.display()),
+        _ => "log in as admin, with the password that you gave it".to_owned(),
+    }
+}
