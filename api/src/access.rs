@@ -54,6 +54,8 @@ pub enum Verb {
     Login,
     /// Revokes a login token.
     Logout,
+    /// Changes the caller's own password, given the current one.
+    ChangePassword,
     /// Reads the cluster's event history, as a page, a stream, a report or an export.
     ReadEvents,
     /// Exports all records with their password hashes.
@@ -99,7 +101,7 @@ impl Verb {
             Verb::Record(..) | Verb::CreateToken | Verb::ListTokens | Verb::DeleteToken => Some("*"),
             Verb::ReadEvents => Some("view_events"),
             Verb::Dump | Verb::Load | Verb::Import | Verb::ImportHostKeys | Verb::SaveBackup => Some("*"),
-            Verb::Login | Verb::Logout | Verb::Inspect => None,
+            Verb::Login | Verb::Logout | Verb::ChangePassword | Verb::Inspect => None,
             Verb::ListHostKeys => Some("view_status"),
             Verb::CreateJoinToken
             | Verb::TransferLeadership
@@ -138,6 +140,7 @@ impl Verb {
     pub fn reads_records(self) -> bool {
         match self {
             Verb::GetUser | Verb::ListUsers | Verb::ListSessions | Verb::GetQuota => true,
+            Verb::ReadEvents | Verb::ListRefusedLogins | Verb::ListHeldAddresses => true,
             Verb::Record(act, _) => matches!(act, RecordAction::Get | RecordAction::List),
             _ => false,
         }
@@ -169,8 +172,13 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Users/CreateUser", Verb::CreateUser),
     ("/flotilla.admin.v1.Users/GetUser", Verb::GetUser),
     ("/flotilla.admin.v1.Users/ListUsers", Verb::ListUsers),
+    ("/flotilla.admin.v1.Users/FindUsers", Verb::ListUsers),
+    ("/flotilla.admin.v1.Users/GetWatchlist", Verb::ListUsers),
     ("/flotilla.admin.v1.Users/UpdateUser", Verb::UpdateUser),
     ("/flotilla.admin.v1.Users/DeleteUser", Verb::DeleteUser),
+    ("/flotilla.admin.v1.Users/MakeFolders", Verb::UpdateUser),
+    ("/flotilla.admin.v1.Users/PreviewUpdate", Verb::UpdateUser),
+    ("/flotilla.admin.v1.Users/CheckAccess", Verb::GetUser),
     ("/flotilla.admin.v1.Sessions/ListSessions", Verb::ListSessions),
     ("/flotilla.admin.v1.Sessions/KillSession", Verb::KillSession),
     ("/flotilla.admin.v1.Logins/ListRefusedLogins", Verb::ListRefusedLogins),
@@ -193,6 +201,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Uploads/ListUploads", Verb::ListUploads),
     ("/flotilla.admin.v1.Uploads/RemoveUpload", Verb::RemoveUpload),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
+    ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/RestoreMarker", Verb::RestoreMarker),
     ("/flotilla.admin.v1.Cluster/Ping", Verb::Inspect),
@@ -230,6 +239,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Tokens/DeleteApiKey", Verb::Record(RecordAction::Delete, RecordKind::ApiKey)),
     ("/flotilla.admin.v1.Tokens/Login", Verb::Login),
     ("/flotilla.admin.v1.Tokens/Logout", Verb::Logout),
+    ("/flotilla.admin.v1.Tokens/ChangePassword", Verb::ChangePassword),
     ("/flotilla.admin.v1.Tokens/CreateToken", Verb::CreateToken),
     ("/flotilla.admin.v1.Tokens/ListTokens", Verb::ListTokens),
     ("/flotilla.admin.v1.Tokens/DeleteToken", Verb::DeleteToken),

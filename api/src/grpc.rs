@@ -1,6 +1,7 @@
 //! The gRPC adapter: `flotilla.admin.v1`, health and reflection. It shares its listener with REST.
 
 mod actions;
+mod activity;
 mod backups;
 mod cluster;
 mod digest;

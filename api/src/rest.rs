@@ -1,26 +1,30 @@
 //! The REST API under `/api/v2`. It uses SFTPGo's paths and field names, so that SFTPGo's clients work.
 
 mod actions;
+mod activity;
 mod backups;
 mod cluster;
 mod connections;
 mod document;
+mod dry_runs;
 mod dump;
 mod events;
-mod extract;
+pub(crate) mod extract;
 mod host_keys;
 pub(crate) mod json;
 mod logins;
 mod membership;
 mod moves;
 mod named_tokens;
+mod own_password;
 mod quotas;
-mod records;
+pub(crate) mod records;
 mod reply;
-mod shape;
+pub(crate) mod shape;
 mod storages;
 mod tokens;
 mod uploads;
+mod user_search;
 mod users;
 
 use std::sync::{Arc, LazyLock};
@@ -54,6 +58,7 @@ fn route_table() -> Routes {
         .route(Get, "/cluster", GetStatus, "Nodes, leader and log indices; needs no quorum", cluster::cluster)
         .route(Get, "/token", Login, "Exchanges a password for a token valid on all nodes", tokens::token)
         .route(Get, "/logout", Logout, "Revokes the caller's login token", tokens::logout)
+        .route(Put, "/admin/changepwd", ChangePassword, "Changes the caller's own password", own_password::change)
         .route(Get, "/apikeys", key(RecordAction::List), "API keys", tokens::list)
         .route(Post, "/apikeys", key(RecordAction::Create), "Creates an API key and returns it once", tokens::create)
         .route(Get, "/apikeys/{id}", key(RecordAction::Get), "An API key", tokens::get)
@@ -66,12 +71,17 @@ fn route_table() -> Routes {
         .route(Get, "/events/users/{username}", ReadEvents, "A user as it was at some time", events::user)
         .route(Get, "/dumpdata", Dump, "All records with their passwords' hashes", dump::dump)
         .route(Post, "/loaddata", Load, "Validates a whole dump and then loads it", dump::load)
+        .route(Get, "/search/users", ListUsers, "Filters and sorts users", user_search::find)
+        .route(Get, "/watchlist", ListUsers, "Users near their quota or expiry", user_search::watchlist)
         .route(Get, "/users", ListUsers, "Users", users::list)
         .route(Post, "/users", CreateUser, "Creates a user", users::create)
         .route(Get, "/users/{username}", GetUser, "A user", users::get)
         .route(Put, "/users/{username}", UpdateUser, "Replaces a user", users::replace)
         .route(Delete, "/users/{username}", DeleteUser, "Deletes a user and ends its sessions", users::delete)
         .route(Delete, "/users/{username}/password", UpdateUser, "Removes a user's password", users::remove_password)
+        .route(Post, "/users/{username}/folders", UpdateUser, "Makes its permissions' folders", users::make_folders)
+        .route(Post, "/users/{username}/preview", UpdateUser, "The sessions that a PUT would end", dry_runs::preview)
+        .route(Get, "/users/{username}/access", GetUser, "Checks a login and an operation", dry_runs::access)
         .route(Get, "/connections", ListSessions, "Sessions of all nodes", connections::list)
         .route(Delete, "/connections/{id}", KillSession, "Ends a session", connections::kill)
         .route(
@@ -123,12 +133,14 @@ fn operator_routes(routes: Routes) -> Routes {
         .route(Get, "/hostkeys", ListHostKeys, "The public SSH host keys", host_keys::list)
         .route(Post, "/hostkeys/rotate", RotateHostKeys, "Replaces all host keys by new ones", host_keys::rotate)
         .route(Post, "/hostkeys/import", ImportHostKeys, "Imports another server's host keys", host_keys::import)
+        .route(Get, "/cluster/activity", GetStatus, "The nodes' health, rates and past traffic", activity::get)
         .route(Post, "/cluster/join-tokens", CreateJoinToken, "Creates a join token", membership::join_token)
         .route(Post, "/cluster/leader", TransferLeadership, "Transfers leadership to a voter", membership::transfer)
         .route(Post, "/cluster/nodes/{id}/drain", DrainNode, "Drains and stops a node", membership::drain)
         .route(Delete, "/cluster/nodes/{id}", RemoveNode, "Removes a node for good", membership::remove)
         .route(Post, "/storages/{name}/marker", RestoreMarker, "Rewrites a lost marker", storages::restore_marker)
         .route(Get, "/backup", SaveBackup, "An unencrypted backup of the replicated state", backups::save)
+        .route(Post, "/backup", SaveBackup, "A backup that is encrypted with the given key", backups::save_sealed)
 }
 
 fn records<S: JsonRecord>(routes: Routes) -> Routes {

@@ -4,31 +4,41 @@
 pub mod actions;
 pub mod api_keys;
 pub mod backups;
+pub mod browser;
 pub mod checks;
 pub mod cluster;
 pub mod connections;
 mod cuts;
+pub mod download;
+pub mod dry_run;
+pub mod dumps;
 pub mod events;
 pub mod filesystem;
+mod home_folders;
 pub(crate) mod identity;
 pub(crate) mod imports;
 pub mod input;
 pub mod logins;
 pub mod membership;
+pub mod monitor;
 pub mod moves;
+mod own_password;
+pub mod presets;
 pub mod progress;
 mod quorum;
 pub mod quotas;
-pub(crate) mod record_input;
+pub mod record_input;
 pub mod records;
-pub(crate) mod request_context;
+pub mod request_context;
 pub mod rows;
 pub mod sessions;
 mod storages;
+pub mod summary;
 mod throttle;
 pub mod tokens;
 pub(crate) mod unsupported;
 pub mod uploads;
+pub mod user_search;
 pub mod users;
 pub mod vault;
 
@@ -84,7 +94,7 @@ impl AppliedChange {
     }
 
     /// Merges another outcome into this one, keeping the later index and all unconfirmed nodes.
-    pub(crate) fn merge(mut self, other: AppliedChange) -> AppliedChange {
+    pub fn merge(mut self, other: AppliedChange) -> AppliedChange {
         self.index = self.index.max(other.index);
         self.unconfirmed.extend(other.unconfirmed);
         self.unconfirmed.sort_unstable();
@@ -160,13 +170,19 @@ pub struct Service {
     verifier: Verifier,
     decoys: Decoys,
     throttle: Arc<Throttle>,
+    local_logins: browser::LocalLogins,
     /// Performs the operations that need the cluster's secret keys. It is `None` only in tests.
     vault: Option<Arc<dyn vault::Vault>>,
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
+    /// The node's session core. It is `None` only in tests.
+    core: Option<Arc<flotilla_session::Core>>,
     min_password_length: usize,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
     pub(crate) loads: progress::Loads,
+    reports: monitor::ReportCache,
+    stuck_scans: monitor::StuckScanCache,
+    user_walks: user_search::UserWalks,
 }
 
 impl Service {
@@ -174,7 +190,7 @@ impl Service {
         let verifier = Verifier::new(VerifierConfig { workers: 2, queue: 16, ..VerifierConfig::default() });
         let hashing = tokio::sync::Semaphore::new(2);
         Service {
-            history: History { cluster: Arc::clone(&cluster), archive: None },
+            history: History { cluster: Arc::clone(&cluster), archive: None, deadline: None },
             cluster,
             storages,
             hashing,
@@ -182,11 +198,16 @@ impl Service {
             verifier,
             decoys: Decoys::default(),
             throttle: Arc::default(),
+            local_logins: browser::LocalLogins::default(),
             vault: None,
             filesystems: None,
+            core: None,
             min_password_length: 0,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),
+            reports: monitor::ReportCache::default(),
+            stuck_scans: monitor::StuckScanCache::default(),
+            user_walks: user_search::UserWalks::default(),
         }
     }
 
@@ -326,6 +347,11 @@ impl Service {
         }
     }
 
+    /// Returns the name and absolute path of each storage, in configuration order.
+    pub fn storage_folders(&self) -> &[(StorageName, PathBuf)] {
+        &self.storages
+    }
+
     fn known_storages(&self) -> String {
         let known = self.storages.iter().map(|(name, path)| format!("{name} at {}", path.display()));
         known.collect::<Vec<_>>().join(", ")
@@ -345,7 +371,7 @@ impl Service {
 
     /// Returns the absolute path of a home folder. If its storage is not configured on this node, returns the storage's
     /// name and the relative path instead.
-    pub(crate) fn home_dir(&self, root: &Root) -> String {
+    pub fn home_dir(&self, root: &Root) -> String {
         match self.storages.iter().find(|(name, _)| *name == root.storage) {
             Some((_, path)) => path.join(root.path()).to_string_lossy().trim_end_matches('/').to_owned(),
             None => root.to_string(),
@@ -389,6 +415,6 @@ pub(crate) fn merge_outcomes(one: Option<AppliedChange>, other: Option<AppliedCh
 
 /// Returns this node's wall-clock time in ms since 1970. It is good enough for expiry dates, because the cluster's
 /// safety does not depend on them.
-pub(crate) fn wall_ms() -> u64 {
+pub fn wall_ms() -> u64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_millis() as u64)
 }

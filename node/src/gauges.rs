@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use flotilla_api::Readiness;
 use flotilla_cluster::Cluster;
+use flotilla_cluster::report::{Certificate, Space};
 use flotilla_model::ActionSet;
 use metrics::gauge;
 
 use crate::config::Config;
+use crate::health::Polled;
 use crate::readiness::NodeReadiness;
 
 /// The polling interval, shorter than any usual scrape interval.
@@ -18,7 +20,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Starts the tasks that periodically update the gauges. They run until the Tokio runtime shuts down.
-pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeReadiness>) {
+pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeReadiness>) -> Arc<Polled> {
     gauge!("flotilla_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
     let poll = Arc::clone(&cluster);
     every(POLL_INTERVAL, move || node(&*poll, &readiness));
@@ -31,12 +33,22 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
             .filter(|storage| storage.is_folder())
             .map(|storage| (storage.name.clone(), storage.path.clone())),
     );
+    let polled = Arc::<Polled>::default();
     // One task per folder, so that a hung share blocks only one thread and its own gauges.
     for (name, path) in folders {
-        every(POLL_INTERVAL, move || space(&name, &path));
+        let polled = Arc::clone(&polled);
+        every(POLL_INTERVAL, move || {
+            let found = space(&name, &path);
+            polled.lock().spaces.insert(path.clone(), found);
+        });
     }
     let certificate = crate::identity::certificate_file(&config.node.data);
-    every(SLOW_POLL_INTERVAL, move || peer_certificate(&certificate));
+    let results = Arc::clone(&polled);
+    every(SLOW_POLL_INTERVAL, move || {
+        let found = peer_certificate(&certificate);
+        results.lock().peer_certificate = found;
+    });
+    polled
 }
 
 /// Runs the closure periodically on the blocking pool. Runs never overlap.
@@ -88,19 +100,20 @@ fn accounts(cluster: &dyn Cluster) {
     gauge!("flotilla_quota_waiting_accounts").set(waiting as f64);
 }
 
-fn space(name: &str, path: &Path) {
+fn space(name: &str, path: &Path) -> Option<Space> {
     // `flotilla_storage_refused` and `/readyz` report a missing folder.
-    let Ok(found) = rustix::fs::statvfs(path) else { return };
-    let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize) as f64;
-    gauge!("flotilla_folder_available_bytes", "folder" => name.to_owned()).set(bytes(found.f_bavail));
-    gauge!("flotilla_folder_size_bytes", "folder" => name.to_owned()).set(bytes(found.f_blocks));
+    let found = rustix::fs::statvfs(path).ok()?;
+    let [free_bytes, total_bytes] =
+        [found.f_bavail, found.f_blocks].map(|blocks| blocks.saturating_mul(found.f_frsize));
+    gauge!("flotilla_folder_available_bytes", "folder" => name.to_owned()).set(free_bytes as f64);
+    gauge!("flotilla_folder_size_bytes", "folder" => name.to_owned()).set(total_bytes as f64);
+    Some(Space { free_bytes, total_bytes })
 }
 
-fn peer_certificate(file: &Path) {
-    let Ok(pem) = std::fs::read(file) else { return };
-    let Ok((_, pem)) = x509_parser::pem::parse_x509_pem(&pem) else { return };
-    if let Ok(certificate) = pem.parse_x509() {
-        let expires = certificate.validity().not_after.timestamp();
-        gauge!("flotilla_certificate_expires_seconds", "certificate" => "peer").set(expires as f64);
-    }
+fn peer_certificate(file: &Path) -> Option<Certificate> {
+    let (_, pem) = x509_parser::pem::parse_x509_pem(&std::fs::read(file).ok()?).ok()?;
+    let validity = pem.parse_x509().ok()?.validity().clone();
+    let expires = validity.not_after.timestamp();
+    gauge!("flotilla_certificate_expires_seconds", "certificate" => "peer").set(expires as f64);
+    Some(Certificate::from_seconds("peer", validity.not_before.timestamp(), expires))
 }

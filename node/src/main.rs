@@ -13,6 +13,7 @@ mod decrypt;
 mod descriptors;
 mod dev;
 mod gauges;
+mod health;
 mod hook;
 mod identity;
 mod init;

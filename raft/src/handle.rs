@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
+use flotilla_cluster::report::NodeReport;
 use flotilla_cluster::{
     ActiveTransfer, Cluster, LastRequest, Lease, ManageError, NodeCallbacks, ProbeAnswer, Status, StorageRequest,
     SubmitError, SubmitOutcome, Unavailable,
@@ -288,6 +289,13 @@ impl Cluster for Handle {
     async fn ask_archive(&self, node: NodeId, request: Vec<u8>, deadline: Duration) -> Option<Vec<u8>> {
         match self.send_manage(node, ManageRequest::Archive(request), deadline).await {
             Ok(ManageResponse::Archive(answer)) => Some(answer),
+            _ => None,
+        }
+    }
+
+    async fn report(&self, node: NodeId, asked_at: u64, deadline: Duration) -> Option<NodeReport> {
+        match self.send_manage(node, ManageRequest::Report { asked_at }, deadline).await {
+            Ok(ManageResponse::Report(report)) => report.map(|report| *report),
             _ => None,
         }
     }

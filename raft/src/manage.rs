@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_cluster::report::NodeReport;
 use flotilla_cluster::{EventArchive, MAX_LAST_REQUESTS, MAX_TRANSFERS};
 use flotilla_model::{NodeId, State};
 use openraft::async_runtime::WatchReceiver;
@@ -55,6 +56,7 @@ impl Manager {
                 let rows = self.shared.callbacks().map(|callbacks| callbacks.last_requests()).unwrap_or_default();
                 ManageResponse::LastRequests(rows.into_iter().take(MAX_LAST_REQUESTS).collect())
             }
+            ManageRequest::Report { asked_at } => ManageResponse::Report(self.report(asked_at).await),
             ManageRequest::Door(question) => {
                 match self.shared.callbacks().and_then(|callbacks| callbacks.query_logins(question)) {
                     Some(answer) => ManageResponse::Door(answer),
@@ -80,6 +82,13 @@ impl Manager {
                 Some(join_handler) => ManageResponse::Keys(join_handler.keys()),
             },
         }
+    }
+
+    /// Builds the node's report on a blocking thread, because it visits every session.
+    async fn report(&self, asked_at: u64) -> Option<Box<NodeReport>> {
+        let shared = Arc::clone(&self.shared);
+        let build = move || Ok(shared.callbacks().and_then(|callbacks| callbacks.report(asked_at)));
+        crate::blocking::run(build).await.ok()?.map(Box::new)
     }
 
     /// Hands leadership over, if this node leads.

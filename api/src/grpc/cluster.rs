@@ -7,9 +7,9 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::cluster_server::Cluster;
 use tonic::{Request, Response, Status};
 
-use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller};
+use super::{GrpcAdapter, activity};
 use crate::error::ApiError;
 use crate::service::cluster::NodeView;
 use crate::service::progress::Goal;
@@ -29,6 +29,16 @@ impl Cluster for GrpcAdapter {
             notes: view.notes,
         };
         Ok(answer(message.applied_index, message))
+    }
+
+    async fn get_activity(
+        &self,
+        request: Request<v1::GetActivityRequest>,
+    ) -> Result<Response<v1::ClusterActivity>, Status> {
+        let found = self.service.cluster_activity(&caller(&request)?).await?;
+        let traffic = found.points_of(&request.get_ref().traffic)?.iter().map(activity::point).collect();
+        let nodes = found.nodes.into_iter().map(activity::node).collect();
+        Ok(answer(found.log_index, v1::ClusterActivity { nodes, traffic }))
     }
 
     type WatchNodeStream = ProgressStream;
@@ -74,5 +84,7 @@ fn node(node: NodeView) -> v1::NodeStatus {
         admin_address: node.admin_address,
         sftp_address: node.sftp_address,
         version: node.version,
+        answers: Some(node.answers),
+        presumed_down: node.presumed_down,
     }
 }

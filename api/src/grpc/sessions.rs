@@ -82,9 +82,10 @@ fn activity(activity: SessionActivity) -> Option<v1::SessionActivity> {
     Some(v1::SessionActivity { transfers, last_request_at: activity.last_request.unwrap_or_default() })
 }
 
-fn transfer(ActiveTransfer { upload, path, size, started_at, .. }: ActiveTransfer) -> v1::ActiveTransfer {
+fn transfer((transfer, rate): (ActiveTransfer, Option<u64>)) -> v1::ActiveTransfer {
+    let ActiveTransfer { upload, path, size, started_at, .. } = transfer;
     let operation = if upload { "upload" } else { "download" }.to_owned();
-    v1::ActiveTransfer { operation, path, size, started_at }
+    v1::ActiveTransfer { operation, path, size, started_at, rate }
 }
 
 fn changed(update: SessionUpdate) -> v1::WatchSessionsResponse {

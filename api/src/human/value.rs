@@ -40,6 +40,7 @@ fn format_number(name: &str, number: u64) -> String {
         _ if LIMITS.contains(&name) && number == 0 => "unlimited".to_owned(),
         _ if name.ends_with("bandwidth") => format!("{number} KB/s"),
         _ if name.ends_with("_size") => size::display(number),
+        "upload_rate" | "download_rate" => format!("{}/s", size::display(number)),
         _ if is_time(name) => match number {
             0 => "-".to_owned(),
             ms => date::display(ms),

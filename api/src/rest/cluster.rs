@@ -39,9 +39,13 @@ struct NodeShown {
     name: String,
     #[schemars(extend("enum" = ["leader", "voter", "learner", "none"]))]
     role: &'static str,
-    /// Whether the node's lease is current.
+    /// Whether the node's lease is current. Without a quorum, a node that does not answer is `down` too.
     #[schemars(extend("enum" = ["alive", "down", "leaving"]))]
     state: &'static str,
+    /// Whether the node answers the responding node.
+    answers: bool,
+    /// Whether the node is `down` only because it does not answer. It may still serve beyond a network partition.
+    presumed_down: bool,
     /// The address that other nodes connect to.
     address: String,
     admin_address: String,
@@ -76,6 +80,8 @@ fn node(node: &NodeView) -> NodeShown {
         name: node.name.clone(),
         role: node.role,
         state: node.state,
+        answers: node.answers,
+        presumed_down: node.presumed_down,
         address: node.peer_address.clone(),
         admin_address: node.admin_address.clone(),
         sftp_address: node.sftp_address.clone(),

@@ -57,15 +57,19 @@ struct TransferShown {
     /// The bytes transferred so far.
     size: u64,
     path: String,
+    /// Bytes per second over the last few seconds. Omitted if unknown, as in the first second.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate: Option<u64>,
 }
 
 impl TransferShown {
-    fn of(transfer: &ActiveTransfer) -> TransferShown {
+    fn of((transfer, rate): &(ActiveTransfer, Option<u64>)) -> TransferShown {
         TransferShown {
             operation_type: if transfer.upload { "upload" } else { "download" },
             start_time: transfer.started_at,
             size: transfer.size,
             path: transfer.path.clone(),
+            rate: *rate,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use flotilla_model::{LogIndex, NodeId, State};
 
+use super::monitor::Answers;
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
@@ -37,6 +38,11 @@ pub struct NodeView {
     pub role: &'static str,
     /// `alive` with a current lease, `down` without one, or `leaving` if removed while its lease may still run.
     pub state: &'static str,
+    /// Whether the node answers the responding node.
+    pub answers: bool,
+    /// Whether `state` is `down` only because the node does not answer. Without a quorum, the log cannot record the end
+    /// of a lease.
+    pub presumed_down: bool,
     pub peer_address: String,
     pub admin_address: String,
     pub sftp_address: String,
@@ -50,9 +56,11 @@ impl Service {
     /// Returns the cluster's status. It works without a quorum, when operators need it most.
     pub async fn cluster_view(&self, caller: &Caller) -> Result<ClusterView, ApiError> {
         caller.authorize(Verb::GetStatus)?;
-        let storage_problems = self.storage_problems().await;
+        let answers = self.ask_nodes(self.local_state().nodes().map(|node| node.id).collect()).await;
         let status = self.cluster.status();
         let state = self.cluster.state();
+        let nodes = nodes(&status, &state, &answers, has_quorum(caller, &status));
+        let storage_problems = storage_problems(&nodes, &answers);
         let archive_problem = self.history.archive.as_ref().and_then(|archive| archive.problem());
         let archive_problem =
             archive_problem.map(|why| format!("node {} cannot write its archive of events: {why}", status.node));
@@ -67,8 +75,8 @@ impl Service {
             caught_up: status.caught_up,
             has_quorum: has_quorum(caller, &status),
             last_event: state.last_event_number(),
-            nodes: nodes(&status, &state),
-            notes: [notes(caller, &status, &state), storage_problems, Vec::from_iter(archive_problem)].concat(),
+            notes: [notes(caller, &status, &nodes), storage_problems, Vec::from_iter(archive_problem)].concat(),
+            nodes,
         })
     }
 
@@ -89,7 +97,7 @@ fn has_quorum(caller: &Caller, status: &flotilla_cluster::Status) -> bool {
     !caller.without_quorum && status.leader.is_some()
 }
 
-fn notes(caller: &Caller, status: &flotilla_cluster::Status, state: &State) -> Vec<String> {
+fn notes(caller: &Caller, status: &flotilla_cluster::Status, nodes: &[NodeView]) -> Vec<String> {
     let mut notes = status.trouble.clone();
     if status.leader.is_none() {
         notes.push(format!(
@@ -108,14 +116,28 @@ fn notes(caller: &Caller, status: &flotilla_cluster::Status, state: &State) -> V
     }
     // List unreachable nodes only when there is trouble. With a quorum, the log records which nodes are down.
     if !notes.is_empty() {
-        let silent = status.away.iter().filter_map(|node| state.node(*node));
+        let silent = nodes.iter().filter(|node| !node.answers);
         notes.extend(silent.map(|node| format!("node {} ({}) does not answer this node", node.id, node.name)));
     }
     notes.extend(flotilla_cluster::voter_notes(status.voters.len(), status.learners.len()));
     notes
 }
 
-fn nodes(status: &flotilla_cluster::Status, state: &State) -> Vec<NodeView> {
+/// Returns a line for each storage that a live node cannot use.
+fn storage_problems(nodes: &[NodeView], answers: &Answers) -> Vec<String> {
+    let live = nodes.iter().filter(|node| node.state != "down");
+    let reports = live.filter_map(|node| Some((node, answers.get(&node.id)?.report()?)));
+    let lines = reports.flat_map(|(NodeView { id, name, .. }, report)| {
+        let failing = report.health.storages.iter().filter_map(|one| Some((&one.name, one.problem.as_ref()?)));
+        failing.map(move |(storage, problem)| format!("node {id} ({name}): storage {storage}: {problem}"))
+    });
+    lines.collect()
+}
+
+fn nodes(status: &flotilla_cluster::Status, state: &State, answers: &Answers, has_quorum: bool) -> Vec<NodeView> {
+    let has_answered = |id| answers.get(&id).is_some_and(|answer| !answer.is_silent());
+    let presumed_down =
+        |node: &flotilla_model::Node| node.alive && !node.leaving && !has_quorum && !has_answered(node.id);
     let role = |id: NodeId| {
         if status.leader == Some(id) {
             "leader"
@@ -131,11 +153,13 @@ fn nodes(status: &flotilla_cluster::Status, state: &State) -> Vec<NodeView> {
         id: node.id,
         name: node.name.clone(),
         role: role(node.id),
-        state: match (node.leaving, node.alive) {
+        state: match (node.leaving, node.alive && !presumed_down(node)) {
             (true, _) => "leaving",
             (false, true) => "alive",
             (false, false) => "down",
         },
+        answers: has_answered(node.id),
+        presumed_down: presumed_down(node),
         peer_address: node.peer_address.clone(),
         admin_address: node.admin_address.clone(),
         sftp_address: node.sftp_address.clone(),

@@ -9,6 +9,7 @@ use flotilla_model::command::KillSession;
 use flotilla_model::{Command, NodeId, Refusal, RequestId, Session, SessionId, State, Username};
 use futures::future::{join, join_all};
 
+use super::monitor::{Answer, Answers};
 use super::{AppliedChange, Caller, Service, change_each};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -19,8 +20,9 @@ const ACTIVITY_TIMEOUT: Duration = Duration::from_secs(1);
 /// A session's activity, as reported by its node.
 #[derive(Debug, Default)]
 pub(crate) struct SessionActivity {
-    /// The transfers in progress, or `None` if the node did not respond in time.
-    pub transfers: Option<Vec<ActiveTransfer>>,
+    /// The transfers in progress, or `None` if the node did not respond in time. Each comes with its rate in bytes per
+    /// second, if the node's latest report has one.
+    pub transfers: Option<Vec<(ActiveTransfer, Option<u64>)>>,
     /// The time of the client's last request, in ms since 1970. `None` if the node did not respond in time or its
     /// version does not report it.
     pub last_request: Option<u64>,
@@ -52,7 +54,8 @@ impl Service {
                 .await,
             )
         };
-        let reports: BTreeMap<_, _> = join_all(nodes.into_iter().map(ask)).await.into_iter().collect();
+        let (answers, reports) = join(self.ask_nodes(nodes.clone()), join_all(nodes.into_iter().map(ask))).await;
+        let (mut rates, reports) = (rates(&answers), BTreeMap::from_iter(reports));
         let activity = |session: &Arc<Session>| {
             let transfers = reports[&session.id.node].0.as_ref().map(|_| Vec::new());
             (session.id, SessionActivity { transfers, last_request: None })
@@ -63,7 +66,8 @@ impl Service {
                 if let Some(own) =
                     activities.get_mut(&transfer.session).and_then(|activity| activity.transfers.as_mut())
                 {
-                    own.push(transfer);
+                    let rate = rates.get_mut(&transfer_key(&transfer)).and_then(Vec::pop);
+                    own.push((transfer, rate));
                 }
             }
             for last in last_requests.into_iter().flatten() {
@@ -114,4 +118,20 @@ impl Service {
         };
         self.change_on(caller, id, seen).await
     }
+}
+
+/// A transfer's session, direction and path.
+type TransferKey = (SessionId, bool, String);
+
+fn transfer_key(transfer: &ActiveTransfer) -> TransferKey {
+    (transfer.session, transfer.upload, transfer.path.clone())
+}
+
+/// Returns the reported rates. A key has several if a client has opened one file several times.
+fn rates(answers: &Answers) -> BTreeMap<TransferKey, Vec<u64>> {
+    let mut rates = BTreeMap::<_, Vec<_>>::new();
+    for metered in answers.values().filter_map(Answer::report).flat_map(|report| &report.transfers) {
+        rates.entry(transfer_key(&metered.transfer)).or_default().push(metered.rate);
+    }
+    rates
 }

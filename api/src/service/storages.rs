@@ -1,4 +1,4 @@
-//! Reports problems with the configured storages, and restores the marker file that identifies a storage if it is lost.
+//! Restores the marker file that identifies a storage if it is lost.
 
 use std::time::Duration;
 
@@ -6,27 +6,14 @@ use flotilla_cluster::StorageRequest;
 use flotilla_model::StorageName;
 use flotilla_model::command::Note;
 use flotilla_model::level::NOTES_MARKERS;
-use futures::future::join_all;
 
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Service {
-    /// Asks the live nodes which storages they cannot use, and returns one message per node and problem.
-    pub(super) async fn storage_problems(&self) -> Vec<String> {
-        let (state, away) = (self.local_state(), self.cluster.status().away);
-        let asked = state.nodes().filter(|node| node.alive && !away.contains(&node.id)).map(|node| async move {
-            let problems =
-                self.cluster.storages(node.id, StorageRequest::Status, STATUS_TIMEOUT).await.unwrap_or_default();
-            Vec::from_iter(problems.iter().map(|problem| format!("node {} ({}): {problem}", node.id, node.name)))
-        });
-        join_all(asked).await.concat()
-    }
-
     /// Makes this node rewrite the marker file that identifies a storage, after the file was lost.
     pub async fn restore_marker(&self, caller: &Caller, storage: &str, force: bool) -> Result<(), ApiError> {
         caller.authorize(Verb::RestoreMarker)?;

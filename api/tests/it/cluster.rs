@@ -8,11 +8,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
+use flotilla_cluster::report::NodeReport;
 use flotilla_cluster::{
     ActiveTransfer, Clock, Clocks, Cluster, Lease, LocalCluster, ManageError, NodeCallbacks, ProbeAnswer, Status,
     SubmitError, SubmitOutcome, SystemClock, Unavailable,
 };
-use flotilla_model::{Command, CommandId, LogIndex, NodeId, SessionId, State};
+use flotilla_model::command::OpenSession;
+use flotilla_model::{CommandOutput, Username, Command, CommandId, LogIndex, NodeId, SessionId, State};
 use tokio::sync::watch;
 
 /// A clock that runs ahead of the system clock by an adjustable number of nanoseconds.
@@ -78,6 +80,27 @@ impl Switched {
             barriers: watch::Sender::new(0),
             behind_look: Mutex::default(),
         })
+    }
+
+    /// Opens a session in the replicated state, as if the user had logged in over SFTP.
+    pub fn open_session(&self, username: &str) -> SessionId {
+        let name = Username::parse(username).expect("a name");
+        let state = self.state();
+        let user = state.user(&name).expect("the user").clone();
+        let open = OpenSession {
+            username: name,
+            incarnation: user.incarnation,
+            credential_revision: user.credential_revision,
+            remote: "192.0.2.7:50000".into(),
+            protocol: "SFTP".into(),
+            method: "password".into(),
+            ahead: flotilla_model::Amount::ZERO,
+        };
+        let id = self.lease().expect("a lease").number();
+        match self.local.apply_as(id, "node 1", Command::OpenSession(open)).reply {
+            Ok(CommandOutput::Opened { session }) => session,
+            other => panic!("not opened: {other:?}"),
+        }
     }
 
     fn count_change(&self) {
@@ -167,6 +190,10 @@ impl Cluster for Switched {
     async fn query_logins(&self, node: NodeId, question: LoginQuery, _deadline: Duration) -> Option<LoginReport> {
         self.doors.lock().expect("no panic while held").get(&node).and_then(|door| door(question))
     }
+    async fn report(&self, node: NodeId, asked_at: u64, deadline: Duration) -> Option<NodeReport> {
+        self.local.report(node, asked_at, deadline).await
+    }
+
     async fn transfers(&self, _node: NodeId, _deadline: Duration) -> Option<Vec<ActiveTransfer>> {
         self.transfers.lock().expect("no panic while held").clone()
     }

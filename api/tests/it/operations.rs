@@ -2,6 +2,7 @@
 
 use axum::http::{Method, StatusCode};
 use flotilla_api::backup::file::Reader;
+use flotilla_api::backup::seal::BackupKey;
 use flotilla_api::join_token::JoinToken;
 use flotilla_cluster::{ActiveTransfer, Cluster, LastRequest};
 use flotilla_model::snapshot::Restore;
@@ -52,6 +53,18 @@ async fn a_backup_over_rest_restores_to_the_same_state() {
 }
 
 #[tokio::test]
+async fn a_backup_over_rest_is_sealed_with_the_given_key_or_refused() {
+    let server = Server::start().await;
+    let sealed = server.send(Method::POST, "/backup", &json!({"key": "07".repeat(32)})).await.bytes;
+    let opens = |byte| Reader::new(&sealed[..], Some(&BackupKey::new([byte; 32]))).expect("a backup").chunk().is_ok();
+    assert_eq!((opens(7), opens(8)), (true, false));
+    for key in [String::new(), "07".repeat(31), "zz".repeat(32)] {
+        let refused = server.send(Method::POST, "/backup", &json!({"key": key})).await;
+        assert_eq!((refused.status, &refused.json()["field"]), (StatusCode::BAD_REQUEST, &json!("key")));
+    }
+}
+
+#[tokio::test]
 async fn a_password_is_removed_over_rest_and_other_fields_stay() {
     let server = Server::start().await;
     let user = json!({"username": "erin", "password": "correct horse", "permissions": {"/": ["*"]}, "max_sessions": 3});
@@ -89,7 +102,8 @@ async fn grpc_lists_running_transfers_on_request_if_the_node_reports_them() {
         let page = server.sessions().list_sessions(request).await.expect("listed").into_inner();
         Vec::from_iter(page.sessions.into_iter().map(|session| session.activity))
     };
-    let upload = v1::ActiveTransfer { operation: "upload".into(), path: "/a".into(), size: 4096, started_at: 7 };
+    let upload =
+        v1::ActiveTransfer { operation: "upload".into(), path: "/a".into(), size: 4096, started_at: 7, rate: None };
     let busy = v1::SessionActivity { transfers: vec![upload], last_request_at: 9 };
     assert_eq!(list(true).await, [Some(busy), Some(v1::SessionActivity::default())]);
     assert_eq!(list(false).await, [None, None]);

@@ -145,7 +145,7 @@ async fn the_cluster_has_the_shape_of_the_design() {
         "has_quorum": true, "notes": [],
         "nodes": [{
             "id": 1, "name": "node1", "role": "leader", "state": "alive", "address": "127.0.0.1:7982",
-            "applied_index": index,
+            "applied_index": index, "answers": true, "presumed_down": false,
         }],
     });
     assert_eq!(shown, expected);

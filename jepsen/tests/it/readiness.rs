@@ -1,12 +1,13 @@
-//! Tests that `/readyz` reports each cause of unreadiness while it lasts.
+//! Tests that `/readyz` reports each cause of unreadiness while it lasts, and what nodes report to their peers.
 //!
 //! `storages.rs` covers storages, and `data_disk.rs` a full data folder, which ends the process.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flotilla_jepsen::client::{Sftp, openssh_sftp_by_password};
 use flotilla_jepsen::lab::{Lab, password_of};
 use rustix::process::Signal;
+use serde_json::{Value, json};
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -16,6 +17,32 @@ async fn says(lab: &Lab, node: usize, why: &str) {
     lab.until(SOON, &what, async || Ok(lab.unready(node).await.is_ok_and(|reasons| reasons.contains(why))))
         .await
         .unwrap();
+}
+
+async fn get(lab: &Lab, node: usize, path: &str) -> Value {
+    lab.rest(node).unwrap().get(&format!("/api/v2{path}")).await.unwrap().1
+}
+
+/// Checks that node 3 shows the figures of node 2, on which `busy` uploads to `handle`.
+async fn a_peer_shows_rates_and_health(lab: &Lab, busy: &Sftp, handle: &str) {
+    let questions = async || lab.rest(3).unwrap().metric("flotilla_report_requests_total", "").await.unwrap();
+    let began = Instant::now();
+    assert_eq!(questions().await, 0.0, "nobody has looked yet");
+    let is_shown = async || {
+        busy.raw.write(handle, 0, vec![1; 1000]).await?;
+        let report = get(lab, 3, "/cluster/activity").await["nodes"][1]["report"].take();
+        let transfer = get(lab, 3, "/connections").await[0]["active_transfers"][0].take();
+        let sizes = [&report["data_free_size"], &report["storages"][0]["total_size"]];
+        let others = [&transfer["rate"], &report["upload_rate"], &report["certificates"][0]["expires_at"]];
+        Ok(sizes.iter().chain(&others).all(|figure| figure.as_u64() > Some(0))
+            && report["download_rate"] == 0
+            && lab.cli(3, &["session", "list"]).await?.1.contains("/s)")
+            && lab.cli(3, &["cluster", "activity"]).await?.1.matches("/s").count() >= 6)
+    };
+    lab.until(SOON, "the figures of node 2", is_shown).await.unwrap();
+    futures::future::join_all((0..10).map(|_| get(lab, 3, "/cluster/activity"))).await;
+    let (asked, seconds) = (questions().await as u64, began.elapsed().as_secs() + 1);
+    assert!((3..=3 * seconds).contains(&asked), "{asked} questions to three nodes in {seconds} s");
 }
 
 /// Checks that node 3 still serves stale reads and the cluster status, but immediately refuses a consistent read. The
@@ -33,6 +60,14 @@ async fn tells_what_it_knows_and_refuses_the_rest_at_once(lab: &Lab) {
     let (ok, shown) = lab.cli(3, &["cluster", "status"]).await.unwrap();
     assert!(ok && shown.contains("may be old"), "{shown}");
     assert!(shown.contains("node 1 (node1) does not answer this node"), "who is recorded as alive: {shown}");
+    assert_eq!(shown.matches(" down ").count(), 2, "{shown}");
+    let nodes = said[2].1["nodes"].as_array().unwrap().iter().map(|node| json!([node["state"], node["answers"]]));
+    assert_eq!(Value::from_iter(nodes), json!([["down", false], ["down", false], ["alive", true]]));
+    let nodes = get(lab, 3, "/cluster/activity").await["nodes"].take();
+    assert!(
+        nodes[0]["report"].is_null() && nodes[2]["report"]["unready"].to_string().contains("no quorum?"),
+        "{nodes}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,6 +77,7 @@ async fn readyz_names_a_drain_a_lost_quorum_a_lost_lease_and_a_node_that_has_not
     lab.until_ready(SOON).await.unwrap();
     let busy = Sftp::login(lab.sftp_port(2), "ready").await.unwrap().expect("login");
     let handle = busy.create("/slow").await.unwrap();
+    a_peer_shows_rates_and_health(&lab, &busy, &handle).await;
     busy.raw.write(&handle, 0, vec![1; 1000]).await.unwrap();
     lab.signal(2, Signal::TERM).unwrap();
     says(&lab, 2, "draining").await;
@@ -51,6 +87,9 @@ async fn readyz_names_a_drain_a_lost_quorum_a_lost_lease_and_a_node_that_has_not
     lab.gone(2).await.unwrap();
     lab.restart(2).await.unwrap();
     lab.until_ready(SOON).await.unwrap();
+
+    let follows = async || Ok(lab.cli(3, &["cluster", "transfer", "1"]).await?.0);
+    lab.until(SOON, "node 3 is a follower", follows).await.unwrap();
 
     // The lease runs down while no quorum renews it, and is over.
     let held = Sftp::login(lab.sftp_port(3), "ready").await.unwrap().expect("login");

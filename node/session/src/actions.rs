@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_cluster::Cluster;
+use flotilla_cluster::report::HookFailure;
 use flotilla_model::{Epoch, FileEvent, NodeId};
 use parking_lot::Mutex;
 
@@ -62,6 +63,8 @@ pub struct Actions {
     pub(crate) sync: BTreeSet<String>,
     schedule: Mutex<Schedule>,
     is_stopping: AtomicBool,
+    /// The failure of the latest queued call, or `None` if it succeeded.
+    pub(crate) last_failure: Mutex<Option<HookFailure>>,
 }
 
 impl Actions {
@@ -73,6 +76,7 @@ impl Actions {
             sync,
             schedule: Mutex::new(Schedule::new(retry_time)),
             is_stopping: AtomicBool::new(false),
+            last_failure: Mutex::default(),
         })
     }
 

@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
+use flotilla_cluster::report::NodeReport;
 use flotilla_cluster::{ActiveTransfer, LastRequest, NodeCallbacks, ProbeAnswer, StateChange, StorageRequest};
 use flotilla_model::{NodeId, SessionId, State};
 
 use crate::ledger::Ledger;
 use crate::login_monitor::LoginMonitor;
+use crate::monitor::Monitor;
 use crate::registry::Registry;
 use crate::storages::Storages;
 
@@ -22,6 +24,7 @@ pub(crate) struct CoreCallbacks {
     pub registry: Arc<Registry>,
     pub ledger: Ledger,
     pub login_monitor: Arc<LoginMonitor>,
+    pub monitor: Arc<Monitor>,
     pub storages: Arc<Storages>,
 }
 
@@ -60,8 +63,12 @@ impl NodeCallbacks for CoreCallbacks {
         Some(self.login_monitor.answer(question))
     }
 
+    fn report(&self, asked_at: u64) -> Option<NodeReport> {
+        self.monitor.report(asked_at)
+    }
+
     fn transfers(&self) -> Vec<ActiveTransfer> {
-        self.registry.transfers()
+        self.registry.transfers().into_iter().map(|(_, transfer)| transfer).collect()
     }
 
     fn last_requests(&self) -> Vec<LastRequest> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use flotilla_auth::Cidr;
 use flotilla_cluster::login_monitor::{BanList, LoginQuery, LoginReport, MAX_ROWS, RefusedLogin};
+use flotilla_cluster::report::Refusals;
 use parking_lot::Mutex;
 
 pub use self::cause::{RefusalCause, RefusalReason};
@@ -83,6 +84,16 @@ impl LoginMonitor {
             "login refused"
         );
         self.refused.record(refused, visitor.is_user);
+    }
+
+    /// Returns the number of refusals since the node's start.
+    pub(crate) fn refusals(&self) -> Refusals {
+        *self.refused.count.lock()
+    }
+
+    /// Returns the refusals of existing users that last occurred at or after `since`, in Unix milliseconds.
+    pub(crate) fn refused_users(&self, since: u64) -> Vec<RefusedLogin> {
+        self.refused.of_users(since)
     }
 
     pub(crate) fn answer(&self, question: LoginQuery) -> LoginReport {

@@ -80,8 +80,8 @@ impl Registry {
         self.tables.lock().by_id.values().cloned().collect()
     }
 
-    /// Returns the active transfers of all sessions.
-    pub fn transfers(&self) -> Vec<ActiveTransfer> {
+    /// Returns the active transfers of all sessions, each with its handle's number.
+    pub fn transfers(&self) -> Vec<(u64, ActiveTransfer)> {
         self.all().iter().flat_map(|entry| entry.lifecycle.transfers()).take(MAX_TRANSFERS).collect()
     }
 

@@ -18,6 +18,7 @@ use crate::captures::Captures;
 use crate::journal::Journal;
 use crate::ledger::{Ledger, LedgerConfig};
 use crate::login_monitor::LoginMonitor;
+use crate::monitor::Monitor;
 use crate::open_inodes::OpenInodes;
 use crate::refusals::RefusalPacer;
 use crate::storages::Storages;
@@ -112,4 +113,5 @@ pub(crate) struct Services {
     pub open_inodes: OpenInodes,
     pub captures: Captures,
     pub login_monitor: Arc<LoginMonitor>,
+    pub monitor: Arc<Monitor>,
 }

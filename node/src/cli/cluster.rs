@@ -1,5 +1,7 @@
 //! The `flotilla cluster` commands, which show and change the cluster's membership, and `flotilla ping`.
 
+mod activity;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -20,6 +22,12 @@ pub enum ClusterCommand {
         /// Refreshes every second, until Ctrl-C.
         #[arg(long)]
         watch: bool,
+    },
+    /// Shows each node's rates, free space and reasons for not being ready. Works without a quorum.
+    Activity {
+        /// Shows the cluster's traffic over this time instead.
+        #[arg(long, value_parser = ["15m", "1h", "24h"])]
+        traffic: Option<String>,
     },
     /// Creates a single-use join token for a new node. The token pins the cluster's CA.
     Token {
@@ -78,6 +86,7 @@ pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format
     match command {
         ClusterCommand::Status { watch: false } => status(client).await,
         ClusterCommand::Status { watch: true } => watch(client, format).await,
+        ClusterCommand::Activity { traffic } => activity::show(client, traffic).await,
         ClusterCommand::Token { life } => token(client, life).await,
         ClusterCommand::RestoreMarker { storage, force } => {
             client.cluster().restore_marker(v1::RestoreMarkerRequest { storage: storage.clone(), force }).await?;
@@ -183,7 +192,8 @@ async fn drain(client: &Client, node: u64, within: Option<u64>) -> Result<Output
             match client.cluster().get_status(v1::GetStatusRequest {}).await {
                 Ok(status) => {
                     last = None;
-                    if status.into_inner().nodes.iter().all(|row| row.id != node || row.state != "alive") {
+                    let has_ended = |row: &v1::NodeStatus| row.state != "alive" && !row.presumed_down;
+                    if status.into_inner().nodes.iter().all(|row| row.id != node || has_ended(row)) {
                         return;
                     }
                 }
@@ -287,6 +297,8 @@ fn node(node: &v1::NodeStatus) -> Value {
         "name": node.name,
         "role": node.role,
         "state": node.state,
+        "answers": node.answers,
+        "presumed_down": node.presumed_down,
         "address": node.address,
         "applied_index": node.applied_index,
         "admin_address": node.admin_address,

@@ -94,15 +94,16 @@ fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
     })
 }
 
-fn transfer_json(v1::ActiveTransfer { operation, path, size, started_at }: &v1::ActiveTransfer) -> Value {
-    json!({"operation": operation, "path": path, "size": size, "started_at": started_at})
+fn transfer_json(v1::ActiveTransfer { operation, path, size, started_at, rate }: &v1::ActiveTransfer) -> Value {
+    json!({"operation": operation, "path": path, "size": size, "started_at": started_at, "rate": rate})
 }
 
 /// Summarizes a session's transfers for one table cell.
 fn summary(activity: Option<&v1::SessionActivity>) -> String {
     let Some(activity) = activity else { return "unknown".to_owned() };
     let Some((first, others)) = activity.transfers.split_first() else { return String::new() };
-    let text = format!("{} {} ({})", first.operation, first.path, size::display(first.size));
+    let rate = first.rate.map(|rate| format!(", {}/s", size::display(rate))).unwrap_or_default();
+    let text = format!("{} {} ({}{rate})", first.operation, first.path, size::display(first.size));
     if others.is_empty() { text } else { format!("{text} and {} more", others.len()) }
 }
 
@@ -112,11 +113,16 @@ mod tests {
 
     #[test]
     fn the_table_names_the_first_transfer_and_counts_the_others() {
-        let upload =
-            v1::ActiveTransfer { operation: "upload".into(), path: "/a".into(), size: 10 << 20, started_at: 7 };
+        let upload = v1::ActiveTransfer {
+            operation: "upload".into(),
+            path: "/a".into(),
+            size: 10 << 20,
+            started_at: 7,
+            rate: Some(2 << 20),
+        };
         let of =
             |count| summary(Some(&v1::SessionActivity { transfers: vec![upload.clone(); count], last_request_at: 0 }));
-        assert_eq!([0, 1, 3].map(of), ["", "upload /a (10 MiB)", "upload /a (10 MiB) and 2 more"]);
+        assert_eq!([0, 1, 3].map(of), ["", "upload /a (10 MiB, 2 MiB/s)", "upload /a (10 MiB, 2 MiB/s) and 2 more"]);
         assert_eq!(summary(None), "unknown");
     }
 }

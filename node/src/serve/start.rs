@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::Result;
 use flotilla_api::{ApiServer, Service, Tls};
@@ -40,10 +41,11 @@ impl RunningNode {
         crate::descriptors::raise(config.sftp.max_connections as u64);
         let (services, raft) = NodeServices::start(config).await?;
         let NodeServices { identity, keyring, handle, cluster, vault, readiness, .. } = &services;
-        gauges::start(config, Arc::clone(cluster), Arc::clone(readiness));
+        let polled = gauges::start(config, Arc::clone(cluster), Arc::clone(readiness));
         let status_updates = tokio::spawn(notify::report_readiness(Arc::clone(readiness)));
 
         let (tls, stop_api) = (admin_tls::start(config)?, CancellationToken::new());
+        crate::health::publish(config, readiness, polled, tls.clone());
         let api = tokio::spawn(api_server(config, &services, metrics, tls.clone()).await?.run(stop_api.clone()));
         let mut front_ends = FrontEnds::default();
         watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
@@ -91,16 +93,21 @@ async fn api_server(
     let service = Service::new(Arc::clone(&services.cluster), storages?)
         .with_vault(Arc::clone(&services.vault) as _)
         .with_filesystems(Arc::clone(&services.user_stores) as _)
+        .with_core(Arc::clone(&services.core))
         .with_archive(Arc::clone(&services.archive))
         .with_min_password_length(config.admin.min_password_length);
     services.core.login_monitor().add_ban_list(service.ban_list());
+    let service = Arc::new(service);
+    let console = flotilla_console::Config { login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600) };
     let listen = flotilla_api::Config {
         listen: config.admin.listen,
         tls,
         health: config.health.listen,
         local: Some(config.node.data.join(LOCAL_SOCKET)),
+        console: config.admin.console.then(|| flotilla_console::routes(Arc::clone(&service), console)),
+        proxies: config.admin.proxies()?,
     };
-    Ok(ApiServer::bind(listen, Arc::new(service), Arc::clone(&services.readiness) as _, metrics).await?)
+    Ok(ApiServer::bind(listen, service, Arc::clone(&services.readiness) as _, metrics).await?)
 }
 
 /// Starts the built-in SSH server. If `[subsystem]` is configured, also listens on the Unix socket for SFTP sessions

@@ -8,7 +8,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 /// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
 /// their first increment.
-const INITIAL_COUNTERS: [&str; 16] = [
+const INITIAL_COUNTERS: [&str; 17] = [
     "flotilla_action_retries_total",
     "flotilla_history_damaged_total",
     "flotilla_panics_total",
@@ -18,6 +18,7 @@ const INITIAL_COUNTERS: [&str; 16] = [
     "flotilla_raft_read_rounds_total",
     "flotilla_raft_leases_lost_total",
     "flotilla_raft_log_moves_total",
+    "flotilla_report_requests_total",
     "flotilla_ssh_closed_before_login_total",
     "flotilla_ssh_accept_errors_total",
     "flotilla_ssh_sources_penalised_total",

@@ -736,6 +736,12 @@ pub struct CreateUserRequest {
     /// A UUIDv7. If it is empty, the node generates one.
     #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
+    /// "full", "drop-box" or "pick-up". It adds its entries to the user's permissions, and implies make_folders.
+    #[prost(string, tag = "4")]
+    pub preset: ::prost::alloc::string::String,
+    /// Makes the home and the folders that the permissions name.
+    #[prost(bool, tag = "5")]
+    pub make_folders: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UserChange {
@@ -743,6 +749,9 @@ pub struct UserChange {
     pub user: ::core::option::Option<User>,
     #[prost(message, optional, tag = "2")]
     pub result: ::core::option::Option<ChangeResult>,
+    /// Whether all folders exist, if CreateUser was asked to make them. If it is false, a warning in result says why.
+    #[prost(bool, optional, tag = "3")]
+    pub folders_made: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetUserRequest {
@@ -779,6 +788,84 @@ pub struct ListUsersResponse {
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindUsersRequest {
+    /// A filter line, such as `acme role:partners quota>90 expires<14d login>90d disabled`.
+    #[prost(string, tag = "1")]
+    pub filter: ::prost::alloc::string::String,
+    /// "name", "quota", "expires" or "login", with a leading "-" for descending order. By default, names that begin with
+    /// the filter's first word precede the other names.
+    #[prost(string, tag = "2")]
+    pub sort: ::prost::alloc::string::String,
+    /// At most 1000. The default is 100.
+    #[prost(uint32, tag = "3")]
+    pub page_size: u32,
+    /// The next_page_token of the previous page of the same search.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
+    #[prost(enumeration = "Consistency", tag = "5")]
+    pub consistency: i32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FindUsersResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub users: ::prost::alloc::vec::Vec<FoundUser>,
+    /// The token that continues the search. It is empty only at the end.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+    /// The number of users that the caller may see.
+    #[prost(uint64, tag = "4")]
+    pub total: u64,
+    /// The number of matches on all pages, if it is known.
+    #[prost(uint64, optional, tag = "5")]
+    pub matched: ::core::option::Option<u64>,
+    /// The number of users that were searched so far.
+    #[prost(uint64, tag = "6")]
+    pub searched: u64,
+    /// Whether the time ran out before the page was full. More matches may follow, even if the page is empty.
+    #[prost(bool, tag = "7")]
+    pub incomplete: bool,
+}
+/// A user with the values that a search derives.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FoundUser {
+    #[prost(message, optional, tag = "1")]
+    pub user: ::core::option::Option<User>,
+    /// "enabled", "disabled", "expired" or "moving".
+    #[prost(string, tag = "2")]
+    pub state: ::prost::alloc::string::String,
+    /// The share of the fuller limit that is stored or granted for uploads. It is absent without a quota.
+    #[prost(double, optional, tag = "3")]
+    pub quota_percent: ::core::option::Option<f64>,
+    /// Whether the home has been counted. If not, it may be fuller.
+    #[prost(bool, tag = "4")]
+    pub quota_counted: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetWatchlistRequest {
+    #[prost(enumeration = "Consistency", tag = "1")]
+    pub consistency: i32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetWatchlistResponse {
+    /// The time of the count, in milliseconds since 1970-01-01 UTC. It is at most a minute old.
+    #[prost(uint64, tag = "1")]
+    pub counted_at: u64,
+    /// The number of users over 90 % of a quota, and the fullest 100 of them.
+    #[prost(uint64, tag = "2")]
+    pub near_quota_count: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub near_quota: ::prost::alloc::vec::Vec<FoundUser>,
+    /// The number of users who expire within 14 days, and the first 100 of them.
+    #[prost(uint64, tag = "4")]
+    pub near_expiry_count: u64,
+    #[prost(message, repeated, tag = "5")]
+    pub near_expiry: ::prost::alloc::vec::Vec<FoundUser>,
+    #[prost(uint64, tag = "6")]
+    pub log_index: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateUserRequest {
     /// Names the user by username and carries the new values.
@@ -808,6 +895,68 @@ pub struct DeleteUserRequest {
 pub struct DeleteUserResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MakeFoldersRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MakeFoldersResponse {
+    /// The folders that were missing, as the user sees them.
+    #[prost(string, repeated, tag = "1")]
+    pub made: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdatePreview {
+    #[prost(uint64, tag = "1")]
+    pub open_sessions: u64,
+    /// The number of open sessions that would end.
+    #[prost(uint64, tag = "2")]
+    pub ending_sessions: u64,
+    /// The first 500 sessions that would end.
+    #[prost(string, repeated, tag = "3")]
+    pub session_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "4")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckAccessRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The client's IP address. It is required if the user has address rules.
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// "password" or "publickey". By default either will do.
+    #[prost(string, tag = "3")]
+    pub method: ::prost::alloc::string::String,
+    /// A permission for one operation, such as "upload" or "delete_files". The default is "list" if a folder is given.
+    #[prost(string, tag = "4")]
+    pub permission: ::prost::alloc::string::String,
+    /// The folder as the user sees it. The default is "/". Without folder and permission, only the login is checked.
+    #[prost(string, tag = "5")]
+    pub folder: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckAccessResponse {
+    /// Whether every finding allows it.
+    #[prost(bool, tag = "1")]
+    pub allowed: bool,
+    #[prost(message, repeated, tag = "2")]
+    pub findings: ::prost::alloc::vec::Vec<AccessFinding>,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccessFinding {
+    /// "login", "credential", "session", "storage" or "permission".
+    #[prost(string, tag = "1")]
+    pub check: ::prost::alloc::string::String,
+    #[prost(bool, tag = "2")]
+    pub allowed: bool,
+    /// The rule that decides, in words.
+    #[prost(string, tag = "3")]
+    pub rule: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1033,6 +1182,56 @@ pub mod users_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Users", "ListUsers"));
             self.inner.unary(req, path, codec).await
         }
+        /// Filters and sorts users. Permission view_users.
+        pub async fn find_users(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindUsersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindUsersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/FindUsers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "FindUsers"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the users who are near their quota or their expiry. Permission view_users.
+        pub async fn get_watchlist(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetWatchlistRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetWatchlistResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/GetWatchlist",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "GetWatchlist"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Changes the fields named in the mask. They are merged into the current record atomically. Permission edit_users.
         pub async fn update_user(
             &mut self,
@@ -1080,6 +1279,78 @@ pub mod users_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Users", "DeleteUser"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes the home and the missing folders that the permissions name. It can be repeated. Permission edit_users.
+        pub async fn make_folders(
+            &mut self,
+            request: impl tonic::IntoRequest<super::MakeFoldersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MakeFoldersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/MakeFolders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "MakeFolders"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Returns the sessions that UpdateUser would end, or its refusal. It changes nothing. Permission edit_users.
+        pub async fn preview_update(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/PreviewUpdate",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "PreviewUpdate"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks whether a user may log in and do something in a folder, and names the rules. Permission view_users.
+        pub async fn check_access(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckAccessRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckAccessResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/CheckAccess",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "CheckAccess"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1113,6 +1384,22 @@ pub mod users_server {
             tonic::Response<super::ListUsersResponse>,
             tonic::Status,
         >;
+        /// Filters and sorts users. Permission view_users.
+        async fn find_users(
+            &self,
+            request: tonic::Request<super::FindUsersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindUsersResponse>,
+            tonic::Status,
+        >;
+        /// Lists the users who are near their quota or their expiry. Permission view_users.
+        async fn get_watchlist(
+            &self,
+            request: tonic::Request<super::GetWatchlistRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetWatchlistResponse>,
+            tonic::Status,
+        >;
         /// Changes the fields named in the mask. They are merged into the current record atomically. Permission edit_users.
         async fn update_user(
             &self,
@@ -1124,6 +1411,27 @@ pub mod users_server {
             request: tonic::Request<super::DeleteUserRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteUserResponse>,
+            tonic::Status,
+        >;
+        /// Makes the home and the missing folders that the permissions name. It can be repeated. Permission edit_users.
+        async fn make_folders(
+            &self,
+            request: tonic::Request<super::MakeFoldersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MakeFoldersResponse>,
+            tonic::Status,
+        >;
+        /// Returns the sessions that UpdateUser would end, or its refusal. It changes nothing. Permission edit_users.
+        async fn preview_update(
+            &self,
+            request: tonic::Request<super::UpdateUserRequest>,
+        ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status>;
+        /// Checks whether a user may log in and do something in a folder, and names the rules. Permission view_users.
+        async fn check_access(
+            &self,
+            request: tonic::Request<super::CheckAccessRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckAccessResponse>,
             tonic::Status,
         >;
     }
@@ -1332,6 +1640,94 @@ pub mod users_server {
                     };
                     Box::pin(fut)
                 }
+                "/flotilla.admin.v1.Users/FindUsers" => {
+                    #[allow(non_camel_case_types)]
+                    struct FindUsersSvc<T: Users>(pub Arc<T>);
+                    impl<T: Users> tonic::server::UnaryService<super::FindUsersRequest>
+                    for FindUsersSvc<T> {
+                        type Response = super::FindUsersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FindUsersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::find_users(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FindUsersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Users/GetWatchlist" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetWatchlistSvc<T: Users>(pub Arc<T>);
+                    impl<
+                        T: Users,
+                    > tonic::server::UnaryService<super::GetWatchlistRequest>
+                    for GetWatchlistSvc<T> {
+                        type Response = super::GetWatchlistResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetWatchlistRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::get_watchlist(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetWatchlistSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/flotilla.admin.v1.Users/UpdateUser" => {
                     #[allow(non_camel_case_types)]
                     struct UpdateUserSvc<T: Users>(pub Arc<T>);
@@ -1403,6 +1799,135 @@ pub mod users_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Users/MakeFolders" => {
+                    #[allow(non_camel_case_types)]
+                    struct MakeFoldersSvc<T: Users>(pub Arc<T>);
+                    impl<T: Users> tonic::server::UnaryService<super::MakeFoldersRequest>
+                    for MakeFoldersSvc<T> {
+                        type Response = super::MakeFoldersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::MakeFoldersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::make_folders(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MakeFoldersSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Users/PreviewUpdate" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewUpdateSvc<T: Users>(pub Arc<T>);
+                    impl<T: Users> tonic::server::UnaryService<super::UpdateUserRequest>
+                    for PreviewUpdateSvc<T> {
+                        type Response = super::UpdatePreview;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::UpdateUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::preview_update(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewUpdateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Users/CheckAccess" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckAccessSvc<T: Users>(pub Arc<T>);
+                    impl<T: Users> tonic::server::UnaryService<super::CheckAccessRequest>
+                    for CheckAccessSvc<T> {
+                        type Response = super::CheckAccessResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckAccessRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::check_access(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckAccessSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -2702,6 +3227,114 @@ pub struct NodeStatus {
     pub sftp_address: ::prost::alloc::string::String,
     #[prost(string, tag = "9")]
     pub version: ::prost::alloc::string::String,
+    /// Whether the node answers the responding node. Not set by older versions.
+    #[prost(bool, optional, tag = "10")]
+    pub answers: ::core::option::Option<bool>,
+    /// Whether the node is "down" only because it does not answer while there is no quorum. It may still serve beyond a
+    /// network partition.
+    #[prost(bool, tag = "11")]
+    pub presumed_down: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetActivityRequest {
+    /// Adds the traffic of the last 15m, 1h or 24h, if not empty.
+    #[prost(string, tag = "1")]
+    pub traffic: ::prost::alloc::string::String,
+}
+/// What the nodes report. Sizes are in bytes, rates in bytes per second, and times in milliseconds since 1970-01-01 UTC.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ClusterActivity {
+    #[prost(message, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<NodeActivity>,
+    /// Up to 90 intervals, oldest first. Empty for an admin with a role.
+    #[prost(message, repeated, tag = "2")]
+    pub traffic: ::prost::alloc::vec::Vec<TrafficPoint>,
+}
+/// A node's figures. For an admin with a role, sessions and rates cover only that role's users.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeActivity {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Whether the node answers the responding node.
+    #[prost(bool, tag = "3")]
+    pub answers: bool,
+    #[prost(uint64, tag = "4")]
+    pub sessions: u64,
+    /// Not set if the node is silent or runs an older version.
+    #[prost(message, optional, tag = "5")]
+    pub report: ::core::option::Option<NodeReport>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeReport {
+    /// The reasons that /readyz gives. Empty on a ready node.
+    #[prost(string, repeated, tag = "1")]
+    pub unready: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub draining: bool,
+    #[prost(uint64, tag = "3")]
+    pub applied_index: u64,
+    #[prost(uint64, tag = "4")]
+    pub upload_rate: u64,
+    #[prost(uint64, tag = "5")]
+    pub download_rate: u64,
+    #[prost(uint64, optional, tag = "6")]
+    pub data_free_size: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "7")]
+    pub data_total_size: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "8")]
+    pub storages: ::prost::alloc::vec::Vec<NodeStorage>,
+    #[prost(message, repeated, tag = "9")]
+    pub certificates: ::prost::alloc::vec::Vec<NodeCertificate>,
+    /// The error of the latest queued hook call. Empty if it succeeded, or if the caller may not list actions.
+    #[prost(string, tag = "10")]
+    pub hook_error: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "11")]
+    pub hook_failed_at: u64,
+}
+/// A configured storage, as one node finds it. Only a usable folder has sizes.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeStorage {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// folder, s3, swift or tahoe.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub encrypted: bool,
+    /// Why the node cannot use the storage. Empty if it can.
+    #[prost(string, tag = "4")]
+    pub problem: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "5")]
+    pub free_size: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "6")]
+    pub total_size: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeCertificate {
+    /// peer or admin.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub expires_at: u64,
+}
+/// The sum of the nodes' traffic in one interval.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrafficPoint {
+    #[prost(uint64, tag = "1")]
+    pub ended_at: u64,
+    #[prost(uint64, tag = "2")]
+    pub upload_rate: u64,
+    #[prost(uint64, tag = "3")]
+    pub download_rate: u64,
+    #[prost(uint64, tag = "4")]
+    pub sessions: u64,
+    #[prost(uint64, tag = "5")]
+    pub refused_logins: u64,
+    /// Whether a node is missing from the sum, because it does not report or has started since.
+    #[prost(bool, tag = "6")]
+    pub partial: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WatchNodeRequest {
@@ -2863,6 +3496,31 @@ pub mod cluster_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Cluster", "GetStatus"));
             self.inner.unary(req, path, codec).await
         }
+        /// Returns the nodes' health, rates and past traffic, even without a quorum. Permission view_status.
+        pub async fn get_activity(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetActivityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ClusterActivity>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Cluster/GetActivity",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Cluster", "GetActivity"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Streams the progress of a node that joins or leaves, as the responding node sees it. Sends the current progress and
         /// then each change, until the goal is reached. Permission view_status.
         pub async fn watch_node(
@@ -2956,6 +3614,11 @@ pub mod cluster_server {
             &self,
             request: tonic::Request<super::GetStatusRequest>,
         ) -> std::result::Result<tonic::Response<super::ClusterStatus>, tonic::Status>;
+        /// Returns the nodes' health, rates and past traffic, even without a quorum. Permission view_status.
+        async fn get_activity(
+            &self,
+            request: tonic::Request<super::GetActivityRequest>,
+        ) -> std::result::Result<tonic::Response<super::ClusterActivity>, tonic::Status>;
         /// Server streaming response type for the WatchNode method.
         type WatchNodeStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Progress, tonic::Status>,
@@ -3086,6 +3749,51 @@ pub mod cluster_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetStatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Cluster/GetActivity" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetActivitySvc<T: Cluster>(pub Arc<T>);
+                    impl<
+                        T: Cluster,
+                    > tonic::server::UnaryService<super::GetActivityRequest>
+                    for GetActivitySvc<T> {
+                        type Response = super::ClusterActivity;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetActivityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Cluster>::get_activity(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetActivitySvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3512,6 +4220,8 @@ pub struct ListEventsRequest {
     pub allow_missing: bool,
     #[prost(bool, tag = "10")]
     pub with_proof: bool,
+    #[prost(enumeration = "Consistency", tag = "11")]
+    pub consistency: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListEventsResponse {
@@ -3561,6 +4271,8 @@ pub struct GetFileLifeRequest {
     /// Selects the last file at the path before this time. 0 means now.
     #[prost(uint64, tag = "3")]
     pub until_time: u64,
+    #[prost(enumeration = "Consistency", tag = "4")]
+    pub consistency: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetFileLifeResponse {
@@ -3582,6 +4294,8 @@ pub struct ListTotalsRequest {
     pub from_time: u64,
     #[prost(uint64, tag = "3")]
     pub until_time: u64,
+    #[prost(enumeration = "Consistency", tag = "4")]
+    pub consistency: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTotalsResponse {
@@ -3620,6 +4334,8 @@ pub struct GetPastUserRequest {
     /// Milliseconds since 1970. Changes from this time on are left out.
     #[prost(uint64, tag = "2")]
     pub time: u64,
+    #[prost(enumeration = "Consistency", tag = "3")]
+    pub consistency: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetPastUserResponse {
@@ -6981,6 +7697,8 @@ pub struct ListRefusedLoginsRequest {
     /// At most 1000. The default is 100.
     #[prost(uint32, tag = "4")]
     pub page_size: u32,
+    #[prost(enumeration = "Consistency", tag = "5")]
+    pub consistency: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListRefusedLoginsResponse {
@@ -7011,7 +7729,10 @@ pub struct HeldAddress {
     pub reason: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListHeldAddressesRequest {}
+pub struct ListHeldAddressesRequest {
+    #[prost(enumeration = "Consistency", tag = "1")]
+    pub consistency: i32,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHeldAddressesResponse {
     #[prost(message, repeated, tag = "1")]
@@ -10596,6 +11317,9 @@ pub struct ActiveTransfer {
     /// Milliseconds since 1970-01-01 UTC.
     #[prost(uint64, tag = "4")]
     pub started_at: u64,
+    /// Bytes per second over the last few seconds. Not set if unknown, as in the first second.
+    #[prost(uint64, optional, tag = "5")]
+    pub rate: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListSessionsRequest {
@@ -11208,6 +11932,21 @@ pub struct LogoutResponse {
     pub result: ::core::option::Option<ChangeResult>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangePasswordRequest {
+    #[prost(string, tag = "1")]
+    pub current_password: ::prost::alloc::string::String,
+    /// The password itself. It is never read as a hash.
+    #[prost(string, tag = "2")]
+    pub new_password: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangePasswordResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ApiKey {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -11311,7 +12050,8 @@ pub mod tokens_client {
     )]
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// All calls except Login and Logout require the permission "\*", because a new token can have any permission.
+    /// All calls except Login, Logout and ChangePassword require the permission "\*", because a new token can have any
+    /// permission.
     #[derive(Debug, Clone)]
     pub struct TokensClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -11435,6 +12175,32 @@ pub mod tokens_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("flotilla.admin.v1.Tokens", "Logout"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Changes the calling admin's password, and revokes all login tokens of that admin. A wrong current password counts
+        /// as a failed login.
+        pub async fn change_password(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangePasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangePasswordResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Tokens/ChangePassword",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Tokens", "ChangePassword"));
             self.inner.unary(req, path, codec).await
         }
         /// Registers a token. The caller generates it (at least 128 random bits) and sends its SHA-256, so no response holds a
@@ -11654,6 +12420,15 @@ pub mod tokens_server {
             &self,
             request: tonic::Request<super::LogoutRequest>,
         ) -> std::result::Result<tonic::Response<super::LogoutResponse>, tonic::Status>;
+        /// Changes the calling admin's password, and revokes all login tokens of that admin. A wrong current password counts
+        /// as a failed login.
+        async fn change_password(
+            &self,
+            request: tonic::Request<super::ChangePasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangePasswordResponse>,
+            tonic::Status,
+        >;
         /// Registers a token. The caller generates it (at least 128 random bits) and sends its SHA-256, so no response holds a
         /// secret.
         async fn create_token(
@@ -11710,7 +12485,8 @@ pub mod tokens_server {
             tonic::Status,
         >;
     }
-    /// All calls except Login and Logout require the permission "\*", because a new token can have any permission.
+    /// All calls except Login, Logout and ChangePassword require the permission "\*", because a new token can have any
+    /// permission.
     #[derive(Debug)]
     pub struct TokensServer<T> {
         inner: Arc<T>,
@@ -11858,6 +12634,51 @@ pub mod tokens_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LogoutSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Tokens/ChangePassword" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangePasswordSvc<T: Tokens>(pub Arc<T>);
+                    impl<
+                        T: Tokens,
+                    > tonic::server::UnaryService<super::ChangePasswordRequest>
+                    for ChangePasswordSvc<T> {
+                        type Response = super::ChangePasswordResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangePasswordRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tokens>::change_password(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangePasswordSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8,6 +8,7 @@ pub mod clock;
 pub mod lease;
 pub mod local;
 pub mod login_monitor;
+pub mod report;
 mod retry;
 pub mod voters;
 
@@ -156,6 +157,12 @@ pub trait NodeCallbacks: Send + Sync + 'static {
     /// Takes at most 2.5 s.
     async fn probe(&self, sessions: Vec<SessionId>) -> Vec<ProbeAnswer>;
 
+    /// Returns this node's report, or `None` while it starts. `asked_at` is the asker's time in Unix milliseconds. The
+    /// report's intervals are aligned to it, so that the reports of nodes with different clocks can be summed.
+    fn report(&self, _asked_at: u64) -> Option<report::NodeReport> {
+        None
+    }
+
     /// Returns this node's active transfers, at most [`MAX_TRANSFERS`].
     fn transfers(&self) -> Vec<ActiveTransfer> {
         Vec::new()
@@ -256,6 +263,17 @@ pub trait Cluster: Send + Sync + 'static {
     /// Calls [`EventArchive::answer`] on any node. Returns `None` if the node times out, is unreachable or runs an older
     /// version.
     async fn ask_archive(&self, _node: NodeId, _request: Vec<u8>, _deadline: std::time::Duration) -> Option<Vec<u8>> {
+        None
+    }
+
+    /// Calls [`NodeCallbacks::report`] on any node. Returns `None` if the node times out, is unreachable or runs an
+    /// older version.
+    async fn report(
+        &self,
+        _node: NodeId,
+        _asked_at: u64,
+        _deadline: std::time::Duration,
+    ) -> Option<report::NodeReport> {
         None
     }
 

@@ -10,6 +10,7 @@ use flotilla_model::*;
 use tokio::sync::watch;
 
 use crate::login_monitor::{LoginQuery, LoginReport};
+use crate::report::NodeReport;
 use crate::{
     ActiveTransfer, Clock, Cluster, EventArchive, LastRequest, Lease, NodeCallbacks, ProbeAnswer, StateChange, Status,
     SubmitError, SubmitOutcome, SystemClock, Unavailable,
@@ -197,6 +198,10 @@ impl Cluster for LocalCluster {
     async fn query_logins(&self, node: NodeId, question: LoginQuery, _deadline: Duration) -> Option<LoginReport> {
         self.callbacks.get().filter(|_| node == self.node())?.query_logins(question)
     }
+    async fn report(&self, node: NodeId, asked_at: u64, _deadline: Duration) -> Option<NodeReport> {
+        self.callbacks.get().filter(|_| node == self.node())?.report(asked_at)
+    }
+
     async fn transfers(&self, node: NodeId, _deadline: Duration) -> Option<Vec<ActiveTransfer>> {
         self.callbacks.get().filter(|_| node == self.node()).map(|agent| agent.transfers())
     }

@@ -1,6 +1,7 @@
 //! The messages that nodes exchange, apart from openraft's own messages and forwarded commands.
 
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
+use flotilla_cluster::report::NodeReport;
 use flotilla_cluster::{ActiveTransfer, LastRequest, StorageRequest};
 use flotilla_model::{LogIndex, NodeId, SessionId};
 use serde::{Deserialize, Serialize};
@@ -52,6 +53,10 @@ pub enum ManageRequest {
     Door(LoginQuery),
     Storages(StorageRequest),
     Archive(Vec<u8>),
+    /// Asks for the node's health, rates and past traffic.
+    Report {
+        asked_at: u64,
+    },
 }
 
 /// The response to a [`ManageRequest`] request.
@@ -68,6 +73,7 @@ pub enum ManageResponse {
     Door(LoginReport),
     Storages(Vec<String>),
     Archive(Vec<u8>),
+    Report(Option<Box<NodeReport>>),
 }
 
 /// The gRPC metadata key for the [`StoreStart`] in an append response. The value identifies the responding process.

@@ -59,7 +59,7 @@ with urllib.request.urlopen(BASE + "/openapi.json", timeout=30) as answer:
     assert json.load(answer) == DOCUMENT, "the node serves what the program prints"
 seen.add(("get", "/openapi.json"))
 
-for path in ["/version", "/status", "/cluster", "/events", "/dumpdata?output-data=1"]:
+for path in ["/version", "/status", "/cluster", "/cluster/activity?traffic=15m", "/events", "/dumpdata?output-data=1"]:
     expect(200, "GET", path)
 kinds = {
     "folders": ("name", {"name": "one"}),
@@ -78,6 +78,8 @@ for kind, (key, body) in kinds.items():
     expect(200, "PUT", one, template, body=read)
     expect(412, "PUT", one, template, body=read, headers={"If-Match": '"1"'})
     expect(404, "GET", f"/{kind}/nobody", template)
+assert expect(200, "GET", "/search/users?filter=one*&sort=-quota")["users"][0]["state"] == "enabled"
+expect(200, "GET", "/watchlist")
 assert len(expect(200, "GET", "/connections")) == 1
 expect(202, "POST", "/quotas/users/one/scan", "/quotas/users/{username}/scan")
 expect(200, "GET", "/quotas/users/scans")
@@ -103,6 +105,9 @@ read = expect(200, "GET", f"/apikeys/{key}", "/apikeys/{id}")
 expect(200, "PUT", f"/apikeys/{key}", "/apikeys/{id}", body=read)
 expect(200, "DELETE", f"/apikeys/{key}", "/apikeys/{id}")
 expect(200, "GET", "/quotas/users/one/usage", "/quotas/users/{username}/usage")
+expect(200, "POST", "/users/one/folders", "/users/{username}/folders")
+expect(200, "POST", "/users/one/preview", "/users/{username}/preview", body=kinds["users"][1])
+expect(200, "GET", "/users/one/access?permission=upload", "/users/{username}/access")
 expect(200, "DELETE", "/users/one/password", "/users/{username}/password")
 expect(201, "POST", "/tokens", body={"name": "reports", "permissions": ["view_users"]})
 expect(200, "GET", "/tokens")
@@ -126,6 +131,10 @@ backup = urllib.request.Request(BASE + "/backup", headers={"Authorization": "Bea
 with urllib.request.urlopen(backup, timeout=30) as answer:
     Path(FILE).with_name("rest.backup").write_bytes(answer.read())
 seen.add(("get", "/backup"))
+backup.data = b'{"key": "%s"}' % (b"07" * 32)
+with urllib.request.urlopen(backup, timeout=30) as sealed:
+    assert b'"salt":"' in sealed.read()
+seen.add(("post", "/backup"))
 export = urllib.request.Request(BASE + "/events/export", headers=backup.headers)
 with urllib.request.urlopen(export, timeout=30) as answer:
     assert [json.loads(line) for line in answer][-1]["kind"] == "export_end"
@@ -140,6 +149,9 @@ basic = __import__("base64").b64encode(b"one:correct horse").decode()
 token = expect(200, "GET", "/token", headers={"Authorization": f"Basic {basic}"})["access_token"]
 expect(200, "GET", "/logout", headers={"Authorization": f"Bearer {token}"})
 expect(401, "GET", "/users", headers={"Authorization": f"Bearer {token}"})
+token = expect(200, "GET", "/token", headers={"Authorization": f"Basic {basic}"})["access_token"]
+passwords = {"current_password": "correct horse", "new_password": "battery staple"}
+expect(200, "PUT", "/admin/changepwd", body=passwords, headers={"Authorization": f"Bearer {token}"})
 # A client that guesses passwords is banned until an admin lifts the ban.
 guess = {"Authorization": "Basic " + __import__("base64").b64encode(b"one:guess").decode()}
 assert 429 in [ask("GET", "/token", headers=guess)[0] for _ in range(20)], "nobody is held off"

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use flotilla_cluster::Cluster;
+use flotilla_cluster::report::HookFailure;
+use flotilla_cluster::{Clock, Cluster, SystemClock};
 use flotilla_model::PendingAction;
 use flotilla_model::command::{FilesCommand, MAX_BATCH};
 use flotilla_model::level::FULL_HISTORY;
@@ -18,6 +19,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 const PAUSE_PER_ACTION: Duration = Duration::from_micros(20);
 /// The most time between two looks.
 const TICK: Duration = Duration::from_millis(500);
+/// The length to which a hook's error is cut for the node's report.
+const MAX_ERROR_CHARS: usize = 1_000;
 
 impl Actions {
     pub(super) async fn run_calls(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
@@ -69,6 +72,10 @@ impl Actions {
             }
         };
         let outcome = outcome.map_err(|error| error.to_string());
+        *self.last_failure.lock() = outcome.as_ref().err().map(|error| HookFailure {
+            at: SystemClock.wall().0,
+            error: error.chars().take(MAX_ERROR_CHARS).collect(),
+        });
         for numbers in settled.chunks(MAX_BATCH) {
             settle(&*cluster, numbers, &outcome).await;
         }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use flotilla_cluster::login_monitor::RefusedLogin;
+use flotilla_cluster::report::Refusals;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -19,6 +20,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 pub(super) struct RefusalHistory {
     users: Mutex<VecDeque<Row>>,
     unknown_users: Mutex<VecDeque<Row>>,
+    pub count: Mutex<Refusals>,
 }
 
 struct Row {
@@ -31,6 +33,7 @@ struct Row {
 impl RefusalHistory {
     /// Records a refusal. If a log line is due, returns the number of similar refusals since the last one.
     pub(super) fn record(&self, login: RefusedLogin, is_user: bool) -> Option<u64> {
+        self.increment(is_user);
         let rows = if is_user { &self.users } else { &self.unknown_users };
         let mut rows = rows.lock();
         let now = Instant::now();
@@ -50,6 +53,16 @@ impl RefusalHistory {
         rows.push_front(row);
         rows.truncate(MAX_ROWS);
         count
+    }
+
+    fn increment(&self, is_user: bool) {
+        let mut count = self.count.lock();
+        count.all += 1;
+        count.of_known_users += u64::from(is_user);
+    }
+
+    pub(super) fn of_users(&self, since: u64) -> Vec<RefusedLogin> {
+        self.users.lock().iter().map(|row| &row.login).filter(|login| login.at >= since).cloned().collect()
     }
 
     /// Returns all recorded login refusals, newest first.

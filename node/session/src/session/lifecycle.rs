@@ -31,7 +31,7 @@ impl Lifecycle {
     }
 
     /// Returns the session's active transfers. There are none before its start or after its end.
-    pub fn transfers(&self) -> Vec<ActiveTransfer> {
+    pub fn transfers(&self) -> Vec<(u64, ActiveTransfer)> {
         let session = self.session.lock().clone();
         session.map(|session| session.transfers()).unwrap_or_default()
     }

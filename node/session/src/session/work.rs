@@ -97,19 +97,21 @@ impl Session {
         self.open_files.lock().len()
     }
 
-    /// Returns the session's active transfers.
-    pub(crate) fn transfers(&self) -> Vec<ActiveTransfer> {
+    /// Returns the session's active transfers, each with its handle's number.
+    pub(crate) fn transfers(&self) -> Vec<(u64, ActiveTransfer)> {
         let open = self.open_files.lock();
-        open.values().filter_map(|file| file.active()).collect()
+        open.iter().filter_map(|(number, file)| Some((*number, file.active()?))).collect()
     }
 
     pub(crate) fn note_uploaded(&self, bytes: u64) {
         self.bytes_uploaded.fetch_add(bytes, Ordering::Relaxed);
+        self.services.monitor.uploaded_bytes.fetch_add(bytes, Ordering::Relaxed);
         metrics::counter!("flotilla_bytes_uploaded_total").increment(bytes);
     }
 
     pub(crate) fn note_downloaded(&self, bytes: u64) {
         self.bytes_downloaded.fetch_add(bytes, Ordering::Relaxed);
+        self.services.monitor.downloaded_bytes.fetch_add(bytes, Ordering::Relaxed);
         metrics::counter!("flotilla_bytes_downloaded_total").increment(bytes);
     }
 }

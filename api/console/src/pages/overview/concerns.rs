@@ -1,0 +1,158 @@
+//! Puts into words what needs an operator's attention.
+
+use flotilla_api::human::size;
+use flotilla_api::service::monitor::{Certificate, NodeActivity, RefusedUser, Space};
+use flotilla_api::service::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
+use flotilla_api::service::wall_ms;
+use flotilla_api::{ApiError, Verb};
+use maud::{Markup, Render, html};
+
+use super::Facts;
+use super::attention::{Concern, Finding, fold};
+use crate::context::Context;
+use crate::pages::logins;
+use crate::ui::{self, Tone};
+
+/// How long a hook call may wait before the hook counts as behind.
+const HOOK_PATIENCE_MS: u64 = 30_000;
+
+/// Finds the concerns in the nodes' reports.
+pub(super) fn of_reports(cx: &Context, facts: &Facts) -> [Finding; 2] {
+    let nodes = facts.status.as_ref().map(|status| nodes(&status.activity.nodes));
+    let refused = facts.refused.as_ref().map(|users| refusals(cx, users.as_deref().unwrap_or_default()));
+    [nodes, refused].map(|found| found.map_err(ApiError::clone))
+}
+
+/// Finds the concerns in the replicated state.
+pub(super) async fn of_records(cx: &Context) -> [Finding; 4] {
+    tokio::join!(watched_users(cx), hook(cx), scans(cx), moves(cx)).into()
+}
+
+fn refusals(cx: &Context, users: &[RefusedUser]) -> Vec<Concern> {
+    let concern = |RefusedUser { username, latest, .. }: &RefusedUser| {
+        let title = html! { (cx.user_link(username.as_str())) " cannot log in" };
+        let detail = html! {
+            (logins::cause(&latest.cause).words) ", " (ui::plural(latest.times, "attempt"))
+            ", last at " (ui::clock(latest.at))
+        };
+        Concern::new(Tone::Bad, title, detail, ("See why", ui::url("/logins", &[("user", username.as_str())])))
+    };
+    let locked_out = || users.iter().filter(|user| !user.has_logged_in_since);
+    fold(locked_out().map(concern), locked_out().count(), "Refused users", ui::url("/logins", &[]))
+}
+
+async fn watched_users(cx: &Context) -> Finding {
+    let (_, list) = cx.service.user_watchlist(&cx.caller, false).await?;
+    let lines = |watched: &Watched, concern: fn(&Context, &UserSummary) -> Concern, kind, filter| {
+        let worst = watched.worst.iter().map(|user| concern(cx, user));
+        fold(worst, watched.count, kind, ui::url("/users", &[("q", filter)]))
+    };
+    let mut all = lines(&list.near_quota, full_home, "Homes over 90 %", NEAR_QUOTA);
+    all.extend(lines(&list.near_expiry, expiry, "Expiring within 14 days", NEAR_EXPIRY));
+    Ok(all)
+}
+
+fn full_home(cx: &Context, user: &UserSummary) -> Concern {
+    let percent = user.quota_percent.unwrap_or_default().floor();
+    let title = html! { (cx.user_link(user.username.as_str())) " is at " (percent) " % of its quota" };
+    let bytes = (user.quota_size > 0).then(|| size::display(user.quota_size.saturating_sub(user.taken_size)));
+    let files = (user.quota_files > 0).then(|| ui::plural(user.quota_files.saturating_sub(user.taken_files), "file"));
+    let room = Vec::from_iter(bytes.into_iter().chain(files)).join(" and ");
+    Concern::new(Tone::Warn, title, format!("{room} left"), limits_button(cx, "Raise", user))
+}
+
+fn expiry(cx: &Context, user: &UserSummary) -> Concern {
+    let title = html! { (cx.user_link(user.username.as_str())) " " (expires(user.expiration_date)) };
+    let detail = html! {
+        @if user.last_login == 0 { "No login is recorded" } @else { "Last login: " (ui::time(user.last_login)) }
+    };
+    Concern::new(Tone::Soft, title, detail, limits_button(cx, "Extend", user))
+}
+
+fn expires(at: u64) -> String {
+    at.checked_sub(wall_ms()).map_or_else(|| "has expired".into(), |left| format!("expires in {}", ui::duration(left)))
+}
+
+fn limits_button(cx: &Context, label: &'static str, user: &UserSummary) -> (&'static str, String) {
+    let url = |path| ui::url(path, &[("name", user.username.as_str())]);
+    if cx.may(Verb::UpdateUser) { (label, url("/user/edit") + "#limits") } else { ("See user", url("/user")) }
+}
+
+fn background() -> String {
+    ui::url("/background", &[])
+}
+
+async fn hook(cx: &Context) -> Finding {
+    let backlog = cx.service.hook_backlog(&cx.caller).await?;
+    let concern = |title: &str, detail: String| Concern::new(Tone::Warn, title, detail, ("See calls", background()));
+    let age = backlog.oldest_at.map(|at| wall_ms().saturating_sub(at)).filter(|age| *age >= HOOK_PATIENCE_MS);
+    let [waiting, given_up] = [backlog.waiting, backlog.given_up].map(|count| ui::plural(count, "call"));
+    let behind = age
+        .map(|age| concern("The hook is behind", format!("{waiting} waiting, the oldest for {}", ui::duration(age))));
+    let missed = (backlog.given_up > 0).then(|| concern("The hook has missed events", format!("{given_up} given up")));
+    Ok(behind.into_iter().chain(missed).collect())
+}
+
+async fn scans(cx: &Context) -> Finding {
+    let stuck = cx.service.stuck_scans(&cx.caller).await?;
+    let all = stuck.iter().map(|scan| stuck_work(cx, "scan", &scan.username, &scan.scan_waits_for));
+    Ok(fold(all, stuck.len(), "Stuck scans", background()))
+}
+
+async fn moves(cx: &Context) -> Finding {
+    let (_, mut stuck) = cx.service.moves(&cx.caller).await?;
+    stuck.retain(|one| !one.error.is_empty() && !["done", "cancelled"].contains(&one.stage.as_str()));
+    let all = stuck.iter().map(|one| stuck_work(cx, "move", &one.username, &one.error));
+    Ok(fold(all, stuck.len(), "Stuck moves", background()))
+}
+
+fn stuck_work(cx: &Context, work: &str, user: &str, why: &str) -> Concern {
+    let title = html! { "The " (work) " of " (cx.user_link(user)) " is stuck" };
+    Concern::new(Tone::Warn, title, ui::text(why), ("See why", background()))
+}
+
+fn nodes(nodes: &[NodeActivity]) -> Vec<Concern> {
+    let reports = || nodes.iter().filter_map(|node| Some((ui::text(&node.name), node.health.as_ref()?)));
+    let storages = reports().flat_map(|(_, health)| &health.storages);
+    let mut full = Vec::from_iter(storages.filter_map(|one| Some((&one.name, one.space?))));
+    full.sort_by_key(|(name, space)| (*name, space.free_bytes));
+    full.dedup_by_key(|(name, _)| *name);
+    let storages = full.iter().filter_map(|(name, space)| full_disk("The storage", ui::text(name), *space));
+    let disks = reports().filter_map(|(name, health)| full_disk("The data disk of", name, health.data_disk?));
+    let certificates =
+        reports().flat_map(|(name, health)| health.certificates.iter().filter_map(move |one| ending(&name, one)));
+    let kinds: [(_, Vec<_>); 3] = [
+        ("Nodes that do not serve", nodes.iter().filter_map(not_serving).collect()),
+        ("Full disks", storages.chain(disks).collect()),
+        ("Expiring certificates", certificates.collect()),
+    ];
+    let lines = |(kind, all): (_, Vec<_>)| {
+        let count = all.len();
+        fold(all.into_iter(), count, kind, ui::url("/cluster", &[]))
+    };
+    kinds.into_iter().flat_map(lines).collect()
+}
+
+fn of_cluster(tone: Tone, title: Markup, detail: impl Render) -> Concern {
+    Concern::new(tone, title, detail, ("Details", ui::url("/cluster", &[])))
+}
+
+fn not_serving(node: &NodeActivity) -> Option<Concern> {
+    let title = |problem| html! { b { (ui::text(&node.name)) } " " (problem) };
+    if !node.answers {
+        return Some(of_cluster(Tone::Bad, title("does not answer"), "Check its process and the network"));
+    }
+    let reason = node.health.as_ref()?.unready.first()?;
+    Some(of_cluster(Tone::Warn, title("is not ready"), ui::text(reason)))
+}
+
+fn full_disk(kind: &str, name: Markup, space: Space) -> Option<Concern> {
+    let title = html! { (kind) " " b { (name) } " is " (space.used_percent()) " % full" };
+    space.is_nearly_full().then(|| of_cluster(Tone::Warn, title, format!("{} free", size::display(space.free_bytes))))
+}
+
+fn ending(node: &Markup, certificate: &Certificate) -> Option<Concern> {
+    let Certificate { name, expires_at, .. } = certificate;
+    let title = html! { "The " (name) " certificate of " b { (node) } " " (expires(*expires_at)) };
+    certificate.ends_soon(wall_ms()).then(|| of_cluster(Tone::Warn, title, ui::time(*expires_at)))
+}

@@ -1,0 +1,44 @@
+//! Converts the nodes' live figures to gRPC messages.
+
+use flotilla_proto::admin::v1;
+
+use crate::service::monitor::{Certificate, NodeActivity, NodeHealth, Rates, StorageHealth, TrafficPoint};
+
+pub(super) fn node(node: NodeActivity) -> v1::NodeActivity {
+    let NodeActivity { id, name, answers, sessions, health, rates } = node;
+    v1::NodeActivity { id: id.0, name, answers, sessions, report: health.zip(rates).map(report) }
+}
+
+fn report((health, rates): (NodeHealth, Rates)) -> v1::NodeReport {
+    let certificate = |Certificate { name, expires_at, .. }| v1::NodeCertificate { name, expires_at };
+    let (hook_error, hook_failed_at) = health.hook_error.map(|last| (last.error, last.at)).unwrap_or_default();
+    v1::NodeReport {
+        unready: health.unready,
+        draining: health.draining,
+        applied_index: health.applied_index,
+        upload_rate: rates.upload,
+        download_rate: rates.download,
+        data_free_size: health.data_disk.map(|space| space.free_bytes),
+        data_total_size: health.data_disk.map(|space| space.total_bytes),
+        storages: health.storages.into_iter().map(storage).collect(),
+        certificates: health.certificates.into_iter().map(certificate).collect(),
+        hook_error,
+        hook_failed_at,
+    }
+}
+
+fn storage(StorageHealth { name, kind, encrypted, problem, space }: StorageHealth) -> v1::NodeStorage {
+    let (free_size, total_size) = space.map(|space| (space.free_bytes, space.total_bytes)).unzip();
+    v1::NodeStorage { name, kind, encrypted, problem: problem.unwrap_or_default(), free_size, total_size }
+}
+
+pub(super) fn point(&TrafficPoint { ended_at, sum, is_partial }: &TrafficPoint) -> v1::TrafficPoint {
+    v1::TrafficPoint {
+        ended_at,
+        upload_rate: sum.rates.upload,
+        download_rate: sum.rates.download,
+        sessions: sum.sessions,
+        refused_logins: sum.refused_logins,
+        partial: is_partial,
+    }
+}

@@ -1,0 +1,74 @@
+//! Collects the node's health for its report to operators.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use flotilla_api::{Readiness, Tls};
+use flotilla_cluster::report::{Certificate, NodeHealth, Space, StorageHealth};
+
+use crate::config::{Config, StorageSection};
+use crate::readiness::NodeReadiness;
+
+/// The latest results of the gauges' polls. A report reads only these, so that a hung share cannot block it.
+#[derive(Default)]
+pub struct Polled(Mutex<PollResults>);
+
+#[derive(Default)]
+pub struct PollResults {
+    pub spaces: BTreeMap<PathBuf, Option<Space>>,
+    pub peer_certificate: Option<Certificate>,
+}
+
+impl Polled {
+    pub fn lock(&self) -> MutexGuard<'_, PollResults> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn space(&self, folder: &Path) -> Option<Space> {
+        *self.lock().spaces.get(folder)?
+    }
+}
+
+/// Makes the node answer requests for its report.
+pub fn publish(config: &Config, readiness: &Arc<NodeReadiness>, polled: Arc<Polled>, tls: Option<Arc<Tls>>) {
+    // The reference is weak, because `readiness` owns the core.
+    let (config, node) = (config.clone(), Arc::downgrade(readiness));
+    let source = move || node.upgrade().map(|node| health(&config, &node, &polled, tls.as_deref()));
+    readiness.core.set_health_source(Box::new(source));
+}
+
+fn health(config: &Config, node: &NodeReadiness, polled: &Polled, tls: Option<&Tls>) -> NodeHealth {
+    let (status, checked) = (node.cluster.status(), node.core.storages());
+    let storage = |section: &StorageSection| {
+        let problem = checked.iter().find(|one| one.name.as_str() == section.name)?.refused.clone();
+        Some(StorageHealth {
+            name: section.name.clone(),
+            kind: kind(section).to_owned(),
+            encrypted: section.passphrase_file.is_some(),
+            space: polled.space(&section.path).filter(|_| problem.is_none()),
+            problem,
+        })
+    };
+    let peer_certificate = polled.lock().peer_certificate.clone();
+    NodeHealth {
+        unready: node.reasons(),
+        draining: node.draining.load(Ordering::Acquire),
+        caught_up: status.caught_up,
+        applied_index: status.applied_index,
+        data_disk: polled.space(&config.node.data),
+        storages: config.storage.iter().filter_map(storage).collect(),
+        certificates: peer_certificate.into_iter().chain(tls.map(Tls::certificate)).collect(),
+        hook_error: node.core.hook_error(),
+    }
+}
+
+fn kind(storage: &StorageSection) -> &'static str {
+    match storage {
+        StorageSection { s3: Some(_), .. } => "s3",
+        StorageSection { swift: Some(_), .. } => "swift",
+        StorageSection { tahoe: Some(_), .. } => "tahoe",
+        _ => "folder",
+    }
+}
