@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::lab::Lab;
@@ -181,13 +182,17 @@ async fn log_commands_do_not_depend_on_the_number_of_writes() {
     let mut commands = Vec::new();
     for (user, chunk) in [("small", 32 * 1024), ("large", 256 * 1024 - 4096)] {
         lab.user(user, 0, 4096 * MIB, 0).await.unwrap();
-        let before = quota_commands(&lab).await;
+        let (began, (before, notes_before)) = (Instant::now(), quota_commands(&lab).await);
         let sftp = Sftp::login(lab.sftp_port(2), user).await.unwrap().expect("login");
         let outcome = sftp.upload("/big", 1024 * MIB, chunk).await;
         assert!(matches!(outcome, Upload::Stored), "{outcome:?}\n{}", lab.log_tails());
         sftp.leave().await;
         lab.sessions_left(0).await.unwrap();
-        commands.push(quota_commands(&lab).await - before);
+        let (after, notes_after) = quota_commands(&lab).await;
+        commands.push(after - before);
+        // Resume notes follow the clock: a begin, an end, up to nine at doubling intervals, and then one in 16 s.
+        let (notes, seconds) = (notes_after - notes_before, began.elapsed().as_secs_f64());
+        assert!(notes <= 11.0 + seconds / 16.0, "{notes} resume notes in {seconds} s");
         std::fs::remove_file(lab.files().join(user).join("big")).unwrap();
     }
     eprintln!("quota commands of a 1 GiB upload: {} at 32 KiB, {} at 252 KiB", commands[0], commands[1]);
@@ -196,11 +201,13 @@ async fn log_commands_do_not_depend_on_the_number_of_writes() {
     assert!((commands[0] - commands[1]).abs() <= 10.0, "{commands:?}");
 }
 
-/// Quota commands proposed by all nodes so far.
-async fn quota_commands(lab: &Lab) -> f64 {
-    let mut sum = 0.0;
+/// Counts the quota commands of all nodes so far: those that are not an upload's resume notes, and those that are.
+async fn quota_commands(lab: &Lab) -> (f64, f64) {
+    let (mut all, mut notes) = (0.0, 0.0);
     for node in 1..=3 {
-        sum += lab.rest(node).unwrap().metric("flotilla_quota_commands_total", "").await.unwrap();
+        let rest = lab.rest(node).unwrap();
+        all += rest.metric("flotilla_quota_commands_total", "").await.unwrap();
+        notes += rest.metric("flotilla_quota_commands_total", "\"upload\"").await.unwrap();
     }
-    sum
+    (all - notes, notes)
 }
