@@ -1,4 +1,4 @@
-//! The backup file, which both the REST API and the command line write.
+//! The backup file, which both the service and the command line write.
 
 pub mod file;
 pub mod history;

@@ -14,14 +14,11 @@ use flotilla_model::snapshot::Restore;
 
 use crate::cli::progress::ProgressBar;
 use crate::config::secret_file;
-use crate::secrets::parse_hex;
 
 /// Reads a backup key. Its file holds 64 hexadecimal digits and has mode 0600.
 pub fn load_key(file: &Path) -> Result<BackupKey> {
     let text = secret_file::read("--key-file", file)?;
-    parse_hex(text.trim()).map(BackupKey::new).with_context(|| {
-        format!("--key-file {}: expected 64 hexadecimal digits, as `openssl rand -hex 32` makes them", file.display())
-    })
+    BackupKey::parse(&text).with_context(|| format!("--key-file {}", file.display()))
 }
 
 /// Reads a backup's state and verifies it against the manifest.

@@ -12,6 +12,14 @@ impl BackupKey {
     pub fn new(bytes: [u8; 32]) -> BackupKey {
         BackupKey(bytes)
     }
+
+    /// Parses 64 hexadecimal digits. The error does not quote them.
+    pub fn parse(text: &str) -> Result<BackupKey> {
+        let bytes = hex::FromHex::from_hex(text.trim());
+        bytes
+            .map(BackupKey)
+            .map_err(|_| anyhow!("expected 64 hexadecimal digits, as `openssl rand -hex 32` makes them"))
+    }
 }
 
 /// Returns a random salt, so that each backup is encrypted with a different key.

@@ -21,7 +21,7 @@ impl Actions for GrpcAdapter {
     ) -> Result<Response<v1::ListActionsResponse>, Status> {
         let (caller, message) = (caller(&request)?, request.into_inner());
         let after = page_after(LIST, &message.page_token, str::parse::<u64>)?.unwrap_or(0);
-        let ActionPage { log_index, actions, next_after } =
+        let ActionPage { log_index, actions, next_after, .. } =
             self.service.actions(&caller, message.given_up, after, page_size(message.page_size)?).await?;
         let next_page_token = next_after.map(|id| format!("{LIST}:{id}")).unwrap_or_default();
         Ok(answer(log_index, v1::ListActionsResponse { actions, next_page_token, log_index }))

@@ -1,7 +1,6 @@
-//! The REST handler for `/backup`, which streams the file that `flotilla backup restore` reads.
+//! The REST handlers for `/backup`, which stream the file that `flotilla backup restore` reads.
 
 use std::borrow::Cow;
-use std::io::{self, Write};
 use std::sync::Arc;
 
 use axum::Extension;
@@ -9,24 +8,20 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use flotilla_model::LogIndex;
-use flotilla_proto::admin::v1::save_backup_response::Part;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::Deserialize;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
+use serde_json::Value;
 
 use super::ErrorResponse;
 use super::document::{Operation, OperationPart};
-use super::extract::QueryParams;
+use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
 use super::reply::LOG_INDEX;
-use crate::backup::file::{Manifest, Writer};
-use crate::service::backups::Backup;
+use crate::backup::seal::BackupKey;
+use crate::error::ApiError;
+use crate::service::download::Download;
 use crate::service::{Caller, Service};
 
 const MEDIA_TYPE: &str = "application/octet-stream";
-/// The number of writes buffered for a slow client. Each has at most 1 MiB.
-const BUFFERED_WRITES: usize = 8;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -40,54 +35,45 @@ pub(super) async fn save(
     Extension(caller): Extension<Caller>,
     QueryParams(query): QueryParams<BackupQuery>,
 ) -> Result<BackupResponse, ErrorResponse> {
-    let backup = service.backup(&caller, query.with_history).await?;
-    let index = backup.state.applied_index();
-    let (sender, receiver) = mpsc::channel(BUFFERED_WRITES);
-    // Encoding is CPU-bound. It stops when the client disconnects.
-    tokio::task::spawn_blocking(move || {
-        if let Err(error) = write_backup(backup, BodyWriter(&sender)) {
-            tracing::warn!(sender = "backup", error = format!("{error:#}"), "a backup was not completed");
-            // An error aborts the response, so that the client does not take it for a whole file.
-            let _ = sender.blocking_send(Err(io::Error::other(error)));
-        }
-    });
-    Ok(BackupResponse { index, body: Body::from_stream(ReceiverStream::new(receiver)) })
+    Ok(BackupResponse(service.backup_file(&caller, query.with_history, None).await?))
 }
 
-fn write_backup(backup: Backup, out: impl Write) -> anyhow::Result<()> {
-    let mut writer = Writer::new(out, Manifest::from(&backup.manifest()), None)?;
-    backup.send(|part| match part {
-        Part::Chunk(chunk) => writer.chunk(&chunk),
-        Part::History(chunk) => writer.history_chunk(&chunk),
-        Part::Manifest(_) | Part::End(_) => Ok(()),
-    })?;
-    writer.finish().map(drop)
+/// A request for an encrypted backup.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct BackupInput {
+    /// The key, as 64 hexadecimal digits. The node does not store it.
+    key: String,
 }
 
-/// A blocking writer into a response body.
-struct BodyWriter<'a>(&'a mpsc::Sender<io::Result<Vec<u8>>>);
-
-impl Write for BodyWriter<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.blocking_send(Ok(bytes.to_vec())).map_err(|_| io::ErrorKind::BrokenPipe)?;
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+impl FromJsonBody for BackupInput {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(body)
     }
 }
 
-/// A streamed backup of the state at `index`.
-pub(super) struct BackupResponse {
-    index: LogIndex,
-    body: Body,
+pub(super) async fn save_sealed(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    QueryParams(query): QueryParams<BackupQuery>,
+    JsonBody(body): JsonBody<BackupInput>,
+) -> Result<BackupResponse, ErrorResponse> {
+    let key = BackupKey::parse(&body.key).map_err(|why| ApiError::field("key", why))?;
+    Ok(BackupResponse(service.backup_file(&caller, query.with_history, Some(key)).await?))
 }
+
+/// Builds a response that streams `download`, and is aborted if that fails.
+pub(super) fn download_response(download: Download, media_type: &'static str) -> Response {
+    let headers = [(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, "no-store")];
+    (headers, [(LOG_INDEX, download.log_index.to_string())], Body::from_stream(download.chunks)).into_response()
+}
+
+/// A streamed backup.
+pub(super) struct BackupResponse(Download);
 
 impl IntoResponse for BackupResponse {
     fn into_response(self) -> Response {
-        let headers = [(header::CONTENT_TYPE, MEDIA_TYPE), (header::CACHE_CONTROL, "no-store")];
-        (headers, [(LOG_INDEX, self.index.to_string())], self.body).into_response()
+        download_response(self.0, MEDIA_TYPE)
     }
 }
 

@@ -1,34 +1,22 @@
 //! `/dumpdata` and `/loaddata`: export and import of all records in SFTPGo's format, with password hashes.
 
-mod load;
-
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderValue, header};
 use axum::response::{IntoResponse, Response};
-use flotilla_auth::stored::is_known_to_sftpgo;
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Record, RoleSpec, User, Username};
-use futures::StreamExt;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
-pub(super) use self::load::load;
-use super::ErrorResponse;
+use super::backups::download_response;
 use super::document::{Operation, OperationPart};
-use super::extract::QueryParams;
-use super::json::{Nothing, UserShown};
-use super::shape::JsonRecord;
-use crate::access::Verb;
+use super::extract::{JsonBody, QueryParams};
+use super::reply::{self, JsonResponse, Message};
+use super::{ErrorResponse, RequestIdHeader};
 use crate::error::{ApiError, Code};
+use crate::service::download::Download;
+use crate::service::dumps::{DumpInput, DumpShown, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad};
 use crate::service::{Caller, Service};
-
-/// The version of SFTPGo's dump format that is written. Older versions can be loaded too.
-const VERSION: u64 = 17;
-/// The number of users per chunk of a streamed dump.
-const USERS_PER_CHUNK: usize = 256;
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "kebab-case")]
@@ -41,56 +29,12 @@ pub(super) struct DumpQuery {
     scopes: String,
 }
 
-/// All records, with the hashes of users' and admins' passwords.
-// Only used for its schema. The dump itself is streamed in chunks.
-#[allow(dead_code)]
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Dump")]
-struct DumpShown {
-    users: Vec<WithHash<UserShown>>,
-    #[serde(flatten)]
-    rest: Rest,
-}
-
-/// All sections of a dump except `users`.
-#[derive(Serialize, JsonSchema)]
-struct Rest {
-    groups: Vec<<GroupSpec as JsonRecord>::Shown>,
-    folders: Vec<<FolderSpec as JsonRecord>::Shown>,
-    admins: Vec<WithHash<<AdminSpec as JsonRecord>::Shown>>,
-    roles: Vec<<RoleSpec as JsonRecord>::Shown>,
-    /// Always empty, because API keys are not exported. `left_out` lists all omitted data.
-    api_keys: [Nothing; 0],
-    shares: [Nothing; 0],
-    event_actions: [Nothing; 0],
-    event_rules: [Nothing; 0],
-    ip_lists: [Nothing; 0],
-    configs: Nothing,
-    version: u64,
-    /// The cluster data that the dump omits.
-    left_out: Vec<String>,
-    /// Users whose password hash has a format that SFTPGo cannot verify. To move to SFTPGo, each must first log in to
-    /// Flotilla, which rehashes the password, or get a new password. Omitted if there are none.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    hash_unknown_to_sftpgo: Vec<String>,
-}
-
-/// A record with its password's hash.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "{T}WithHash")]
-struct WithHash<T> {
-    #[serde(flatten)]
-    record: T,
-    /// The password hash. Empty if there is no password.
-    password: String,
-}
-
 /// A streamed dump.
-pub(super) struct DumpResponse(Response);
+pub(super) struct DumpResponse(Download);
 
 impl IntoResponse for DumpResponse {
     fn into_response(self) -> Response {
-        self.0
+        download_response(self.0, "application/json")
     }
 }
 
@@ -100,13 +44,11 @@ impl OperationPart for DumpResponse {
     }
 }
 
-/// Streams a dump, so that the body never has to fit in memory.
 pub(super) async fn dump(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     QueryParams(query): QueryParams<DumpQuery>,
 ) -> Result<DumpResponse, ErrorResponse> {
-    caller.authorize(Verb::Dump)?;
     if query.output_data != "1" && query.output_data != "true" {
         let text = match query.output_file.as_str() {
             "" => "output-data: must be 1, which returns the dump as the response body",
@@ -114,108 +56,50 @@ pub(super) async fn dump(
         };
         return Err(ApiError::new(Code::Unsupported, text).into());
     }
-    let state = service.state(false).await?;
-    let index = state.applied_index();
-    let wanted = |scope: &str| query.scopes.is_empty() || query.scopes.split(',').any(|asked| asked == scope);
-    let rest = Rest {
-        groups: dump_records::<GroupSpec>(wanted("groups"), &caller, &state),
-        folders: dump_records::<FolderSpec>(wanted("folders"), &caller, &state),
-        admins: admins(wanted("admins"), &caller, &state),
-        roles: dump_records::<RoleSpec>(wanted("roles"), &caller, &state),
-        api_keys: [],
-        shares: [],
-        event_actions: [],
-        event_rules: [],
-        ip_lists: [],
-        configs: Nothing {},
-        version: VERSION,
-        left_out: left_out(&state),
-        hash_unknown_to_sftpgo: if wanted("users") { unknown_to_sftpgo(Arc::clone(&state)).await? } else { Vec::new() },
-    };
-    let rest = text(&rest)?;
-    // The body is `{"users":[`, the users, `],`, and `rest` without its opening brace.
-    let tail = format!("],{}", &rest[1..]);
-    let users = futures::stream::unfold((wanted("users"), None, true), move |(more, after, first)| {
-        let piece = more.then(|| users(&service, &state, after.as_ref(), first));
-        std::future::ready(piece.map(|(text, last)| (text, (last.is_some(), last, false))))
-    });
-    let pieces = futures::stream::once(std::future::ready("{\"users\":[".to_owned()))
-        .chain(users)
-        .chain(futures::stream::once(std::future::ready(tail)));
-    let mut response = Response::new(Body::from_stream(pieces.map(Ok::<_, std::convert::Infallible>)));
-    let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    headers.insert("flotilla-log-index", HeaderValue::from(index));
-    Ok(DumpResponse(response))
+    Ok(DumpResponse(service.dump(&caller, &query.scopes).await?))
 }
 
-fn text(body: &impl Serialize) -> Result<String, ApiError> {
-    serde_json::to_string(body).map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, rename_all = "kebab-case")]
+pub(super) struct LoadQuery {
+    /// Not supported. Nodes do not read files for callers.
+    input_file: String,
+    /// 0 replaces existing records, 1 skips them, and 2 replaces them and ends the users' sessions.
+    mode: u8,
+    /// 1 requests a quota scan for every loaded user, and 2 only for users with a quota.
+    scan_quota: u8,
+    /// `FROM=TO` rewrites homes at or below the folder FROM to the same place below TO. No file is moved.
+    home: String,
 }
 
-/// Lists the users whose hash SFTPGo cannot verify. It scans all users, so it runs on a blocking thread.
-async fn unknown_to_sftpgo(state: Arc<flotilla_model::State>) -> Result<Vec<String>, ApiError> {
-    let is_unknown = |user: &&Arc<User>| user.password_hash.as_deref().is_some_and(|hash| !is_known_to_sftpgo(hash));
-    let names = move || state.users_after(None).filter(is_unknown).map(|user| user.username.to_string()).collect();
-    tokio::task::spawn_blocking(names).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
-}
-
-/// Describes the data that a dump omits. The description goes into the dump itself, so that a later reader knows that
-/// it is incomplete.
-fn left_out(state: &flotilla_model::State) -> Vec<String> {
-    let counted = [
-        (state.tokens().count(), "tokens and API keys: make them anew"),
-        (state.live_sessions().count(), "sessions: clients log in again"),
-        (
-            state.accounts().count(),
-            "accounts with what is counted as stored: a scan counts it anew (loaddata with scan-quota=1)",
-        ),
-        (state.secrets().count(), "sealed secrets, host keys among them: `flotilla backup save` keeps them"),
-    ];
-    let some = counted.into_iter().filter(|(count, _)| *count > 0);
-    let always = ["events, nodes and the users' files".to_owned()];
-    some.map(|(count, what)| format!("{count} {what}")).chain(always).collect()
-}
-
-/// Encodes the next chunk of a dump's users as JSON array items, starting after the username `after`. If more users may
-/// follow, also returns the chunk's last username.
-fn users(
-    service: &Service,
-    state: &flotilla_model::State,
-    after: Option<&Username>,
-    first: bool,
-) -> (String, Option<Username>) {
-    let rows: Vec<&Arc<User>> = state.users_after(after).take(USERS_PER_CHUNK).collect();
-    let mut text = String::new();
-    for (at, row) in rows.iter().enumerate() {
-        if !(first && at == 0) {
-            text.push(',');
-        }
-        let body = WithHash {
-            record: UserShown::of(service, state, row),
-            password: row.password_hash.clone().unwrap_or_default(),
-        };
-        text.push_str(&serde_json::to_string(&body).expect("strings, numbers and maps of strings are JSON"));
+pub(super) async fn load(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    QueryParams(query): QueryParams<LoadQuery>,
+    body: Result<JsonBody<DumpInput>, ErrorResponse>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    if !query.input_file.is_empty() {
+        let text = "input-file: nodes read no files for callers: send the dump as the body of a POST";
+        return Err(ApiError::new(Code::Unsupported, text).into());
     }
-    let last = rows.last().filter(|_| rows.len() == USERS_PER_CHUNK).map(|row| row.username.clone());
-    (text, last)
-}
-
-fn dump_records<S: JsonRecord>(wanted: bool, caller: &Caller, state: &flotilla_model::State) -> Vec<S::Shown> {
-    let rows = state.records_after::<S>(None).filter(|_| wanted);
-    rows.map(|row| S::show(caller, state, row)).collect()
-}
-
-fn admins(
-    wanted: bool,
-    caller: &Caller,
-    state: &flotilla_model::State,
-) -> Vec<WithHash<<AdminSpec as JsonRecord>::Shown>> {
-    let rows = state.records_after::<AdminSpec>(None).filter(|_| wanted);
-    let shown = |row: &Arc<Record<AdminSpec>>| WithHash {
-        record: AdminSpec::show(caller, state, row),
-        password: row.spec.password_hash.clone().unwrap_or_default(),
+    let modes = [LoadMode::Replace, LoadMode::Skip, LoadMode::ReplaceAndDisconnect];
+    let scans = [ScanAfterLoad::Nobody, ScanAfterLoad::All, ScanAfterLoad::WithQuota];
+    let (Some(&mode), Some(&scan)) = (modes.get(usize::from(query.mode)), scans.get(usize::from(query.scan_quota)))
+    else {
+        return Err(ApiError::invalid("mode, scan-quota: 0, 1 or 2").into());
     };
-    rows.map(shown).collect()
+    let JsonBody(body) = body?;
+    let records = body.rows();
+    // The header promises that no retry writes a record twice.
+    if id_header.request_id.is_some() && records > MAX_RECORDS_WITH_ID {
+        let text = format!(
+            "Flotilla-Request-Id: {records} records exceed the limit of {MAX_RECORDS_WITH_ID} for a load with a \
+             request id: split the dump, or leave the header out"
+        );
+        return Err(ApiError::invalid(text).into());
+    }
+    let options = LoadOptions { mode, scan, home: query.home };
+    let loaded = service.load_dump(&caller, id_header.request_id, body, options).await?;
+    Ok(reply::loaded(&loaded.changed, "Data restored", loaded.without_effect))
 }

@@ -148,9 +148,7 @@ impl<T: FromJsonBody, S: Send + Sync> FromRequest<S> for JsonBody<T> {
             }
             ApiError::invalid(format!("body: {error}"))
         })?;
-        let body = value(&body.to_bytes())?;
-        request_context::with_json(&body, &OUTPUT_ONLY);
-        Ok(JsonBody(T::from_json(body)?))
+        Ok(JsonBody(parse_body(&body.to_bytes())?))
     }
 }
 
@@ -158,6 +156,13 @@ impl<T: JsonSchema> OperationPart for JsonBody<T> {
     fn describe(operation: &mut Operation<'_>) {
         operation.body::<T>();
     }
+}
+
+/// Parses a request's body, and adds it to the hash that identifies the request across retries.
+pub(crate) fn parse_body<T: FromJsonBody>(bytes: &[u8]) -> Result<T, ApiError> {
+    let body = value(bytes)?;
+    request_context::with_json(&body, &OUTPUT_ONLY);
+    T::from_json(body)
 }
 
 /// Parses a body as JSON. UTF-16 is accepted too, because clients often send a file in its editor's encoding.

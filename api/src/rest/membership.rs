@@ -14,8 +14,7 @@ use super::reply::{JsonResponse, Message};
 use super::tokens::not_shown_again;
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
-use crate::join_token::JoinToken;
-use crate::service::membership::{JoinTokenInfo, RemovalOutcome};
+use crate::service::membership::RemovalOutcome;
 use crate::service::{Caller, Service};
 
 const DEFAULT_LIFE_SECONDS: u32 = 3_600;
@@ -47,15 +46,9 @@ pub(super) async fn join_token(
     id_header: RequestIdHeader,
     JsonBody(body): JsonBody<JoinTokenInput>,
 ) -> Result<JsonResponse<JoinTokenMade>, ErrorResponse> {
-    let blank = JoinToken::new(String::new(), [0; 32], Vec::new());
-    let (hash, life_seconds) = (blank.hash(), body.life_seconds.unwrap_or(DEFAULT_LIFE_SECONDS));
-    let JoinTokenInfo { changed, cluster_id, ca_fingerprint, addresses } =
-        service.create_join_token(&caller, id_header.request_id, &hash, life_seconds).await?;
-    let state = service.local_state();
-    if !state.settings().is_some_and(|settings| settings.join_tokens.iter().any(|row| row.hash == hash)) {
-        return Err(not_shown_again(&changed, "a join token"));
-    }
-    let token = JoinToken { cluster_id, ca_fingerprint, addresses, secret: blank.secret }.text();
+    let life_seconds = body.life_seconds.unwrap_or(DEFAULT_LIFE_SECONDS);
+    let (changed, token) = service.generate_join_token(&caller, id_header.request_id, life_seconds).await?;
+    let token = token.ok_or_else(|| not_shown_again(&changed, "a join token"))?.text();
     Ok(JsonResponse::of(&changed, JoinTokenMade { token }).no_store())
 }
 

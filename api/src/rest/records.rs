@@ -78,7 +78,7 @@ pub(super) async fn delete<S: JsonRecord>(
 }
 
 /// Returns the plural name of a record type, such as `admins`, as used in URLs and dumps.
-pub(super) fn path<S: JsonRecord>() -> String {
+pub(crate) fn path<S: JsonRecord>() -> String {
     format!("{}s", S::KIND.word())
 }
 
@@ -89,6 +89,6 @@ fn titled<S: JsonRecord>() -> String {
     first.to_uppercase() + rest
 }
 
-pub(super) fn parse_name<S: JsonRecord>(name: &str) -> Result<Name, ApiError> {
+pub(crate) fn parse_name<S: JsonRecord>(name: &str) -> Result<Name, ApiError> {
     name::record_name(name).map_err(|error| ApiError::field(S::KEY, error.reason))
 }

@@ -16,7 +16,7 @@ use crate::service::records::{RecordPolicy, visible_referrers};
 use crate::service::{AppliedChange, Caller, Service};
 
 /// The JSON representation of a kind of record.
-pub(super) trait JsonRecord: RecordPolicy {
+pub(crate) trait JsonRecord: RecordPolicy {
     /// The field that holds the record's name.
     const KEY: &'static str;
 
@@ -44,7 +44,7 @@ pub(super) trait JsonRecord: RecordPolicy {
 
 /// Replaces an admin, group, folder or role. `has_omissions` means that the request body left out fields that must keep
 /// their stored values.
-pub(super) async fn replace<S: JsonRecord>(
+pub(crate) async fn replace<S: JsonRecord>(
     service: &Service,
     caller: &Caller,
     id: Option<RequestId>,
@@ -93,7 +93,7 @@ impl Base {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "FolderInput", transform = folder_fields)]
-pub(super) struct FolderBody {
+pub(crate) struct FolderBody {
     name: String,
     /// The folder's absolute path on the nodes. It has no effect in this version, so a new value is refused unless it
     /// comes from a dump.
@@ -121,7 +121,7 @@ impl FromJsonBody for FolderBody {
 /// A folder.
 #[derive(Clone, Serialize, JsonSchema)]
 #[schemars(rename = "Folder")]
-pub(super) struct FolderShown {
+pub(crate) struct FolderShown {
     #[serde(flatten)]
     base: Base,
     name: String,
@@ -165,7 +165,7 @@ impl JsonRecord for FolderSpec {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "RoleInput", transform = role_fields)]
-pub(super) struct RoleBody {
+pub(crate) struct RoleBody {
     name: String,
     description: String,
 }
@@ -184,7 +184,7 @@ impl FromJsonBody for RoleBody {
 /// A role.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Role")]
-pub(super) struct RoleShown {
+pub(crate) struct RoleShown {
     #[serde(flatten)]
     base: Base,
     name: String,

@@ -25,6 +25,9 @@ pub struct ActionPage {
     pub actions: Vec<v1::Action>,
     /// The id after which the next page begins, or `None` on the last page.
     pub next_after: Option<u64>,
+    /// The numbers of all owed and all given-up actions, on any page.
+    pub owed: u64,
+    pub given_up: u64,
 }
 
 /// What to do with given-up actions.
@@ -61,7 +64,9 @@ impl Service {
             }
         }
         let next_after = actions.last().map(|last| last.id).filter(|_| actions.len() < ids.len());
-        Ok(ActionPage { log_index: state.applied_index(), actions, next_after })
+        let owed = state.pending_actions().count() as u64 + state.action_count(Backlog);
+        let given_up = state.action_count(GivenUp);
+        Ok(ActionPage { log_index: state.applied_index(), actions, next_after, owed, given_up })
     }
 
     async fn event_of_action(&self, state: &Arc<State>, id: u64) -> Option<FileEvent> {

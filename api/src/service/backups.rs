@@ -1,5 +1,6 @@
 //! A consistent snapshot of the replicated state and its history, for backups.
 
+use std::io::Write;
 use std::sync::Arc;
 
 use flotilla_archive::{History, Page, Search};
@@ -8,9 +9,12 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::save_backup_response::Part;
 use tokio::sync::mpsc;
 
+use super::download::Download;
 use super::{Caller, Service, wall_ms};
 use crate::access::Verb;
+use crate::backup::file::{Manifest, Writer};
 use crate::backup::history::{self, HistoryReader};
+use crate::backup::seal::BackupKey;
 use crate::error::ApiError;
 
 /// A backup that is ready to be sent.
@@ -34,9 +38,34 @@ impl Service {
         );
         Ok(Backup { pages: with_history.then(|| read_pages(self.history.clone(), Arc::clone(&state))), state })
     }
+
+    /// Returns the file that `flotilla backup save` writes, encrypted if a key is given.
+    pub async fn backup_file(
+        &self,
+        caller: &Caller,
+        with_history: bool,
+        key: Option<BackupKey>,
+    ) -> Result<Download, ApiError> {
+        let backup = self.backup(caller, with_history).await?;
+        Ok(Download::written_by(backup.state.applied_index(), move |out| {
+            backup.write_file(out, key.as_ref()).inspect_err(|error| {
+                tracing::warn!(sender = "backup", error = format!("{error:#}"), "a backup was not completed");
+            })
+        }))
+    }
 }
 
 impl Backup {
+    fn write_file(self, out: impl Write, key: Option<&BackupKey>) -> anyhow::Result<()> {
+        let mut writer = Writer::new(out, Manifest::from(&self.manifest()), key)?;
+        self.send(|part| match part {
+            Part::Chunk(chunk) => writer.chunk(&chunk),
+            Part::History(chunk) => writer.history_chunk(&chunk),
+            Part::Manifest(_) | Part::End(_) => Ok(()),
+        })?;
+        writer.finish().map(drop)
+    }
+
     /// Describes the backup as taken now.
     pub(crate) fn manifest(&self) -> v1::BackupManifest {
         let state = &self.state;

@@ -31,7 +31,7 @@ pub(crate) struct PlanBase {
 impl Service {
     /// Checks that the caller may import users, and returns the local state. That state is up to date, because
     /// authenticating the request already waited for a read barrier.
-    pub(crate) fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
+    pub fn import_state(&self, caller: &Caller) -> Result<Arc<State>, ApiError> {
         caller.authorize(Verb::Import)?;
         self.require_feature_level(IMPORTS, "an import")?;
         Ok(self.local_state())

@@ -13,6 +13,7 @@ use super::vault::{HostKeyView, ImportedHostKeys, Vault};
 use super::{AppliedChange, Caller, DEADLINE, Service, checks};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+use crate::join_token::JoinToken;
 
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
@@ -103,6 +104,22 @@ impl Service {
             ca_fingerprint,
             addresses: members.iter().take(5).map(|row| row.peer_address.clone()).collect(),
         })
+    }
+
+    /// Creates a join token with a secret made on this node. A retry gets `None`, because the secret is not stored.
+    pub async fn generate_join_token(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        life_seconds: u32,
+    ) -> Result<(AppliedChange, Option<JoinToken>), ApiError> {
+        let blank = JoinToken::new(String::new(), [0; 32], Vec::new());
+        let hash = blank.hash();
+        let JoinTokenInfo { changed, cluster_id, ca_fingerprint, addresses } =
+            self.create_join_token(caller, id, &hash, life_seconds).await?;
+        let state = self.local_state();
+        let is_valid = state.settings().is_some_and(|settings| settings.join_tokens.iter().any(|row| row.hash == hash));
+        Ok((changed, is_valid.then_some(JoinToken { cluster_id, ca_fingerprint, addresses, secret: blank.secret })))
     }
 
     /// Transfers leadership and returns the new leader.

@@ -15,7 +15,8 @@ use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
-const GRACE_SECONDS: u32 = 600;
+/// How long sessions may delay the switch to the new home by default.
+pub const GRACE_SECONDS: u32 = 600;
 
 /// The input to start a move.
 pub struct MoveInput {

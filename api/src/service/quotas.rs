@@ -61,7 +61,7 @@ impl Service {
     }
 
     /// Returns a user's limits and usage as an API message.
-    pub(crate) fn quota_message(&self, state: &State, user: &User) -> v1::Quota {
+    pub fn quota_message(&self, state: &State, user: &User) -> v1::Quota {
         convert::quota(state, user, self.home_dir(&user.home))
     }
 

@@ -1,0 +1,88 @@
+//! A dump as it arrives, before its records are validated.
+
+use std::path::Path;
+
+use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, RoleSpec};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::error::{ApiError, Code};
+use crate::rest::extract::{FromJsonBody, deserialize_body, parse_body};
+use crate::rest::json::UserBody;
+use crate::rest::shape::JsonRecord;
+
+/// The maximum size of a dump that can be loaded, the same as in SFTPGo.
+pub const MAX_DUMP_BYTES: usize = 20 << 20;
+
+/// A dump from SFTPGo or Flotilla.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct DumpInput {
+    #[schemars(with = "Option<Vec<UserBody>>")]
+    pub(super) users: Option<Vec<Value>>,
+    #[schemars(with = "Option<Vec<<GroupSpec as JsonRecord>::Body>>")]
+    pub(super) groups: Option<Vec<Value>>,
+    #[schemars(with = "Option<Vec<<FolderSpec as JsonRecord>::Body>>")]
+    pub(super) folders: Option<Vec<Value>>,
+    #[schemars(with = "Option<Vec<<AdminSpec as JsonRecord>::Body>>")]
+    pub(super) admins: Option<Vec<Value>>,
+    #[schemars(with = "Option<Vec<<RoleSpec as JsonRecord>::Body>>")]
+    pub(super) roles: Option<Vec<Value>>,
+    /// Not supported. Must be empty.
+    pub(super) api_keys: Option<Vec<Value>>,
+    /// Not supported. Must be empty.
+    pub(super) shares: Option<Vec<Value>>,
+    /// Not supported. Must be empty.
+    pub(super) event_actions: Option<Vec<Value>>,
+    /// Not supported. Must be empty.
+    pub(super) event_rules: Option<Vec<Value>>,
+    /// Not supported. Must be empty.
+    pub(super) ip_lists: Option<Vec<Value>>,
+    /// Ignored.
+    configs: Value,
+    /// The version of SFTPGo's dump format.
+    #[schemars(range(max = 17))]
+    pub(super) version: Option<u64>,
+    /// Present only in dumps written by Flotilla, where it lists the omitted data. Its content is ignored.
+    pub(super) left_out: Value,
+    /// Ignored.
+    hash_unknown_to_sftpgo: Value,
+}
+
+impl DumpInput {
+    /// Parses a dump file. Its records are validated when it is loaded.
+    pub fn parse(file: &[u8]) -> Result<DumpInput, ApiError> {
+        if file.len() > MAX_DUMP_BYTES {
+            return Err(ApiError::new(Code::TooLarge, format!("a dump has at most {} MiB", MAX_DUMP_BYTES >> 20)));
+        }
+        parse_body(file)
+    }
+
+    /// Rewrites the homes at or below the folder `from` to the same place below `to`.
+    pub(super) fn rewrite_homes(&mut self, from: &str, to: &str) {
+        for home in self.users.iter_mut().flatten().filter_map(|user| user.get_mut("home_dir")) {
+            if let Some(rest) = home.as_str().and_then(|home| Path::new(home).strip_prefix(from).ok()) {
+                *home = Path::new(to).join(rest).to_string_lossy().into();
+            }
+        }
+    }
+
+    /// Counts the records in the supported sections.
+    pub(crate) fn rows(&self) -> usize {
+        let sections = [&self.users, &self.groups, &self.folders, &self.admins, &self.roles];
+        sections.into_iter().flatten().map(Vec::len).sum()
+    }
+}
+
+impl FromJsonBody for DumpInput {
+    const MAX_BYTES: usize = MAX_DUMP_BYTES;
+
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        // serde would accept an array as the fields in order.
+        if !body.is_object() {
+            return Err(ApiError::invalid("body: not a JSON object"));
+        }
+        deserialize_body(body)
+    }
+}

@@ -1,0 +1,195 @@
+//! Loads a dump, and counts what became of its records.
+
+use flotilla_cluster::new_request_id;
+use flotilla_model::{RecordKind, RequestId, Username};
+use parking_lot::Mutex;
+
+use super::DumpInput;
+use super::validate::{Row, UserRow, ValidatedDump};
+use crate::access::Verb;
+use crate::error::{ApiError, Code};
+use crate::rest::shape::{JsonRecord, replace};
+use crate::service::progress::LoadGuard;
+use crate::service::{AppliedChange, Caller, Service, change_each, merge_outcomes};
+
+/// The most records that are deduplicated one by one. Each uses two request ids. The cluster must retain all of them
+/// until the load ends, plus those of other requests.
+pub(crate) const MAX_RECORDS_WITH_ID: usize = 2_000;
+
+/// What a load does with a record that exists.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoadMode {
+    Replace,
+    Skip,
+    /// Replaces it, and ends the sessions of all users in the dump.
+    ReplaceAndDisconnect,
+}
+
+/// Which users of a dump get a quota scan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScanAfterLoad {
+    Nobody,
+    All,
+    WithQuota,
+}
+
+/// How to load a dump.
+pub struct LoadOptions {
+    pub mode: LoadMode,
+    pub scan: ScanAfterLoad,
+    /// `FROM=TO` rewrites homes at or below the folder FROM to the same place below TO. Empty rewrites none.
+    pub home: String,
+}
+
+/// The result of a complete load.
+pub struct LoadOutcome {
+    pub changed: AppliedChange,
+    /// The sections that had records, in write order. `None` if an earlier request with this id did the load.
+    pub sections: Option<Vec<SectionCounts>>,
+    /// The first 100 records with settings that were stored but are not enforced.
+    pub without_effect: Vec<String>,
+}
+
+/// What became of the records of one kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SectionCounts {
+    pub kind: RecordKind,
+    pub created: u64,
+    pub replaced: u64,
+    pub skipped: u64,
+}
+
+impl Service {
+    /// Validates a whole dump and then writes it. After an error that is not definite, a part may be written.
+    ///
+    /// A retry of a complete load under the same `id` changes nothing. A retry of an incomplete one writes its records
+    /// again if it has more than 2,000.
+    pub async fn load_dump(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        mut dump: DumpInput,
+        options: LoadOptions,
+    ) -> Result<LoadOutcome, ApiError> {
+        caller.authorize(Verb::Load)?;
+        if !options.home.is_empty() {
+            let (from, to) = options.home.split_once('=').ok_or_else(|| ApiError::field("home", "expected FROM=TO"))?;
+            dump.rewrite_homes(from, to);
+        }
+        let numbered = id.is_some() && dump.rows() <= MAX_RECORDS_WITH_ID;
+        let (id, records) = (id.unwrap_or_else(new_request_id), dump.rows() as u64);
+        if let Some(changed) = self.loaded_before(id).await? {
+            return Ok(LoadOutcome { changed, sections: None, without_effect: Vec::new() });
+        }
+        let loading = &self.loads.begin(id, records);
+        let dump = ValidatedDump::read(self, loading, dump).await;
+        let dump = dump.map_err(|error| ApiError { request_id: Some(id), ..error })?;
+        let (without_effect, caller) = (dump.without_effect(), &caller.clone().in_bulk());
+        let writer = Writer { service: self, caller, loading, options, numbered, sections: Mutex::default() };
+        // Part of the dump may be written. Report the load's id, not the failed record's.
+        let unsure = |error: ApiError| ApiError { request_id: Some(id), definite: false, ..error };
+        let written = writer.write(dump).await.map_err(unsure)?;
+        let noted = self.note_load(caller, id, records).await.map_err(unsure)?;
+        let changed = written.into_iter().fold(noted, AppliedChange::merge);
+        Ok(LoadOutcome { changed, sections: Some(writer.sections.into_inner()), without_effect })
+    }
+}
+
+/// Writes the validated records, concurrently within each section.
+struct Writer<'a> {
+    service: &'a Service,
+    caller: &'a Caller,
+    loading: &'a LoadGuard,
+    options: LoadOptions,
+    /// Whether each record gets request ids. It is then written only once across retries.
+    numbered: bool,
+    sections: Mutex<Vec<SectionCounts>>,
+}
+
+/// Two request ids for writing one record: the first to create it, the second to replace it if it exists. Both are
+/// `None` if the records are not numbered.
+type Ids = (Option<RequestId>, Option<RequestId>);
+
+impl Writer<'_> {
+    async fn write(&self, loaded: ValidatedDump) -> Result<Option<AppliedChange>, ApiError> {
+        let names: Vec<Username> = loaded.users.iter().map(|(name, ..)| name.clone()).collect();
+        let to_scan = loaded.users.iter().filter(|(_, spec, _)| match self.options.scan {
+            ScanAfterLoad::Nobody => false,
+            ScanAfterLoad::All => true,
+            ScanAfterLoad::WithQuota => spec.record.is_limited(),
+        });
+        let to_scan: Vec<Username> = to_scan.map(|(name, ..)| name.clone()).collect();
+        let mut done = self.write_records(loaded.roles).await?;
+        done = merge_outcomes(done, self.write_records(loaded.folders).await?);
+        done = merge_outcomes(done, self.write_records(loaded.groups).await?);
+        done = merge_outcomes(done, self.write_users(loaded.users).await?);
+        done = merge_outcomes(done, self.write_records(loaded.admins).await?);
+        if self.options.mode == LoadMode::ReplaceAndDisconnect {
+            done = merge_outcomes(done, self.service.disconnect_users(self.caller, &names).await?);
+        }
+        Ok(merge_outcomes(done, self.scan(to_scan).await?))
+    }
+
+    async fn scan(&self, names: Vec<Username>) -> Result<Option<AppliedChange>, ApiError> {
+        let scan = async |name: Username| match self.service.request_scan(self.caller, None, name.as_str(), false).await
+        {
+            // The user was deleted in the meantime.
+            Err(error) if error.code == Code::NotFound => Ok(None),
+            done => done.map(Some),
+        };
+        change_each(names, scan).await
+    }
+
+    fn numbered<R>(&self, rows: Vec<R>) -> Vec<(Ids, R)> {
+        let ids = || self.numbered.then(|| self.loading.next_ids()).unzip();
+        rows.into_iter().map(|row| (ids(), row)).collect()
+    }
+
+    async fn write_records<S: JsonRecord>(&self, rows: Vec<Row<S>>) -> Result<Option<AppliedChange>, ApiError> {
+        let write = async |((first, second), (name, parsed)): (Ids, Row<S>)| {
+            let created = self.service.create_record(self.caller, first, name.clone(), parsed.0.clone()).await;
+            let replacement = replace(self.service, self.caller, second, name.clone(), None, parsed);
+            let done = self.finish_record(S::KIND, created.map(|(changed, ..)| changed), replacement).await;
+            done.map_err(|error| write_error(S::KIND, name.as_str(), error))
+        };
+        change_each(self.numbered(rows), write).await
+    }
+
+    async fn write_users(&self, rows: Vec<UserRow>) -> Result<Option<AppliedChange>, ApiError> {
+        let write = async |((first, second), (name, spec, omitted)): (Ids, UserRow)| {
+            let created = self.service.create_user(self.caller, first, name.clone(), spec.clone()).await;
+            let replacement = self.service.replace_user(self.caller, second, name.clone(), None, spec, omitted);
+            let done = self.finish_record(RecordKind::User, created.map(|created| created.changed), replacement).await;
+            done.map_err(|error| write_error(RecordKind::User, name.as_str(), error))
+        };
+        change_each(self.numbered(rows), write).await
+    }
+
+    /// Counts a record after the attempt to create it. Runs `replacement` if the record exists and is not skipped.
+    async fn finish_record(
+        &self,
+        kind: RecordKind,
+        created: Result<AppliedChange, ApiError>,
+        replacement: impl Future<Output = Result<AppliedChange, ApiError>>,
+    ) -> Result<Option<AppliedChange>, ApiError> {
+        let (changed, count): (_, fn(&mut SectionCounts)) = match created {
+            Ok(changed) => (Some(changed), |counts| counts.created += 1),
+            Err(error) if error.code != Code::AlreadyExists => return Err(error),
+            Err(_) if self.options.mode == LoadMode::Skip => (None, |counts| counts.skipped += 1),
+            Err(_) => (Some(replacement.await?), |counts| counts.replaced += 1),
+        };
+        let mut sections = self.sections.lock();
+        let begun = sections.pop_if(|last| last.kind == kind);
+        let mut counts = begun.unwrap_or(SectionCounts { kind, created: 0, replaced: 0, skipped: 0 });
+        count(&mut counts);
+        sections.push(counts);
+        self.loading.wrote_one();
+        Ok(changed)
+    }
+}
+
+fn write_error(kind: RecordKind, name: &str, error: ApiError) -> ApiError {
+    let word = kind.word();
+    let message = format!("{word} {name}: {} (earlier records of the dump may be loaded already)", error.message);
+    ApiError { message, ..error }
+}
