@@ -1,0 +1,49 @@
+//! Lists the sources of imported users, each with its latest run.
+
+use std::cmp::Reverse;
+
+use flotilla_model::{Phase, Source};
+use maud::{Markup, html};
+
+use super::{Content, ROWS, cut_note};
+use crate::context::Context;
+use crate::ui::{self, Icon, Tone};
+
+pub fn list(cx: &Context) -> Content {
+    let state = cx.service.import_state(&cx.caller)?;
+    let mut sources = Vec::from_iter(state.sources().map(|source| (source, state.imported_count(&source.name))));
+    if sources.is_empty() {
+        let text = html! { code { "flotilla import" } " brings users from another server or a database." };
+        return Ok(ui::empty(Icon::Users, "No imports yet", text, ""));
+    }
+    sources.sort_by_key(|(source, _)| Reverse(source.run));
+    Ok(html! {
+        ul.list { @for (source, users) in sources.iter().take(ROWS) { (row(source, *users)) } }
+        (cut_note(ROWS, sources.len(), "flotilla import list"))
+    })
+}
+
+fn row(source: &Source, users: u32) -> Markup {
+    let counts = &source.counts;
+    html! {
+        li {
+            div {
+                b { (ui::text(&source.name)) } " " span.small { (ui::plural(users, "user")) }
+                small { "Last run " (ui::time(source.begun_at)) }
+                small {
+                    (ui::count(counts.created)) " of " (ui::count(source.to_create)) " created, "
+                    (ui::count(counts.changed)) " changed"
+                    @if counts.undone + counts.left > 0 {
+                        ", " (ui::count(counts.undone)) " undone, " (ui::count(counts.left)) " left by the undo"
+                    }
+                }
+            }
+            @match source.phase {
+                Phase::Staging | Phase::Changing => (ui::pill(Tone::Warn, "Not finished")),
+                Phase::Done => (ui::pill(Tone::Good, "Done")),
+                Phase::Undoing { .. } => (ui::pill(Tone::Warn, "Undoing")),
+                Phase::Undone => (ui::pill(Tone::Soft, "Undone")),
+            }
+        }
+    }
+}
