@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-stores bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -62,6 +62,17 @@ test-boot: test-programs ## the package under systemd on three small machines, w
 	deploy/boot.sh install
 	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
 
+BROWSER_TESTS = api/console/browser
+test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; under 3 minutes)
+	$(BROWSER_TESTS)/install.sh
+	npm --prefix $(BROWSER_TESTS) run --silent verify
+	@rm -rf target/test-reports/console
+	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
+
+screenshot: test-programs ## write docs/console.png from a real cluster, after MINUTES=15 of traffic
+	$(BROWSER_TESTS)/install.sh
+	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/screenshot.js $(MINUTES)
+
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
@@ -80,7 +91,7 @@ join-million:    ## how long a machine takes to join a cluster with 1,000,000 us
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/join-million.py $(TARGET)/release/flotilla $(USERS)
 
-import-million:  ## 1,000,000 users from PostgreSQL into three nodes, and out again (some minutes; 10 GiB of memory)
+import-million:  ## 1,000,000 users from PostgreSQL into three nodes, searched, and out again (some minutes; 10 GiB of memory)
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/import-million.sh $(TARGET)/release/flotilla $(USERS)
 

@@ -15,6 +15,7 @@ mod import;
 mod login;
 mod moves;
 mod output;
+mod own_password;
 pub(crate) mod progress;
 mod quota;
 mod records;
@@ -187,6 +188,9 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, CliE
     }
     if let AdminCommand::Token(token::TokenCommand::Reset { name, data, out }) = command {
         return token::reset(name, &data, out, globals).await;
+    }
+    if let AdminCommand::Admin(admin::AdminsCommand::ChangePassword(arguments)) = command {
+        return own_password::run(arguments, &globals).await;
     }
     let client = Client::connect(&globals).await?;
     match command {

@@ -70,7 +70,8 @@ fn parse_past(text: &str, now: u64) -> Result<Range<u64>, String> {
     }
 }
 
-fn age_ms(text: &str) -> Option<u64> {
+/// Parses a duration such as `30m`, `2h` or `7d`.
+pub(crate) fn age_ms(text: &str) -> Option<u64> {
     let (count, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit())?);
     let units = [("s", 1_000), ("m", 60_000), ("h", 3_600_000), ("d", DAY_MS)];
     let (_, unit_ms) = units.into_iter().find(|(name, _)| *name == unit)?;

@@ -13,9 +13,10 @@ use sha2::{Digest, Sha256};
 
 use super::extract::{FromJsonBody, JsonBody, deserialize_body};
 use super::reply::{JsonResponse, Message, done, location};
-use super::tokens::{not_shown_again, secret};
+use super::tokens::not_shown_again;
 use super::{ChangeHeaders, ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
+use crate::service::tokens::new_secret;
 use crate::service::{Caller, Service};
 
 /// A token, without its secret.
@@ -81,7 +82,7 @@ pub(super) async fn create(
     JsonBody(body): JsonBody<NamedTokenInput>,
 ) -> Result<JsonResponse<NamedTokenMade, 201>, ErrorResponse> {
     let (name, expires_at) = (body.name, body.expires_at.unwrap_or_default());
-    let token = secret();
+    let token = new_secret();
     let hash: [u8; 32] = Sha256::digest(&token).into();
     let changed =
         service.create_token(&caller, id_header.request_id, name.clone(), &hash, body.permissions, expires_at).await?;

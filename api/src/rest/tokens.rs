@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, State};
-use base64::Engine;
 use flotilla_auth::name;
 use flotilla_cluster::new_request_id;
 use schemars::{JsonSchema, Schema};
@@ -18,13 +17,9 @@ use super::json::known;
 use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::{ApiError, Code};
-use crate::service::api_keys::{ApiKeyInput, ApiKeyView};
+use crate::service::api_keys::{ApiKeyInput, ApiKeyView, key_id};
+use crate::service::tokens::new_secret;
 use crate::service::{AppliedChange, Caller, Service};
-
-/// Generates a secret of 256 random bits.
-pub(super) fn secret() -> String {
-    base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
-}
 
 /// Builds the error for a retried request whose first attempt generated a secret. `what` names the secret.
 pub(super) fn not_shown_again(changed: &AppliedChange, what: &str) -> ErrorResponse {
@@ -62,7 +57,7 @@ pub(super) async fn token(
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
 ) -> Result<TokenResponse, ErrorResponse> {
-    let access_token = secret();
+    let access_token = new_secret();
     let hash = Sha256::digest(access_token.as_bytes());
     let (changed, expires_at) = service.log_in(&caller, id_header.request_id, &hash).await?;
     let made = TokenMade { access_token, expires_at: rfc3339(expires_at) };
@@ -195,7 +190,7 @@ pub(super) async fn get(
     Ok(JsonResponse::at(state.applied_index(), KeyShown::of(&key)).revision(key.revision))
 }
 
-/// Creates an API key. Its id is derived from the request id, so that a retry finds the same key.
+/// Creates an API key.
 pub(super) async fn create(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
@@ -203,9 +198,8 @@ pub(super) async fn create(
     JsonBody(body): JsonBody<KeyBody>,
 ) -> Result<JsonResponse<KeyMade, 201>, ErrorResponse> {
     let request = id_header.request_id.unwrap_or_else(new_request_id);
-    let id = base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(request.0.to_be_bytes());
-    let id = name::record_name(&format!("k{id}")).map_err(ApiError::from)?;
-    let key = secret();
+    let id = key_id(request)?;
+    let key = new_secret();
     let hash: [u8; 32] = Sha256::digest(key.as_bytes()).into();
     let changed = service.create_api_key(&caller, Some(request), id.clone(), &hash, body.into()).await?;
     if service.local_state().token_by_hash(&hash).is_none() {

@@ -24,6 +24,8 @@ use crate::peer::{CertificateName, LocalUser};
 /// this limits how long a revoked token can read records.
 const MAX_STALE_AUTH_AGE: Duration = Duration::from_secs(60 * 60);
 
+/// The number of characters that are logged of an invalid admin name.
+const MAX_LOGGED_NAME: usize = 300;
 const PASSWORD_NEEDED: &str = "an admin's name and password are needed: Authorization: Basic";
 
 /// An authenticated caller.
@@ -59,6 +61,39 @@ impl Caller {
             return Ok(());
         }
         Err(ApiError::new(Code::Forbidden, format!("{} lacks the permission {permission}", self.name)))
+    }
+
+    /// Returns whether a quorum confirmed the state that the caller was authenticated against.
+    pub fn has_quorum(&self) -> bool {
+        !self.without_quorum
+    }
+
+    pub fn admin(&self) -> Option<&Name> {
+        self.admin.as_ref()
+    }
+
+    pub fn role(&self) -> Option<&Name> {
+        self.role.as_ref()
+    }
+
+    pub fn token_name(&self) -> Option<&str> {
+        self.token.as_ref().map(|token| token.name.as_str())
+    }
+
+    pub fn permissions(&self) -> &[String] {
+        &self.permissions
+    }
+
+    /// Removes all permissions except the one for `verb`.
+    pub(super) fn limited_to(self, verb: Verb) -> Caller {
+        let permission = verb.permission().filter(|_| self.authorize(verb).is_ok());
+        Caller { permissions: Vec::from_iter(permission.map(str::to_owned)), ..self }
+    }
+
+    /// Returns whether this caller may do all that `other` may.
+    pub(super) fn covers(&self, other: &Caller) -> bool {
+        let holds = |needed: &String| self.permissions.iter().any(|held| held == "*" || held == needed);
+        self.role == other.role && other.permissions.iter().all(holds)
     }
 
     /// Returns whether the user is visible to the caller.
@@ -137,7 +172,10 @@ impl Service {
             }
         };
         match (credential, verb) {
-            (Credential::Basic(pair), Some(Verb::Login)) => self.by_password(pair, source).await,
+            (Credential::Basic(pair), Some(Verb::Login)) => {
+                let (name, password) = basic(pair)?;
+                self.by_password(&name, password, source).await
+            }
             (_, Some(Verb::Login)) => Err(refused(PASSWORD_NEEDED)),
             (Credential::Basic(_), _) => {
                 Err(refused("only GET /api/v2/token accepts a password: use the token that it returns"))
@@ -224,8 +262,25 @@ impl Service {
 
     /// Authenticates an admin by password. An unknown name takes as long as a wrong password, so timing does not reveal
     /// names. Failures are throttled by client address and by name.
-    async fn by_password(&self, pair: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
-        let (name, password) = basic(pair)?;
+    pub(super) async fn by_password(
+        &self,
+        name: &str,
+        password: String,
+        source: Option<SocketAddr>,
+    ) -> Result<Caller, ApiError> {
+        self.check_password(name, password, source, false).await
+    }
+
+    /// Does the work of [`Service::by_password`]. If `stale` is set, it uses the local state and needs no quorum.
+    pub(super) async fn check_password(
+        &self,
+        name: &str,
+        password: String,
+        source: Option<SocketAddr>,
+        stale: bool,
+    ) -> Result<Caller, ApiError> {
+        // Normalize the name, so that all its Unicode forms share one failure count.
+        let name = name::record_name(name).map_or_else(|_| name.chars().take(MAX_LOGGED_NAME).collect(), String::from);
         let ip = source.map(|source| source.ip());
         let attempt = self.throttle.admit(ip, &name).map_err(|wait| {
             // At most a minute.
@@ -233,10 +288,9 @@ impl Service {
             let text = format!("too many failed logins: try again in {retry_after_s} s");
             ApiError { retry_after_s, ..ApiError::new(Code::TooMany, text) }
         })?;
-        self.barrier(DEADLINE).await?;
+        let state = self.state(stale).await?;
         // From here on the attempt counts, even if the client disconnects.
         attempt.counts();
-        let state = self.cluster.state();
         let found = name::record_name(&name).ok().and_then(|name| state.record::<AdminSpec>(&name).cloned());
         let admin = found.filter(|row| row.spec.status == Status::Enabled && allows_source(row, source));
         match (self.verify(&state, &name, admin.as_deref(), &Secret::from(password)).await, &admin) {
@@ -288,6 +342,11 @@ struct AuthState {
 }
 
 impl Service {
+    /// Returns whether this node has been without a quorum for too long to show records.
+    pub(super) fn is_state_too_old(&self) -> bool {
+        self.without_quorum_for().is_none_or(|since| since > MAX_STALE_AUTH_AGE)
+    }
+
     /// Applies the rules for a node without a quorum to the authentication result `found`. With a quorum, returns
     /// `found` unchanged.
     ///
@@ -295,7 +354,7 @@ impl Service {
     /// - Requests to read records are refused once the quorum has been missing for [`MAX_STALE_AUTH_AGE`].
     fn finish_authentication(&self, auth: &AuthState, found: Result<Caller, ApiError>) -> Result<Caller, ApiError> {
         let Some((verb, why)) = &auth.barrier_error else { return found };
-        if verb.reads_records() && self.without_quorum_for().is_none_or(|since| since > MAX_STALE_AUTH_AGE) {
+        if verb.reads_records() && self.is_state_too_old() {
             let text =
                 format!("{why}; this node's state is too old to authorize reading records: use its local socket");
             return Err(ApiError { message: text, ..why.clone() });
@@ -335,9 +394,7 @@ fn basic(pair: &str) -> Result<(String, String), ApiError> {
     let text = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
     let pair = text.as_deref().and_then(|text| text.split_once(':'));
     let (name, password) = pair.ok_or_else(|| refused("Authorization: Basic: not the base64 of NAME:PASSWORD"))?;
-    // Normalize the name, so that all its Unicode forms share one failure count.
-    let name = name::record_name(name).map_or_else(|_| name.to_owned(), String::from);
-    Ok((name, password.to_owned()))
+    Ok((name.to_owned(), password.to_owned()))
 }
 
 /// Authenticates a client by the name in its verified TLS certificate. The client acts as the admin of that name or, if
@@ -354,7 +411,7 @@ fn by_certificate(state: &State, name: &str, source: Option<SocketAddr>) -> Resu
     Ok(Caller { name: format!("admin certificate {name}"), ..caller })
 }
 
-fn by_token(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
+pub(super) fn by_token(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let hash: [u8; 32] = Sha256::digest(text.as_bytes()).into();
     let row = state.token_by_hash(&hash).ok_or_else(|| refused("unknown token"))?;
     caller_of_token(state, row, None, source)

@@ -17,6 +17,9 @@ impl Service {
     /// Waits until this node's state includes every change that the cluster acknowledged before this call (a read
     /// barrier). Fails if that takes more than `longest`.
     pub(super) async fn barrier(&self, longest: Duration) -> Result<(), ApiError> {
+        if request_context::skips_barriers() {
+            return Ok(());
+        }
         tokio::select! {
             biased;
             done = self.cluster.barrier(request_context::cap_timeout(longest)) => Ok(done.map(drop)?),

@@ -26,7 +26,8 @@ struct RequestContext {
     body: RefCell<Vec<u8>>,
     holds_password: Cell<bool>,
     hardened: Arc<OnceCell<Hash>>,
-    until: Option<Instant>,
+    until: Cell<Option<Instant>>,
+    skips_barriers: Cell<bool>,
     warnings: RefCell<Vec<String>>,
 }
 
@@ -45,9 +46,10 @@ pub(crate) async fn serve<F: Future>(head: &[&[u8]], timeout: Option<Duration>, 
         holds_password: Cell::new(false),
         hardened: Arc::default(),
         warnings: RefCell::default(),
-        until: timeout.map(|timeout| {
+        skips_barriers: Cell::new(false),
+        until: Cell::new(timeout.map(|timeout| {
             Instant::now() + timeout - timeout.mul_f32(RESPONSE_MARGIN_FRACTION).min(MAX_RESPONSE_MARGIN)
-        }),
+        })),
     };
     CONTEXT.scope(context, serving).await
 }
@@ -58,8 +60,20 @@ const MAX_RESPONSE_MARGIN: Duration = Duration::from_millis(200);
 
 /// Returns `longest`, capped by the time left until the request's deadline.
 pub(crate) fn cap_timeout(longest: Duration) -> Duration {
-    let until = CONTEXT.try_with(|context| context.until).ok().flatten();
+    let until = CONTEXT.try_with(|context| context.until.get()).ok().flatten();
     until.map_or(longest, |until| until.saturating_duration_since(Instant::now()).min(longest))
+}
+
+/// Makes all further read barriers of the current request succeed at once, and sets the request's deadline.
+pub(super) fn skip_barriers(until: Option<Instant>) {
+    let _ = CONTEXT.try_with(|context| {
+        context.skips_barriers.set(true);
+        context.until.set(until);
+    });
+}
+
+pub(super) fn skips_barriers() -> bool {
+    CONTEXT.try_with(|context| context.skips_barriers.get()).unwrap_or_default()
 }
 
 fn add(hash: &mut Sha256, part: &[u8]) {
@@ -129,7 +143,7 @@ pub(crate) fn warn(text: String) {
     });
 }
 
-pub(crate) fn warnings() -> Vec<String> {
+pub fn warnings() -> Vec<String> {
     CONTEXT.try_with(|context| context.warnings.borrow().clone()).unwrap_or_default()
 }
 

@@ -1,7 +1,9 @@
 //! Admin tokens. The cluster stores only their hashes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use base64::Engine;
 use flotilla_model::command::{DeleteToken, IssueToken, PutToken};
 use flotilla_model::{Command, LogIndex, RequestId, State, Token, TokenKind};
 
@@ -9,8 +11,13 @@ use super::{AppliedChange, Caller, Service, checks, wall_ms};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
-/// The lifetime of a login token in ms, the same as SFTPGo's default.
-const LOGIN_MS: u64 = 20 * 60 * 1_000;
+/// The lifetime of a login token for gRPC and REST, the same as SFTPGo's default.
+const LOGIN_LIFETIME: Duration = Duration::from_secs(20 * 60);
+
+/// Generates the secret text of a token or an API key.
+pub fn new_secret() -> String {
+    base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
+}
 
 impl Service {
     /// Issues a login token to an admin whose password was verified. Also returns the expiry, in ms since 1970.
@@ -20,11 +27,21 @@ impl Service {
         id: Option<RequestId>,
         hash: &[u8],
     ) -> Result<(AppliedChange, u64), ApiError> {
+        self.log_in_for(caller, id, hash, LOGIN_LIFETIME).await
+    }
+
+    pub(super) async fn log_in_for(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        hash: &[u8],
+        lifetime: Duration,
+    ) -> Result<(AppliedChange, u64), ApiError> {
         let hash = checks::hash(hash)?;
         let (Some(admin), Some(revision)) = (caller.admin.clone(), caller.verified) else {
             return Err(ApiError::new(Code::Internal, "no password was verified"));
         };
-        let expires_at = wall_ms() + LOGIN_MS;
+        let expires_at = wall_ms() + lifetime.as_millis() as u64;
         let command = IssueToken { admin: admin.clone(), revision, hash, expires_at };
         let changed = match self.change(caller, id, Command::IssueToken(command)).await {
             Err(error) if matches!(error.code, Code::RevisionMismatch | Code::NotFound) => {

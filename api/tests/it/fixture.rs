@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use flotilla_api::{ApiServer, Config, HostKeyView, Readiness, Service, Tls, Vault, VaultError};
 use flotilla_archive::Archive;
 use flotilla_cluster::Cluster as _;
-use flotilla_model::command::{CloseSession, OpenSession, PutSecret, PutToken, ResealSecrets};
+use flotilla_model::command::{CloseSession, PutSecret, PutToken, ResealSecrets};
 use flotilla_model::level::FEATURE_LEVEL;
-use flotilla_model::{Command, CommandOutput, SessionId, StorageName, Username};
+use flotilla_model::{Command, SessionId, StorageName};
 use flotilla_proto::admin::v1;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use sha2::{Digest, Sha256};
@@ -111,7 +111,7 @@ async fn bind_with(
         archive.into_iter().fold(Service::new(cluster, storages), Service::with_archive).with_vault(Arc::new(Keys)),
     );
     let readiness = Arc::new(Reasons::default());
-    let config = Config { listen, tls, health: None, local: None };
+    let config = Config { tls, ..Config::new(listen) };
     let metrics = PrometheusBuilder::new().build_recorder().handle();
     Ok((ApiServer::bind(config, service, readiness.clone(), metrics).await?, readiness))
 }
@@ -259,23 +259,7 @@ impl Server {
 
     /// Opens a session in the replicated state, as if the user had logged in over SFTP.
     pub fn log_in(&self, username: &str) -> SessionId {
-        let name = Username::parse(username).expect("a name");
-        let state = self.cluster.state();
-        let user = state.user(&name).expect("the user").clone();
-        let open = OpenSession {
-            username: name,
-            incarnation: user.incarnation,
-            credential_revision: user.credential_revision,
-            remote: "192.0.2.7:50000".into(),
-            protocol: "SFTP".into(),
-            method: "password".into(),
-            ahead: flotilla_model::Amount::ZERO,
-        };
-        let id = self.cluster.lease().expect("a lease").number();
-        match self.cluster.local.apply_as(id, "node 1", Command::OpenSession(open)).reply {
-            Ok(CommandOutput::Opened { session }) => session,
-            other => panic!("not opened: {other:?}"),
-        }
+        self.cluster.open_session(username)
     }
 }
 

@@ -35,6 +35,17 @@ const MAX_EVENTS_BYTES: usize = 64 << 20;
 #[derive(Clone)]
 pub(super) struct Bearer(Option<MetadataValue<Ascii>>);
 
+impl Bearer {
+    /// Builds the header `authorization: SCHEME CREDENTIAL`.
+    pub(super) fn new(scheme: &str, credential: &str) -> Result<Bearer, CliError> {
+        let mut value: MetadataValue<Ascii> = format!("{scheme} {credential}")
+            .parse()
+            .map_err(|_| CliError::usage("the admin token contains invalid characters"))?;
+        value.set_sensitive(true);
+        Ok(Bearer(Some(value)))
+    }
+}
+
 impl Interceptor for Bearer {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         if let Some(token) = &self.0 {
@@ -57,8 +68,16 @@ pub(super) struct Client {
 
 impl Client {
     pub(super) async fn connect(globals: &Globals) -> Result<Client, CliError> {
+        Client::connect_as(globals, |endpoint| bearer(endpoint, globals)).await
+    }
+
+    /// Connects with the credential that `bearer` returns for the endpoint.
+    pub(super) async fn connect_as(
+        globals: &Globals,
+        bearer: impl FnOnce(&str) -> Result<Bearer, CliError>,
+    ) -> Result<Client, CliError> {
         let endpoint = globals.endpoint.clone().unwrap_or_else(|| local_endpoint(globals));
-        let bearer = bearer(&endpoint, globals)?;
+        let bearer = bearer(&endpoint)?;
         let request_id = request_id(globals)?;
         let mut failures = Vec::new();
         for address in endpoint.split(',').map(str::trim).filter(|address| !address.is_empty()) {
@@ -234,11 +253,7 @@ fn bearer(endpoint: &str, globals: &Globals) -> Result<Bearer, CliError> {
             }
         },
     };
-    let mut value: MetadataValue<Ascii> = format!("Bearer {}", token.trim())
-        .parse()
-        .map_err(|_| CliError::usage("the admin token contains invalid characters"))?;
-    value.set_sensitive(true);
-    Ok(Bearer(Some(value)))
+    Bearer::new("Bearer", token.trim())
 }
 
 fn request_id(globals: &Globals) -> Result<String, CliError> {

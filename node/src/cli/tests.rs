@@ -1,6 +1,7 @@
 //! Tests of the admin commands against a real listener and an in-memory cluster.
 
 mod history;
+mod user_list;
 
 use std::sync::Arc;
 
@@ -61,12 +62,8 @@ impl Node {
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
         let service = Arc::new(Service::new(Arc::clone(&cluster) as _, storages));
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let config = Config {
-            listen: ([127, 0, 0, 1], 0).into(),
-            tls: None,
-            health: None,
-            local: Some(folder.path().join("admin.sock")),
-        };
+        let local = Some(folder.path().join("admin.sock"));
+        let config = Config { local, ..Config::new(([127, 0, 0, 1], 0).into()) };
         let metrics = metrics_exporter_prometheus::PrometheusBuilder::new().build_recorder().handle();
         let server = ApiServer::bind(config, service, Arc::new(Ready), metrics).await.expect("a free port");
         let endpoint = format!("http://{}", server.address().expect("bound"));
@@ -124,6 +121,17 @@ async fn a_user_is_added_shown_changed_and_removed() {
     assert!(listed.data.text(Format::Table).contains("alice"));
     node.run(&["user", "remove", "alice"]).await.expect("removed");
     assert_eq!(node.code(&["user", "show", "alice"]).await, failure::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn an_admin_changes_the_own_password_with_the_current_one() {
+    let node = Node::start().await;
+    let (old, new) = (node.file("old", "correct horse\n"), node.file("new", "battery staple\n"));
+    node.run(&["admin", "add", "ann", "--permission", "view_users", "--password-file", &old]).await.expect("made");
+    for (from, to, works) in [(&new, &old, false), (&old, &new, true), (&old, &new, false), (&new, &old, true)] {
+        let words = ["admin", "change-password", "ann", "--current-password-file", from, "--password-file", to];
+        assert_eq!(node.run(&words).await.is_ok(), works, "{words:?}");
+    }
 }
 
 #[tokio::test]

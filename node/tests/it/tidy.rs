@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 18] = [
+const ORDER: [&str; 19] = [
     "flotilla-model",
     "flotilla-quota",
     "flotilla-proto",
@@ -19,6 +19,7 @@ const ORDER: [&str; 18] = [
     "flotilla-sftp",
     "flotilla-ssh",
     "flotilla-api",
+    "flotilla-console",
     "flotilla-sql-import",
     "flotilla-stores",
     "flotilla",
@@ -121,7 +122,7 @@ pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
         let name = path.file_name().unwrap().to_string_lossy();
         if !path.is_dir() {
             found.push(path);
-        } else if !name.starts_with('.') && !["target", "gen", "dev-data"].contains(&&*name) {
+        } else if !name.starts_with('.') && !["target", "gen", "dev-data", "node_modules"].contains(&&*name) {
             found.extend(files(&path));
         }
     }
@@ -271,4 +272,14 @@ fn every_test_that_stands_beside_a_way_around_a_quota_exists() {
         found += 1;
     }
     assert!(found > 30, "the table was not read: {found}");
+}
+
+/// The console never turns a string into markup, so users' text stays text.
+#[test]
+fn the_console_escapes_all_text() {
+    let mut files = all_sources();
+    files.retain(|file| file.starts_with(root().join("api/console/src")));
+    assert!(files.len() > 20, "the sources were not found");
+    files.retain(|file| std::fs::read_to_string(file).unwrap().contains("PreEscaped"));
+    assert!(files.is_empty(), "these files bypass escaping: {files:?}");
 }

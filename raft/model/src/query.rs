@@ -2,6 +2,7 @@
 
 mod imports;
 mod moves;
+mod users;
 
 use std::collections::BTreeSet;
 use std::ops::Bound;

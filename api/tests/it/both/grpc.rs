@@ -133,7 +133,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             answer.map(|answer| answer.into_inner()).map(|told| row!(told; total, unanswered_nodes))
         }
         ListHeldAddresses => {
-            let answer = server.logins().list_held_addresses(v1::ListHeldAddressesRequest {}).await;
+            let answer = server.logins().list_held_addresses(v1::ListHeldAddressesRequest::default()).await;
             answer.map(|answer| answer.into_inner()).map(|told| row!(told; unanswered_nodes))
         }
         ReleaseAddress => {
@@ -229,6 +229,13 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let bearer = if name == THERE { LOGIN } else { crate::fixture::ROOT };
             let request = with(v1::LogoutRequest { request_id: once.into() }, &format!("Bearer {bearer}"));
             tokens.logout(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        ChangePassword => {
+            let mut tokens = v1::tokens_client::TokensClient::new(server.channel.clone());
+            let bearer = format!("Bearer {}", if name == THERE { LOGIN } else { crate::fixture::ROOT });
+            let (current_password, new_password) = (SECRET.into(), "another text".into());
+            let request = v1::ChangePasswordRequest { current_password, new_password, request_id: once.into() };
+            tokens.change_password(with(request, &bearer)).await.map(|answer| done(answer.into_inner().result))
         }
         CreateToken => {
             let token = v1::Token { name: named(), permissions: vec!["view_users".into()], ..Default::default() };

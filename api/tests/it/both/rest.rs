@@ -62,6 +62,11 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
             call(get, "/logout", name, none).map(|call| Call { credential: Some(bearer), ..call })
         }
         Logout => call(get, "/logout", name, none),
+        ChangePassword => {
+            let body = json!({"current_password": SECRET, "new_password": "another text"});
+            let credential = (name == super::THERE).then(|| format!("Bearer {LOGIN}"));
+            call(Method::PUT, "/admin/changepwd", name, body).map(|call| Call { credential, ..call })
+        }
         ReadEvents => call(get, "/events", name, none),
         Inspect => call(get, "/version", name, none),
         Dump => call(get, "/dumpdata", name, none).map(|call| Call { path: "/dumpdata?output-data=1".into(), ..call }),

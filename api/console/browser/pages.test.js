@@ -1,0 +1,95 @@
+// A tour of every page on a busy cluster, with axe-core and screenshots.
+
+import assert from "node:assert/strict";
+import { after, before, test } from "node:test";
+import { addOrdinaryDay, addTrouble, HOSTILE, startTransfers, TROUBLE_SETTINGS } from "./support/activity.js";
+import { audit } from "./support/audit.js";
+import { button, field, launch, logIn, openTab, see } from "./support/browser.js";
+import { Cluster } from "./support/cluster.js";
+
+/** Each page's name in the reports, its address, and texts that it must show. */
+const PAGES = [
+  ["users", "users", "bank-statements", HOSTILE.user],
+  ["user", "user?name=acme-logistics", "manifests.tar", "returns.csv"],
+  ["user-hostile", `user?name=${encodeURIComponent(HOSTILE.user)}`, "<img src=x onerror=alert(1)>"],
+  ["user-new", "user/new"],
+  ["user-edit", "user/edit?name=acme-logistics"],
+  ["user-access", "user/access?name=customs-broker&address=198.51.100.7", "Refused"],
+  ["search", "search?q=acme", "acme-logistics"],
+  ["sessions", "sessions", "database.dump", HOSTILE.user],
+  ["logins", "logins", "customs-broker", "127.0.0.66"],
+  ["logins-address", "logins?address=127.0.0.1", HOSTILE.client],
+  ["history", "history", "helpdesk"],
+  ["history-file", "history/file?user=lab-results&path=/batch.hl7", "batch.tmp"],
+  ["history-user", "history/user?user=acme-logistics"],
+  ["history-totals", "history/totals", "media-archive"],
+  ["background", "background", "print-shop", "lab-results", "invoices.zip"],
+  ["move", "background/move?name=lab-results"],
+  ["cluster", "cluster", "node3", "SHA256:"],
+  ["admins", "admins", "helpdesk", "provisioning"],
+  ["admin-new", "admins/new"],
+  ["admin-edit", "admins/edit?name=helpdesk"],
+  ["role-new", "admins/role/new"],
+  ["role-edit", "admins/role/edit?name=partners"],
+  ["token-new", "admins/token/new"],
+  ["key-new", "admins/key/new"],
+  ["account", "account"],
+  ["maintenance", "maintenance"],
+  ["overview", "../admin", "Serving", "customs-broker", "bank-statements", "audit-external", "database.dump"],
+];
+
+const cluster = new Cluster("pages");
+const browser = await launch();
+before(() => cluster.start(3, TROUBLE_SETTINGS));
+after(() => Promise.all([browser.close(), cluster.stop()]));
+
+test("every page is accessible, fits a phone and shows hostile names as text", async (t) => {
+  const page = await openTab(t, browser, cluster.nodes[0].origin);
+  await page.goto("/");
+  await t.test("first-run", () => audit(page, "first-run"));
+  await addOrdinaryDay(cluster);
+  await Promise.all([startTransfers(cluster), addTrouble(cluster)]);
+  await page.reload();
+  await t.test("login", () => audit(page, "login"));
+  await logIn(page, "/");
+
+  const [linked, visited] = [new Set(), new Set()];
+  for (const [name, address, ...texts] of PAGES) {
+    await t.test(name, async () => {
+      assert.equal((await page.goto(address))?.status(), 200);
+      visited.add(new URL(page.url()).pathname);
+      for (const path of await page.$$eval("a", (links) => links.map((link) => link.pathname))) linked.add(path);
+      await audit(page, name);
+      const shown = (await page.locator("main").textContent()) ?? "";
+      for (const text of texts) assert(shown.includes(text), `${name} lacks ${text}`);
+      assert.doesNotMatch(shown, /could not be read/);
+    });
+  }
+  assert.equal([...linked].filter((path) => !visited.has(path)).join(" "), "", "the tour lacks a linked page");
+});
+
+test("a question, its error, and the list of shortcuts are accessible", async (t) => {
+  const page = await openTab(t, browser, cluster.nodes[0].origin);
+  await logIn(page, "user?name=acme-logistics");
+  await button(page, "Delete…").click();
+  await field(page, "Type acme-logistics to confirm").fill("acme");
+  await page.keyboard.press("Enter");
+  await see(page, "acme-logistics exactly");
+  await audit(page, "question");
+  await page.locator("#account > summary").click();
+  await button(page, "Keyboard shortcuts").click();
+  await see(page, "Use these shortcuts");
+  await audit(page, "shortcuts");
+});
+
+test("the login and the overview together load less than 100 KB", async (t) => {
+  const page = await openTab(t, browser, cluster.nodes[0].origin);
+  const network = await page.context().newCDPSession(page);
+  let bytes = 0;
+  network.on("Network.loadingFinished", (response) => (bytes += response.encodedDataLength));
+  await network.send("Network.enable");
+  await logIn(page, "/");
+  await see(page, "Live through");
+  t.diagnostic(`${bytes} bytes`);
+  assert(bytes > 10_000 && bytes < 100_000, `${bytes} bytes`);
+});

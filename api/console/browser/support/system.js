@@ -1,0 +1,89 @@
+// Child processes, ports, and waiting for a condition.
+
+import { spawn } from "node:child_process";
+import { randomInt } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:net";
+import { resolve } from "node:path";
+import { setTimeout } from "node:timers/promises";
+
+export const ROOT = resolve(import.meta.dirname, "../../../..");
+export const REPORTS = `${process.env.FLOTILLA_TEST_REPORTS ?? `${ROOT}/target/test-reports`}/console`;
+export const TIMEOUT_MS = 30_000;
+
+/** @type {Set<Child>} */
+const running = new Set();
+
+/** A program that ends at the latest with this process. */
+export class Child {
+  stdout = "";
+  stderr = "";
+
+  /**
+   * @param {string} program
+   * @param {string[]} args
+   * @param {import("node:child_process").SpawnOptionsWithoutStdio} [options]
+   */
+  constructor(program, args, options) {
+    this.process = spawn(program, args, options);
+    this.process.stdout.on("data", (data) => (this.stdout += data));
+    this.process.stderr.on("data", (data) => (this.stderr += data));
+    // A program may end before it reads its input. Its exit code then tells why.
+    this.process.stdin.on("error", () => {});
+    running.add(this);
+    this.closed = once(this.process, "close").finally(() => running.delete(this));
+  }
+
+  /** Ends the input and returns the output. It fails with the error output unless the exit code is 0. */
+  async finish(input = "") {
+    this.process.stdin.end(input);
+    const [code] = await this.closed;
+    if (code !== 0) throw new Error(`${this.process.spawnfile} ended with ${code}: ${this.stderr}`);
+    return this.stdout;
+  }
+
+  async kill() {
+    this.process.kill("SIGKILL");
+    await this.closed;
+  }
+}
+
+export const killChildren = () => Promise.all([...running].map((child) => child.kill()));
+process.on("exit", killChildren);
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+
+/** Polls until `check` returns a true value without an error. @param {string} what @param {() => unknown} check */
+export async function until(what, check) {
+  let cause;
+  for (const end = Date.now() + TIMEOUT_MS; Date.now() < end; await setTimeout(100)) {
+    try {
+      if (await check()) return;
+    } catch (error) {
+      cause = error;
+    }
+  }
+  throw new Error(`timed out waiting until ${what}`, { cause });
+}
+
+/** The ports lie below the range that the kernel gives to outgoing connections. */
+let nextPort = randomInt(20_000, 32_000);
+
+/** Makes a server listen on loopback, and returns its port. @param {import("node:net").Server} server */
+export async function listen(server) {
+  for (;;) {
+    const port = nextPort++;
+    try {
+      await once(server.listen(port, "127.0.0.1").unref(), "listening");
+      return port;
+    } catch (error) {
+      if (Object(error).code !== "EADDRINUSE") throw error;
+    }
+  }
+}
+
+export async function freePort() {
+  const server = createServer();
+  const port = await listen(server);
+  await once(server.close(), "close");
+  return port;
+}

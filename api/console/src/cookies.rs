@@ -1,0 +1,111 @@
+//! The console's cookies: the login token, the colour theme, and the result of the last change.
+//!
+//! The login token is the key of all signatures, so every node can verify them.
+
+use aws_lc_rs::{constant_time, hmac};
+use axum::response::AppendHeaders;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use http::{HeaderMap, HeaderName, header};
+
+use crate::fields::{CSRF, Fields};
+use crate::reply::Notice;
+
+pub type SetCookie = AppendHeaders<[(HeaderName, String); 1]>;
+
+const THEME: &str = "-theme";
+const NOTICE: &str = "-notice";
+const THEME_SECONDS: u64 = 365 * 24 * 3_600;
+const NOTICE_SECONDS: u64 = 60;
+/// The longest notice. Browsers drop a cookie of more than 4,096 bytes.
+const MAX_NOTICE_BYTES: usize = 2_000;
+
+#[derive(Clone)]
+pub struct Cookies {
+    /// The name of the login cookie, and the start of the other names. It differs by cluster, because cookies ignore
+    /// the port.
+    name: String,
+    is_secure: bool,
+    values: Fields,
+}
+
+impl Cookies {
+    pub fn read(headers: &HeaderMap, cluster_id: &str, is_secure: bool) -> Cookies {
+        let cluster: String = cluster_id.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
+        let name = format!("{}flotilla-{cluster}", if is_secure { "__Host-" } else { "" });
+        let lines = headers.get_all(header::COOKIE).iter().map(|line| String::from_utf8_lossy(line.as_bytes()));
+        let all = lines.collect::<Vec<_>>().join(";");
+        Cookies { name, is_secure, values: all.split(';').filter_map(|pair| pair.trim().split_once('=')).collect() }
+    }
+
+    pub fn token(&self) -> &str {
+        self.get("")
+    }
+
+    pub fn set_token(&self, token: &str, seconds: u64) -> SetCookie {
+        self.set("", token, seconds)
+    }
+
+    /// Returns the chosen theme, or `None` to follow the system.
+    pub fn theme(&self) -> Option<&'static str> {
+        known_theme(self.get(THEME))
+    }
+
+    pub fn set_theme(&self, theme: &str) -> SetCookie {
+        self.set(THEME, known_theme(theme).unwrap_or_default(), THEME_SECONDS)
+    }
+
+    pub fn csrf_token(&self) -> String {
+        self.sign(CSRF)
+    }
+
+    /// Returns whether a form was made for this login.
+    pub fn matches_form(&self, form: &Fields) -> bool {
+        self.verify(CSRF, form.get(CSRF))
+    }
+
+    /// Returns the result of the last change, if this login stored one.
+    pub fn notice(&self) -> Option<Notice> {
+        let (signature, signed) = self.get(NOTICE).split_once('.')?;
+        let (is_warning, text) = signed.split_once('.').filter(|_| self.verify(signed, signature))?;
+        let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+        Some(Notice { is_warning: is_warning.parse().ok()?, text })
+    }
+
+    pub fn set_notice(&self, Notice { is_warning, text }: &Notice) -> SetCookie {
+        let (start, rest) = text.split_at(text.floor_char_boundary(MAX_NOTICE_BYTES));
+        let text = URL_SAFE_NO_PAD.encode([start, if rest.is_empty() { "" } else { "…" }].concat());
+        let signed = format!("{is_warning}.{text}");
+        self.set(NOTICE, &format!("{}.{signed}", self.sign(&signed)), NOTICE_SECONDS)
+    }
+
+    /// Removes the notice, if there is one.
+    pub fn clear_notice(&self) -> Option<SetCookie> {
+        (!self.get(NOTICE).is_empty()).then(|| self.set(NOTICE, "", 0))
+    }
+
+    fn get(&self, suffix: &str) -> &str {
+        self.values.get(&format!("{}{suffix}", self.name))
+    }
+
+    /// Sets a cookie. It is `Lax`, so that links in alerts open without a new login.
+    fn set(&self, suffix: &str, value: &str, seconds: u64) -> SetCookie {
+        let (name, secure) = (&self.name, if self.is_secure { "; Secure" } else { "" });
+        let cookie = format!("{name}{suffix}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
+        AppendHeaders([(header::SET_COOKIE, cookie)])
+    }
+
+    fn sign(&self, text: &str) -> String {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, self.token().as_bytes());
+        URL_SAFE_NO_PAD.encode(hmac::sign(&key, text.as_bytes()))
+    }
+
+    fn verify(&self, text: &str, signature: &str) -> bool {
+        !self.token().is_empty()
+            && constant_time::verify_slices_are_equal(self.sign(text).as_bytes(), signature.as_bytes()).is_ok()
+    }
+}
+
+fn known_theme(text: &str) -> Option<&'static str> {
+    ["light", "dark"].into_iter().find(|theme| *theme == text)
+}

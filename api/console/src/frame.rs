@@ -1,0 +1,211 @@
+//! The frame around every page: the document, the navigation, the top bar and the outage banner.
+
+use axum::response::{Html, IntoResponse, Response};
+use flotilla_api::service::summary::Summary;
+use maud::{DOCTYPE, Markup, html};
+
+use crate::context::Context;
+use crate::reply::Page;
+use crate::ui::{self, Icon, Tone};
+use crate::visit::Visit;
+use crate::{BASE, assets};
+
+/// The path, label, icon and shortcut key of each page in the navigation, in groups.
+const SECTIONS: [&[(&str, &str, Icon, char)]; 2] = [
+    &[
+        ("/", "Overview", Icon::Overview, 'o'),
+        ("/users", "Users", Icon::Users, 'u'),
+        ("/sessions", "Sessions", Icon::Sessions, 's'),
+        ("/logins", "Logins", Icon::Door, 'l'),
+        ("/history", "History", Icon::Clock, 'h'),
+        ("/background", "Background", Icon::Work, 'b'),
+    ],
+    &[
+        ("/cluster", "Cluster", Icon::Nodes, 'c'),
+        ("/admins", "Admins", Icon::Key, 'a'),
+        ("/maintenance", "Maintenance", Icon::Box, 'm'),
+    ],
+];
+
+pub fn with_login(cx: &Context, page: Page) -> Response {
+    let summary = cx.service.summary(&cx.caller);
+    let is_live = !cx.parts.lock().is_empty() && !is_post(cx);
+    let body = html! {
+        aside.rail aria-label="Flotilla" {
+            a.skip href="#main" { "Skip to the content" }
+            (brand())
+            nav aria-label="Pages" { div data-part="navigation" { (navigation(cx, &summary)) } }
+        }
+        div {
+            (top_bar(cx, is_live))
+            main #main .view {
+                div data-part="outage" role="status" { (outage(cx, &summary)) }
+                @if let Some(notice) = cx.visit.cookies.notice() { (notice) }
+                div data-part="page" data-layout=(layout(cx, &page)) { (page.content) }
+            }
+            (shortcuts(cx))
+        }
+    };
+    document(&cx.visit, &page, "framed", body)
+}
+
+pub fn without_login(visit: &Visit, page: Page) -> Response {
+    let body = html! {
+        header { (brand()) }
+        main #main .view {
+            @if let Some(notice) = visit.cookies.notice() { (notice) }
+            (page.content)
+        }
+    };
+    document(visit, &page, "bare", body)
+}
+
+fn document(visit: &Visit, page: &Page, class: &str, body: Markup) -> Response {
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" data-theme=[visit.cookies.theme()] {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (ui::visible(&page.title)) " · Flotilla" }
+                link rel="icon" href=(assets::url("icon.svg"));
+                link rel="stylesheet" href=(assets::url("console.css"));
+                script type="module" src=(assets::url("console.js")) {}
+            }
+            body class=(class) { (body) }
+        }
+    };
+    // The header lets the script tell the console's pages from a proxy's error pages.
+    (page.status, [("flotilla-page", "1")], visit.cookies.clear_notice(), Html(document.into_string())).into_response()
+}
+
+/// Describes what a page depends on outside its live parts. When this changes, the script replaces the whole page.
+pub fn layout(cx: &Context, page: &Page) -> String {
+    let parts = Vec::from_iter(cx.parts.lock().keys().copied()).join(" ");
+    format!("{} {} {parts}", page.status.as_u16(), cx.caller.has_quorum())
+}
+
+fn is_post(cx: &Context) -> bool {
+    cx.form.iter().next().is_some()
+}
+
+fn brand() -> Markup {
+    html! {
+        div.brand {
+            svg viewBox="0 0 28 24" aria-hidden="true" {
+                path fill="#6db8f7" d="M7 9v9H1zM27 6v12h-7z" {}
+                path fill="#fff" d="M18 1v17H9zM2 20h24l-2 3H4z" {}
+            }
+            span { "Flotilla" }
+        }
+    }
+}
+
+fn may_open(cx: &Context, path: &str) -> bool {
+    use flotilla_api::Verb::*;
+    // These pages open for everyone, and show a card for each permission.
+    match path {
+        "/logins" => cx.may(ListRefusedLogins) || cx.may(ListHeldAddresses),
+        "/background" => [ListScans, ListMoves, ListActions, ListUploads].into_iter().any(|verb| cx.may(verb)),
+        _ => crate::route_table().any(|route| (route.0, route.1) == ("GET", path) && cx.may(route.2)),
+    }
+}
+
+pub fn navigation(cx: &Context, summary: &Summary) -> Markup {
+    // `/user/edit` belongs to `/users`.
+    let section = |path: &'static str| path.split('/').nth(1).map(|name| name.trim_end_matches('s'));
+    let count = |path| match path {
+        "/users" => summary.users.map(ui::count),
+        "/sessions" => summary.sessions.map(ui::count),
+        "/cluster" => summary.nodes.map(|(alive, all)| format!("{alive} of {all}")),
+        _ => None,
+    };
+    html! {
+        @for group in SECTIONS {
+            ul {
+                @for &(path, label, icon, key) in group.iter().filter(|(path, ..)| may_open(cx, path)) {
+                    @let current = (section(path) == section(cx.path)).then_some("page");
+                    li {
+                        a href=(ui::url(path, &[])) aria-current=[current] data-key=(key) {
+                            (icon) (label) @if let Some(count) = count(path) { " " span { (count) } }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+pub fn outage(cx: &Context, summary: &Summary) -> Markup {
+    let Some(outage) = &summary.outage else { return html! {} };
+    let text = html! {
+        b { "No quorum: " (ui::text(&summary.node)) " gets no answer from a majority of the voters." }
+        " It refuses logins and changes. "
+        @if let Some(time) = outage.state_time { "You see what it knew at about " (ui::clock(time)) ". " }
+        @else { "Its state is too old to show more than the status. " }
+        @if outage.other_voters.is_empty() { "Check the nodes and the network between them." }
+        @else { "Check that these nodes run and can be reached: " (ui::text(outage.other_voters.join(", "))) "." }
+    };
+    let help = html! {
+        @if may_open(cx, "/cluster") { a.button.slim href={ (BASE) "/cluster#lost" } { "If they are lost" } }
+    };
+    ui::notice(Tone::Bad, text, help)
+}
+
+fn top_bar(cx: &Context, is_live: bool) -> Markup {
+    html! {
+        header.top {
+            form.find role="search" aria-label="Everything" action=(ui::url("/search", &[])) {
+                (Icon::Find)
+                input #search name="q" aria-label="Search" placeholder="Find a user, address, key or file"
+                    value=[(cx.path == "/search").then(|| cx.query("q"))] autocomplete="off";
+                kbd.scripted { "/" }
+            }
+            @if is_live {
+                span #live .small.scripted {}
+                button #pause .button.slim.scripted type="button" { (Icon::Pause) span { "Pause" } }
+            }
+            (account_menu(cx))
+        }
+    }
+}
+
+fn account_menu(cx: &Context) -> Markup {
+    let theme = cx.visit.cookies.theme().unwrap_or_default();
+    html! {
+        details #account .menu {
+            summary { (ui::text(cx.caller.admin().map_or("", |name| name.as_str()))) (Icon::Open) }
+            div.card {
+                a href=(ui::url("/account", &[])) { "Your account" }
+                button.scripted type="button" data-dialog="shortcuts" { "Keyboard shortcuts" }
+                form.tabs method="post" action=(ui::url("/theme", &[])) aria-label="Theme" {
+                    (ui::hidden([("next", if is_post(cx) { BASE } else { &cx.visit.target })]))
+                    @for (value, label) in [("", "System"), ("light", "Light"), ("dark", "Dark")] {
+                        button name="theme" value=(value) aria-current=[(value == theme).then_some("true")] { (label) }
+                    }
+                }
+                form.inline method="post" action=(ui::url("/logout", &[])) { (cx.form_tokens()) button { "Log out" } }
+            }
+        }
+    }
+}
+
+fn shortcuts(cx: &Context) -> Markup {
+    html! {
+        dialog #shortcuts .card aria-labelledby="shortcuts-title" {
+            form.form method="dialog" {
+                h2 #shortcuts-title { "Keyboard shortcuts" }
+                dl.facts {
+                    dt { kbd { "/" } } dd { "Search" }
+                    dt { kbd { "j" } " or " kbd { "k" } } dd { "Next or previous row" }
+                    @for (_, label, _, key) in SECTIONS.concat().iter().filter(|(path, ..)| may_open(cx, path)) {
+                        dt { kbd { "g" } " then " kbd { (key) } } dd { (label) }
+                    }
+                    dt { kbd { "?" } } dd { "This list" }
+                }
+                label.check { input #use-shortcuts type="checkbox"; "Use these shortcuts" }
+                div { button.button { "Close" } }
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! The web console: HTML pages over the admin service. It has no permissions and no rules of its own.
+//!
+//! `pages.rs` lists the routes, and `serve.rs` takes a request to its page.
+
+mod assets;
+mod confirm;
+mod context;
+mod cookies;
+mod failure;
+mod fields;
+mod frame;
+mod live;
+mod login;
+mod pages;
+mod reply;
+mod route;
+mod serve;
+mod ui;
+mod visit;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::State;
+use axum::response::{Redirect, Response};
+use axum::routing::{any, get, post};
+use flotilla_api::{Service, Verb};
+use http::{HeaderValue, header};
+
+use self::route::RouteKind;
+
+/// The path below which the console is served.
+pub const BASE: &str = "/web/admin";
+
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+    connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'; \
+    require-trusted-types-for 'script'; trusted-types parts";
+
+/// The console's settings.
+#[derive(Clone, Copy)]
+pub struct Config {
+    pub login_lifetime: Duration,
+}
+
+/// The state that all requests share.
+#[derive(Clone)]
+struct Console {
+    service: Arc<Service>,
+    config: Config,
+}
+
+/// Builds the console's router. A `CancellationToken` in a request's extensions ends its live stream.
+pub fn routes(service: Arc<Service>, config: Config) -> Router {
+    let mut router = login::routes().merge(assets::routes());
+    for route in pages::ROUTES.iter() {
+        let handler = move |State(console), visit, body| serve::serve(console, route, visit, body);
+        let by_method = if route.kind == RouteKind::Page { get(handler) } else { post(handler) };
+        router = router.route(&ui::url(route.path, &[]), by_method);
+    }
+    router
+        .route("/", get(async || Redirect::to(BASE)))
+        .route(&format!("{BASE}/{{*unknown}}"), any(failure::no_such_page))
+        .method_not_allowed_fallback(failure::no_such_page)
+        .layer(axum::middleware::map_response(add_security_headers))
+        .with_state(Console { service, config })
+}
+
+/// Lists the method, the path below [`BASE`] and the admin operation of each route that needs a login.
+pub fn route_table() -> impl Iterator<Item = (&'static str, &'static str, Verb)> {
+    let method = |kind| if kind == RouteKind::Page { "GET" } else { "POST" };
+    pages::ROUTES.iter().map(move |route| (method(route.kind), route.path, route.verb))
+}
+
+async fn add_security_headers(mut response: Response) -> Response {
+    for (name, value) in [
+        (header::CACHE_CONTROL, "no-store"),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        // With `no-referrer`, forms would send `Origin: null`.
+        (header::REFERRER_POLICY, "same-origin"),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ] {
+        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
+    }
+    response
+}

@@ -1,0 +1,124 @@
+//! The routes that need no login: first run, login, logout and the theme.
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{get, post};
+use flotilla_api::{ApiError, Code};
+use maud::{Markup, html};
+
+use crate::fields::Fields;
+use crate::reply::Page;
+use crate::ui::{self, Form, Tone};
+use crate::visit::Visit;
+use crate::{BASE, Console, failure, frame};
+
+pub fn routes() -> Router<Console> {
+    Router::new()
+        .route(&ui::url("/login", &[]), get(show).post(log_in))
+        .route(&ui::url("/logout", &[]), post(log_out))
+        .route(&ui::url("/theme", &[]), post(set_theme))
+}
+
+async fn show(State(console): State<Console>, visit: Visit) -> Response {
+    login_page(&console, &visit, &Fields::from_iter([("next", visit.query.get("next"))]), None)
+}
+
+async fn log_in(State(console): State<Console>, visit: Visit, body: Body) -> Response {
+    let form = match visit.read_form(body).await {
+        Ok(form) => form,
+        Err(error) => return failure::without_login(&visit, &error),
+    };
+    match new_token(&console, &visit, &form).await {
+        Ok(token) => {
+            let cookie = visit.cookies.set_token(&token, console.config.login_lifetime.as_secs());
+            (cookie, visit.redirect(next_page(&form))).into_response()
+        }
+        Err(error) => login_page(&console, &visit, &form, Some(&error)),
+    }
+}
+
+/// Logs an admin in. The form of the first run creates that admin before.
+async fn new_token(console: &Console, visit: &Visit, form: &Fields) -> Result<String, ApiError> {
+    let (name, password) = (form.get("username").trim(), form.get("password"));
+    if form.has("token") {
+        if password != form.get("password_again") {
+            return Err(ApiError::field("password_again", "the two passwords differ"));
+        }
+        console.service.create_first_admin(form.get("token").trim(), visit.source, name, password).await?;
+    }
+    console.service.log_in_browser(name, password, visit.source, console.config.login_lifetime).await
+}
+
+/// Returns the page that the form asks for next, if it is a page of the console.
+fn next_page(form: &Fields) -> &str {
+    let next = form.get("next");
+    let path = next.split('?').next().unwrap_or_default();
+    let is_page = crate::route_table().any(|(method, known, _)| method == "GET" && ui::url(known, &[]) == path);
+    if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { BASE }
+}
+
+fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Option<&ApiError>) -> Response {
+    let is_first_run = !console.service.has_admins();
+    let values = values.without(if is_first_run { &[] } else { &["password"] });
+    let form = Form::new(&values, error);
+    let (title, button, fields) = match is_first_run {
+        true => ("Create the first admin", "Create and log in", first_run_fields(&form)),
+        false => ("Log in", "Log in", login_fields(&form)),
+    };
+    let content = html! {
+        form.card.narrow.form method="post" action=(ui::url("/login", &[])) {
+            h1 { (title) }
+            @if console.service.is_isolated() {
+                (ui::notice(Tone::Bad, "This node has no quorum. You can log in to read, for 15 minutes.", ""))
+            }
+            (form.problem()) (fields) (ui::hidden([("next", next_page(&values))]))
+            button.button.main { (button) }
+        }
+    };
+    frame::without_login(visit, Page::new(title, content).with_error(error))
+}
+
+fn login_fields(form: &Form<'_>) -> Markup {
+    html! {
+        (form.field("username", "Name").autocomplete("username").required().autofocus().text())
+        (form.field("password", "Password").autocomplete("current-password").required().password())
+    }
+}
+
+fn first_run_fields(form: &Form<'_>) -> Markup {
+    html! {
+        p.soft { "This cluster has no admin yet. The token from " code { "flotilla init" } " proves that it is yours." }
+        (form.field("token", "Admin token").autocomplete("off").required().autofocus().password())
+        (form.field("username", "Name").autocomplete("username").required().text())
+        (form.field("password", "Password").required().password())
+        (form.field("password_again", "Password again").required().password())
+    }
+}
+
+async fn log_out(State(console): State<Console>, visit: Visit, body: Body) -> Response {
+    let form = match visit.read_form(body).await {
+        Ok(form) => form,
+        Err(error) => return failure::without_login(&visit, &error),
+    };
+    if !visit.cookies.token().is_empty() && !visit.cookies.matches_form(&form) {
+        let error = ApiError::new(Code::Forbidden, "you are still logged in, because that page was from another login");
+        return frame::without_login(&visit, failure::page(&visit, &error, Some(&form)));
+    }
+    let response = match console.service.log_out_browser(visit.cookies.token(), visit.source).await {
+        Ok(()) => visit.redirect(&ui::url("/login", &[])),
+        Err(error) => {
+            let text = format!("this browser is logged out, but its token may stay valid until it expires: {error}");
+            failure::without_login(&visit, &ApiError::new(Code::Unavailable, text))
+        }
+    };
+    (visit.cookies.set_token("", 0), response).into_response()
+}
+
+async fn set_theme(visit: Visit, body: Body) -> Response {
+    match visit.read_form(body).await {
+        Ok(form) => (visit.cookies.set_theme(form.get("theme")), visit.redirect(next_page(&form))).into_response(),
+        Err(error) => failure::without_login(&visit, &error),
+    }
+}

@@ -1,0 +1,180 @@
+//! Renders form fields with their values, and puts an error and the focus at the field that the error names.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use flotilla_api::ApiError;
+use maud::{Markup, Render, html};
+
+use super::{Tone, notice, sentence, text, visible};
+use crate::failure;
+use crate::fields::Fields;
+
+/// The values and the error of a form. Fields are named as in the API, so that its errors find them.
+pub struct Form<'a> {
+    pub values: &'a Fields,
+    error: Option<&'a ApiError>,
+    /// Whether a field has shown the error.
+    is_error_shown: AtomicBool,
+}
+
+/// One labelled input.
+pub struct Field<'a> {
+    name: &'a str,
+    label: &'a str,
+    value: &'a str,
+    error: Option<String>,
+    hint: Markup,
+    placeholder: Option<&'a str>,
+    autocomplete: Option<&'a str>,
+    is_required: bool,
+    has_focus: bool,
+    form_has_error: bool,
+}
+
+pub fn hidden<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Markup {
+    html! { @for (name, value) in fields { input type="hidden" name=(name) value=(value); } }
+}
+
+impl<'a> Form<'a> {
+    pub fn new(values: &'a Fields, error: Option<&'a ApiError>) -> Form<'a> {
+        Form { values, error, is_error_shown: AtomicBool::new(false) }
+    }
+
+    /// Renders the error unless a field has shown it. Render the fields first, and place this above them.
+    pub fn problem(&self) -> Markup {
+        html! {
+            @if let Some(error) = self.error.filter(|_| !self.is_error_shown.load(Ordering::Relaxed)) {
+                @let message = html! { (failure::advice(error)) " " (text(sentence(&error.message))) };
+                div role="alert" tabindex="-1" autofocus { (notice(Tone::Bad, message, "")) }
+            }
+        }
+    }
+
+    /// Returns the error's text if it names this field or a part of it, such as `public_keys[1]`.
+    pub fn error_at(&self, name: &str) -> Option<String> {
+        let error = self.error?;
+        let field = error.field.as_deref().filter(|field| field.split(['.', '[']).any(|part| part == name))?;
+        self.is_error_shown.store(true, Ordering::Relaxed);
+        Some(sentence(error.message.strip_prefix(&format!("{field}: ")).unwrap_or(&error.message)))
+    }
+
+    pub fn field<'b>(&'b self, name: &'b str, label: &'b str) -> Field<'b> {
+        let error = self.error_at(name);
+        Field {
+            name,
+            label,
+            value: self.values.get(name),
+            has_focus: error.is_some(),
+            error,
+            hint: Markup::default(),
+            placeholder: None,
+            autocomplete: None,
+            is_required: false,
+            form_has_error: self.error.is_some(),
+        }
+    }
+
+    pub fn checkbox(&self, name: &str, value: &str, label: impl Render) -> Markup {
+        let is_checked = self.values.all(name).contains(&value);
+        html! { label.check { input type="checkbox" name=(name) value=(value) checked[is_checked]; span { (label) } } }
+    }
+
+    /// Renders radio buttons as tiles. Each has a value, a label and an explanation.
+    pub fn choices(&self, name: &str, legend: &str, choices: &[(&str, &str, &str)]) -> Markup {
+        html! {
+            fieldset.choices {
+                legend { (legend) }
+                @for (value, label, explanation) in choices {
+                    label.check {
+                        input type="radio" name=(name) value=(value) checked[self.values.get(name) == *value];
+                        span { b { (label) } " " small { (explanation) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl<'a> Field<'a> {
+    pub fn hint(self, hint: impl Render) -> Self {
+        Field { hint: hint.render(), ..self }
+    }
+
+    pub fn placeholder(self, placeholder: &'a str) -> Self {
+        Field { placeholder: Some(placeholder), ..self }
+    }
+
+    pub fn autocomplete(self, purpose: &'a str) -> Self {
+        Field { autocomplete: Some(purpose), ..self }
+    }
+
+    pub fn required(self) -> Self {
+        Field { is_required: true, ..self }
+    }
+
+    /// Gives the field the focus, unless an error needs it.
+    pub fn autofocus(self) -> Self {
+        Field { has_focus: self.has_focus || !self.form_has_error, ..self }
+    }
+
+    pub fn text(self) -> Markup {
+        self.input("text")
+    }
+
+    /// Renders a password input that browsers do not fill with the admin's own password.
+    pub fn password(self) -> Markup {
+        Field { autocomplete: self.autocomplete.or(Some("new-password")), ..self }.input("password")
+    }
+
+    pub fn input(self, kind: &str) -> Markup {
+        self.labelled(html! {
+            input id=(self.id()) type=(kind) name=(self.name) value=(self.value) placeholder=[self.placeholder]
+                autocomplete=[self.autocomplete] autocapitalize="off" spellcheck="false" required[self.is_required]
+                autofocus[self.has_focus] aria-invalid=[self.invalid()] aria-describedby=(self.note_id());
+        })
+    }
+
+    pub fn textarea(self, rows: usize) -> Markup {
+        // HTML drops the first line end of a textarea.
+        self.labelled(html! {
+            textarea id=(self.id()) name=(self.name) rows=(rows) placeholder=[self.placeholder] spellcheck="false"
+                required[self.is_required] autofocus[self.has_focus] aria-invalid=[self.invalid()]
+                aria-describedby=(self.note_id()) { "\n" (self.value) }
+        })
+    }
+
+    /// Renders a list of values with their labels. A current value that is not among them is added.
+    pub fn select(self, options: &[(&str, &str)]) -> Markup {
+        let is_listed = self.value.is_empty() || options.iter().any(|(value, _)| *value == self.value);
+        self.labelled(html! {
+            select id=(self.id()) name=(self.name) autofocus[self.has_focus] aria-invalid=[self.invalid()]
+                aria-describedby=(self.note_id()) {
+                @for (value, label) in options.iter().copied().chain((!is_listed).then_some((self.value, self.value))) {
+                    option value=(value) selected[value == self.value] { (visible(label)) }
+                }
+            }
+        })
+    }
+
+    fn labelled(&self, control: Markup) -> Markup {
+        html! {
+            div.field {
+                label for=(self.id()) { (visible(self.label)) }
+                (control)
+                small id=(self.note_id()) { @if let Some(error) = &self.error { b.bad { (text(error)) } } (self.hint) }
+            }
+        }
+    }
+
+    fn id(&self) -> String {
+        format!("field-{}", self.name)
+    }
+
+    fn note_id(&self) -> String {
+        format!("note-{}", self.name)
+    }
+
+    fn invalid(&self) -> Option<&'static str> {
+        self.error.as_ref().map(|_| "true")
+    }
+}

@@ -1,0 +1,124 @@
+//! Renders headings, cards, notices, meters and other parts that many pages use. Pass "" for a slot that stays empty.
+
+use flotilla_api::ApiError;
+use maud::{Markup, Render, html};
+
+use super::{Icon, sentence, text, visible};
+
+/// The colour of a state. It always comes with an icon and a word.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Tone {
+    Bad,
+    Warn,
+    Soft,
+    Good,
+}
+
+impl Tone {
+    pub fn class(self) -> &'static str {
+        match self {
+            Tone::Bad => "bad",
+            Tone::Warn => "warn",
+            Tone::Soft => "soft",
+            Tone::Good => "good",
+        }
+    }
+
+    pub fn icon(self) -> Icon {
+        match self {
+            Tone::Bad => Icon::Bad,
+            Tone::Warn => Icon::Warn,
+            Tone::Soft => Icon::Dash,
+            Tone::Good => Icon::Ok,
+        }
+    }
+}
+
+/// Renders a page's heading, the line below it, and its buttons.
+pub fn heading(title: impl Render, subtitle: impl Render, buttons: impl Render) -> Markup {
+    html! { div.head { div { h1 { (title) } p.soft { (subtitle) } } div.row { (buttons) } } }
+}
+
+/// Renders a card. `corner` is one element that stands right of the title.
+pub fn card(title: impl Render, corner: impl Render, content: impl Render) -> Markup {
+    html! { section.card { header { h2 { (title) } (corner) } (content) } }
+}
+
+/// Renders a table that scrolls by itself if it is too wide. Each column has a title and CSS classes: `n` for
+/// numbers, and `wide` to hide it on narrow screens. A column without a title holds buttons.
+pub fn table(label: &str, columns: &[(&str, &str)], rows: Markup) -> Markup {
+    html! {
+        div.scroll tabindex="0" role="group" aria-label=(label) {
+            table {
+                thead { tr {
+                    @for (title, classes) in columns {
+                        th scope="col" class=(classes) { (title) @if title.is_empty() { span.unseen { "Actions" } } }
+                    }
+                } }
+                tbody { (rows) }
+            }
+        }
+    }
+}
+
+pub fn pill(tone: Tone, word: impl Render) -> Markup {
+    html! { span.pill.(tone.class()) { (tone.icon()) (word) } }
+}
+
+/// Renders an icon in a circle.
+pub fn mark(tone: Tone, icon: Icon) -> Markup {
+    html! { span.mark.(tone.class()) { (icon) } }
+}
+
+pub fn notice(tone: Tone, text: impl Render, button: impl Render) -> Markup {
+    html! { div.notice.(tone.class()) { (tone.icon()) p { (text) } (button) } }
+}
+
+/// Renders the content of a card that has nothing to list.
+pub fn empty(icon: Icon, title: impl Render, text: impl Render, buttons: impl Render) -> Markup {
+    html! { div.empty { (mark(Tone::Soft, icon)) b { (title) } p.soft { (text) } div.row { (buttons) } } }
+}
+
+/// Renders the content of a card whose data could not be read.
+pub fn unavailable(error: &ApiError) -> Markup {
+    empty(Icon::Warn, "This could not be read", text(sentence(&error.message)), "")
+}
+
+/// Renders a bar for the used and the arriving part of a limit. It turns amber at 90 %.
+pub fn meter(used: u64, arriving: u64, limit: u64) -> Markup {
+    let percent = |amount: u64| (amount as f64 * 100.0 / limit.max(1) as f64).min(100.0);
+    let width = |amount| format!("{:.1}%", percent(amount));
+    html! {
+        svg.meter.warn[percent(used.saturating_add(arriving)) >= 90.0] aria-hidden="true" {
+            rect width=(width(used)) height="6" {}
+            @if arriving > 0 { rect.coming x=(width(used)) width=(width(arriving)) height="6" {} }
+        }
+    }
+}
+
+/// Renders links of which one is current. Each has a label, an address, and whether it is the current one.
+pub fn tabs<'a>(label: &str, links: impl IntoIterator<Item = (&'a str, String, bool)>) -> Markup {
+    html! {
+        nav.tabs aria-label=(label) {
+            @for (label, url, is_current) in links {
+                a href=(url) aria-current=[is_current.then_some("true")] { (label) }
+            }
+        }
+    }
+}
+
+/// Quotes words for a shell, and joins them.
+pub fn shell_words(words: &[impl AsRef<str>]) -> String {
+    let quote = |word: String| shlex::try_quote(&word).map(String::from).unwrap_or_default();
+    Vec::from_iter(words.iter().map(|word| quote(visible(word.as_ref())))).join(" ")
+}
+
+/// Renders a `flotilla` command with these arguments.
+pub fn command(arguments: &[impl AsRef<str>]) -> Markup {
+    html! { code.command { "flotilla " (shell_words(arguments)) } }
+}
+
+/// Renders a button that copies the text of the element with this id.
+pub fn copy_button(id: &str) -> Markup {
+    html! { button.button.slim.scripted type="button" data-copy=(id) aria-live="polite" { "Copy" } }
+}
