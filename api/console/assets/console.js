@@ -224,7 +224,8 @@ const usesShortcuts = () => localStorage.getItem("shortcuts") !== "off";
 /** @param {HTMLElement} button */
 async function copy(button) {
   try {
-    await navigator.clipboard.writeText(one(`#${button.dataset.copy}`)?.textContent ?? "");
+    // biome-ignore lint/performance/useDomNodeTextContent: the copy needs the line breaks between paragraphs
+    await navigator.clipboard.writeText(one(`#${button.dataset.copy}`)?.innerText ?? "");
     button.textContent = "Copied";
   } catch {
     button.textContent = "Not copied";

@@ -17,6 +17,8 @@ use crate::error::{ApiError, Code};
 
 /// How long to wait for a node before it is reported as unanswered.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a node without a lease. It is short, so that a lost machine does not slow every list.
+const DOWN_NODE_TIMEOUT: Duration = Duration::from_millis(300);
 /// The IPv6 prefix length within which all addresses count as one client for bans.
 const SOURCE_BITS: u8 = 64;
 
@@ -91,9 +93,9 @@ impl Service {
     }
 
     async fn query_monitors<T>(&self, question: &LoginQuery, rows: fn(LoginReport) -> Option<Vec<T>>) -> NodeRows<T> {
-        let nodes: Vec<NodeId> = self.local_state().nodes().map(|row| row.id).collect();
-        let timeout = request_context::cap_timeout(QUERY_TIMEOUT);
-        let ask = async |node: NodeId| {
+        let nodes = Vec::from_iter(self.local_state().nodes().map(|row| (row.id, row.alive)));
+        let ask = async |(node, is_alive): (NodeId, bool)| {
+            let timeout = request_context::cap_timeout(if is_alive { QUERY_TIMEOUT } else { DOWN_NODE_TIMEOUT });
             (node, self.cluster.query_logins(node, question.clone(), timeout).await.and_then(rows))
         };
         let mut report = NodeRows { rows: Vec::new(), unanswered: Vec::new() };

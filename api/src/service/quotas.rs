@@ -11,7 +11,7 @@ use flotilla_proto::convert;
 use super::users::MAX_PAGE;
 use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
-use crate::error::ApiError;
+use crate::error::{ApiError, Code};
 
 impl Service {
     /// Returns a user and the usage record of the user's home folder. The latter is `None` before the folder's first
@@ -50,14 +50,19 @@ impl Service {
     pub async fn scans(&self, caller: &Caller) -> Result<(Arc<State>, Vec<Arc<User>>), ApiError> {
         caller.authorize(Verb::ListScans)?;
         let state = self.state(false).await?;
-        let wanting = state.accounts().filter(|account| state.wants_scan(account) || account.scan.is_some());
-        let users = wanting
-            .flat_map(|account| state.users_of_account(account.id))
-            .filter(|user| caller.sees(user))
-            .take(MAX_PAGE)
-            .cloned()
-            .collect();
-        Ok((state, users))
+        let caller = caller.clone();
+        // A walk over a million accounts would hold up other tasks.
+        let walk = tokio::task::spawn_blocking(move || {
+            let wanting = state.accounts().filter(|account| state.wants_scan(account) || account.scan.is_some());
+            let users = wanting
+                .flat_map(|account| state.users_of_account(account.id))
+                .filter(|user| caller.sees(user))
+                .take(MAX_PAGE)
+                .cloned()
+                .collect();
+            (state, users)
+        });
+        walk.await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
     }
 
     /// Returns a user's limits and usage as an API message.

@@ -69,7 +69,11 @@ fn changes(verb: Verb) -> bool {
 /// Returns whether `verb` is a change that can be retried under a request id. Calls that bypass the log have no id, and
 /// a logout or a new password revokes the token that a retry would need.
 fn is_repeatable(verb: Verb) -> bool {
-    changes(verb) && !matches!(verb, Verb::TransferLeadership | Verb::DrainNode | Verb::RestoreMarker | Verb::Logout | Verb::ChangePassword)
+    changes(verb)
+        && !matches!(
+            verb,
+            Verb::TransferLeadership | Verb::DrainNode | Verb::RestoreMarker | Verb::Logout | Verb::ChangePassword
+        )
 }
 
 /// Starts a cluster with one record of each kind and one open session, and returns the server and the session's id.
@@ -320,7 +324,11 @@ async fn every_change_is_told_with_who_and_from_where_and_what_was_before_and_af
         let request = v1::ListEventsRequest { since: before, ..Default::default() };
         let events = server.events().list_events(request).await.expect("a page").into_inner().events;
         assert!(!events.is_empty(), "{verb:?} left no trace");
-        let by = if matches!(verb, Verb::Login | Verb::Logout | Verb::ChangePassword) { "admin there" } else { "admin token root" };
+        let by = if matches!(verb, Verb::Login | Verb::Logout | Verb::ChangePassword) {
+            "admin there"
+        } else {
+            "admin token root"
+        };
         let secrets = [SECRET, LOGIN, HASH.as_str(), "argon2", "another text"];
         let hashes = ["another text", LOGIN].map(|text| hex::encode(Sha256::digest(text)));
         for event in &events {

@@ -14,7 +14,7 @@ use flotilla_cluster::{
     SubmitError, SubmitOutcome, SystemClock, Unavailable,
 };
 use flotilla_model::command::OpenSession;
-use flotilla_model::{CommandOutput, Username, Command, CommandId, LogIndex, NodeId, SessionId, State};
+use flotilla_model::{Command, CommandId, CommandOutput, LogIndex, NodeId, SessionId, State, Username};
 use tokio::sync::watch;
 
 /// A clock that runs ahead of the system clock by an adjustable number of nanoseconds.

@@ -12,10 +12,10 @@ use axum::response::Response;
 use flotilla_api::Service;
 use flotilla_cluster::Cluster;
 use flotilla_console::{BASE, Config};
-use flotilla_model::command::{CreateUser, IssueToken,  Put, WriteCondition};
+use flotilla_model::command::{CreateUser, IssueToken, Put, WriteCondition};
 use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{
-    AdminSpec, Root, Command, CommandOutput, Name, RoleSpec, SessionId, Spec, Status, StorageName, User, UserSpec,
+    AdminSpec, Command, CommandOutput, Name, RoleSpec, Root, SessionId, Spec, Status, StorageName, User, UserSpec,
     Username,
 };
 use http::{HeaderMap, Request};
@@ -244,7 +244,10 @@ impl Form {
                 "textarea" => unescape(between(element, ">\n", "<")),
                 "select" => {
                     let options = between(element, "<option", "</select>");
-                    attribute(options.split("<option").find(|tag| tag.contains(" selected")).unwrap_or(options), "value")
+                    attribute(
+                        options.split("<option").find(|tag| tag.contains(" selected")).unwrap_or(options),
+                        "value",
+                    )
                 }
                 _ => return None,
             };

@@ -8,14 +8,17 @@ use crate::fixture::{Answer, Browser, Form, HOSTILE, Site, between};
 
 /// Calls a route of any kind. An upload route reads the form from a header.
 async fn call(browser: &Browser, method: &str, path: &str, form: &Form, origin: (&str, &str)) -> Answer {
-    browser.follow(browser.request(method, path, &[origin, ("flotilla-form", &form.encode())], form.encode()).await).await
+    browser
+        .follow(browser.request(method, path, &[origin, ("flotilla-form", &form.encode())], form.encode()).await)
+        .await
 }
 
 const OWN: (&str, &str) = ("sec-fetch-site", "same-origin");
 
 #[test]
 fn the_routes_need_the_permissions_that_are_written_down() {
-    let lines = route_table().map(|(method, path, verb)| format!("{method} {path} {}\n", verb.permission().unwrap_or("-")));
+    let lines =
+        route_table().map(|(method, path, verb)| format!("{method} {path} {}\n", verb.permission().unwrap_or("-")));
     let (now, path) = (String::from_iter(lines), concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/access.txt"));
     if std::env::var_os("FLOTILLA_WRITE_GOLDEN").is_some() {
         std::fs::write(path, &now).expect("written");
@@ -30,7 +33,8 @@ async fn every_route_refuses_admins_without_its_permission() {
         let browser = site.admin(&format!("{held}{}", role.unwrap_or_default()), &[held], role);
         let form = browser.form("", &[]).await;
         for (method, path, verb) in route_table() {
-            let may = verb.permission().is_none_or(|needed| needed == held) && !(role.is_some() && verb.concerns_all_users());
+            let may =
+                verb.permission().is_none_or(|needed| needed == held) && !(role.is_some() && verb.concerns_all_users());
             if !may {
                 assert_eq!(call(&browser, method, path, &form, OWN).await.status, 403, "{path} with {held}, {role:?}");
             }
@@ -96,7 +100,9 @@ async fn nothing_changes_by_a_get_or_without_login_origin_and_token() {
     }
     let posts = route_table().filter(|(method, ..)| *method == "POST").map(|(_, path, _)| path);
     for path in posts.chain(["/login", "/logout", "/theme"]) {
-        for origin in [("sec-fetch-site", "same-site"), ("origin", "http://localhost:8081"), ("origin", "null"), ("a", "b")] {
+        for origin in
+            [("sec-fetch-site", "same-site"), ("origin", "http://localhost:8081"), ("origin", "null"), ("a", "b")]
+        {
             let refused = call(&root, "POST", path, &form, origin).await;
             assert_eq!(refused.shows("another site").lacks("<form").status, 403, "{path} from {origin:?}");
         }

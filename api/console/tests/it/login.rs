@@ -46,7 +46,9 @@ async fn a_login_returns_to_the_page_that_was_asked_for_and_to_no_other_site() {
         let body = format!("username=root&password={PASSWORD}&next={next}");
         let response = site.stranger().request("POST", "/login", &[("sec-fetch-site", "same-origin")], body).await;
         assert_eq!(response.headers()["location"], "/web/admin");
-        assert!(response.headers()["set-cookie"].as_bytes().ends_with(b"; Path=/; Max-Age=7200; HttpOnly; SameSite=Lax"));
+        assert!(
+            response.headers()["set-cookie"].as_bytes().ends_with(b"; Path=/; Max-Age=7200; HttpOnly; SameSite=Lax")
+        );
     }
 }
 
@@ -56,7 +58,8 @@ async fn a_stream_sends_only_changes_and_ends_with_the_login() {
     let root = site.root();
     let stream = root.request("GET", "/sessions", &[("accept", "text/event-stream")], ()).await;
     let mut events = stream.into_body().into_data_stream();
-    let mut next = async || events.next().await.map(|event| String::from_utf8_lossy(&event.expect("read")).into_owned());
+    let mut next =
+        async || events.next().await.map(|event| String::from_utf8_lossy(&event.expect("read")).into_owned());
     next().await;
     assert!(next().await.expect("a heartbeat").contains(r#""parts":{}"#));
     site.add_user("partner", |_| {});

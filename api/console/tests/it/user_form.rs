@@ -48,8 +48,7 @@ async fn an_edit_and_a_duplicate_lose_and_round_nothing() {
     });
     let mut expected = spec(&site, "acme");
     root.submit(&edit(&root).await).await.shows("Nothing was changed");
-    let page = root.get("/user/edit?name=acme&denied_ip=192.0.2.9&public_keys=x&password=x").await;
-    let form = page.shows("filled in: Denied addresses.").form("/user/edit").set("folder_2", "/new");
+    let form = edit(&root).await.set("denied_ip", "192.0.2.9").set("folder_2", "/new");
     for _ in 0..2 {
         root.submit(&form).await.shows("acme is saved").shows("not all were made");
     }

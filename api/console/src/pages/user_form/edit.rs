@@ -11,7 +11,7 @@ use flotilla_auth::name;
 use flotilla_model::User;
 use maud::{Markup, html};
 
-use super::settings::{INPUTS, Settings, is_folder};
+use super::settings::{Settings, is_folder};
 use super::view::{StoredValues, UserForm};
 use super::{grid, input, question};
 use crate::context::Context;
@@ -27,27 +27,17 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
     let mut values = form_values(&shown, &current, &user);
     values.set("make_folders", "yes");
     let differences = shown.differences(&current).into_iter();
-    let mut stored: StoredValues = differences.map(|key| (key.to_owned(), current.0.get(key).cloned())).collect();
-    for (name, _, text) in prefilled(&cx) {
-        values.set(name, text);
-        stored.insert(name.to_owned(), Some(current.get(name).to_owned()));
-    }
+    let stored: StoredValues = differences.map(|key| (key.to_owned(), current.0.get(key).cloned())).collect();
+
     page(&cx, &values, None, stored).await
 }
 
 /// Returns the current settings without the change that `undo` names by its event number, if it names one.
 async fn changed_back(cx: &Context, user: &User, current: &Settings) -> Result<Settings, ApiError> {
-    let undo = cx.visit.query.number("undo")?.filter(|_| prefilled(cx).is_empty());
-    let Some(number) = undo else { return Ok(current.clone()) };
+    let Some(number) = cx.visit.query.number("undo")? else { return Ok(current.clone()) };
     let (users, state) = (history::before_and_after(cx, user, number).await?, cx.service.state(false).await?);
     let [before, after] = users.map(|user| Settings::of_user(&cx.service, &state, &user));
     Ok(before.rebased(&after, current))
-}
-
-/// Returns the name, label and text of each input that the address fills in. A link cannot bring keys or a store.
-fn prefilled(cx: &Context) -> Vec<(&str, &str, &str)> {
-    let inputs = INPUTS.into_iter().filter(|(name, _)| !["public_keys", "filesystem"].contains(name));
-    inputs.filter_map(|(name, label)| Some((name, label, *cx.visit.query.all(name).first()?))).collect()
 }
 
 pub async fn submit(cx: Arc<Context>) -> Outcome {
@@ -154,18 +144,12 @@ async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: S
     let subtitle = "Only what you change is saved. If sessions would end, you are asked first.";
     let button = cx.post_button("/user/folders", &[("name", name)], "", "Make missing folders");
     let content =
-        html! { (ui::heading(html! { "Edit " (ui::text(name)) }, subtitle, button)) (link_notice(cx)) (form) };
+        html! { (ui::heading(html! { "Edit " (ui::text(name)) }, subtitle, button)) (undo_notice(cx)) (form) };
     Ok(Page::new(format!("Edit {name}"), content).with_error(error).into())
 }
 
-fn link_notice(cx: &Context) -> Markup {
-    if cx.visit.query.has("undo") && prefilled(cx).is_empty() {
-        let text = "The marked settings have their earlier values. Nothing is saved yet. \
-                    A password, the home, groups and denied protocols are not changed back.";
-        return ui::notice(Tone::Warn, text, "");
-    }
-    let labels = Vec::from_iter(prefilled(cx).into_iter().map(|(_, label, _)| label)).join(", ");
-    html! { @if !labels.is_empty() {
-        (ui::notice(Tone::Warn, html! { "The link has filled in: " b { (labels) } ". Nothing is saved yet." }, ""))
-    } }
+fn undo_notice(cx: &Context) -> Markup {
+    let text = "The marked settings have their earlier values. Nothing is saved yet. \
+                A password, the home, groups and denied protocols are not changed back.";
+    html! { @if cx.visit.query.has("undo") { (ui::notice(Tone::Warn, text, "")) } }
 }
