@@ -34,6 +34,7 @@ pub mod rows;
 pub mod sessions;
 mod storages;
 pub mod summary;
+mod tenants;
 mod throttle;
 pub mod tokens;
 pub(crate) mod unsupported;

@@ -9,7 +9,7 @@ use flotilla_model::{
 
 pub use self::access::{AccessAnswer, AccessQuestion, Finding, operations};
 use super::filesystem::WithSecret;
-use super::users::{MAX_PAGE, keep_role, user_command};
+use super::users::{MAX_PAGE, keep_role};
 use super::{Caller, Service, unsupported, wall_ms};
 use crate::access::Verb;
 use crate::error::ApiError;
@@ -41,7 +41,7 @@ impl Service {
         let before = self.state(false).await?;
         let change = UserChange::Update(UpdateUser { username: username.clone(), expected_revision, patch });
         unsupported::check_change(&before, &change)?;
-        let command = user_command(caller, change, sealed)?;
+        let command = self.user_command(caller, change, sealed).await?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
         let after = apply_to_clone(&before, CommandId::Unnumbered, command)?;
 

@@ -3,12 +3,8 @@
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::command::{
-    CreateUser, DeleteUser, ReplaceUser, TenantChange, UpdateUser, UserChange, WithFilesystem,
-};
-use flotilla_model::{
-    AccountId, Command, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime,
-};
+use flotilla_model::command::{CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange};
+use flotilla_model::{AccountId, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime};
 
 use super::filesystem::WithSecret;
 use super::rows::PageRequest;
@@ -178,18 +174,7 @@ impl Service {
             Some(_) => {}
             None => self.warn_of_dropped_store(&change),
         }
-        self.change(caller, id, user_command(caller, change, sealed)?).await
-    }
-}
-
-/// Returns the command that makes a change within the caller's role.
-pub(super) fn user_command(caller: &Caller, change: UserChange, sealed: Option<Vec<u8>>) -> Result<Command, ApiError> {
-    match (caller.role.clone(), sealed) {
-        (Some(role), None) => Ok(Command::ChangeOfRole(TenantChange { role, change })),
-        // Stored keys, or the node's own, could give access to other tenants' files.
-        (Some(_), Some(_)) => Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it")),
-        (None, Some(sealed)) => Ok(Command::WithFilesystem(WithFilesystem { change, sealed })),
-        (None, None) => Ok(change.into()),
+        self.change(caller, id, self.user_command(caller, change, sealed).await?).await
     }
 }
 

@@ -114,6 +114,11 @@ impl Core {
         self.services.storages.describe(&user.home)
     }
 
+    /// Returns whether a folder in a configured storage exists and is not empty.
+    pub async fn has_files(&self, home: &flotilla_model::Root) -> flotilla_vfs::VfsResult<bool> {
+        self.services.storages.usable(&home.storage).await?.storage.is_root_used(home.path()).await
+    }
+
     /// Sets where the node's report gets its health from. Until then, the node gives no report.
     pub fn set_health_source(&self, source: HealthSource) {
         let _ = self.services.monitor.health.set(source);
