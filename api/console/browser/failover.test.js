@@ -79,9 +79,11 @@ test("with two nodes dead, an open page says so and the pages still draw", async
   await balancer.untilPool({ ready: 0, live: 1 });
   for (const address of ["user?name=partner", "history", "cluster", "/"]) {
     const started = performance.now();
-    assert.equal((await page.goto(address))?.status(), 200);
+    const answer = await page.goto(address);
+    assert.equal(answer?.status(), 200);
     await see(page, "No quorum");
-    t.diagnostic(`${address} drew in ${Math.round(performance.now() - started)} ms`);
+    const [drawn, served] = [performance.now() - started, answer.request().timing().responseEnd].map(Math.round);
+    t.diagnostic(`${address} was served in ${served} ms and drawn in ${drawn} ms`);
   }
   await see(page, "Not serving");
   assert.equal(await page.getByText("No answer", { exact: true }).count(), 2);

@@ -3,8 +3,9 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
+shell=chromium-headless-shell
 need=()
-for pair in "${CHROMIUM:-chromium}:chromium" haproxy:haproxy sftp:openssh-client node:nodejs npm:npm; do
+for pair in "${CHROMIUM:-$shell}:$shell" haproxy:haproxy sftp:openssh-client node:nodejs npm:npm; do
   command -v "${pair%:*}" >/dev/null || need+=("${pair##*:}")
 done
 [ -n "$(fc-list Inter 2>/dev/null)" ] || need+=(fontconfig fonts-inter)

@@ -32,7 +32,9 @@ async function keepTransferring([user, speed, command], node) {
   try {
     while (!stop.signal.aborted) {
       const factor = 1 + 0.5 * Math.sin(performance.now() / (70_000 + node * 9_000) + node);
-      await cluster.sftp(user, [command], { node, flags: ["-l", String(Math.round(speed * 8 * factor))] }).finish();
+      await cluster
+        .sftp(user, [command], { node, flags: ["-R", "2", "-l", String(Math.round(speed * 8 * factor))] })
+        .finish();
       await setTimeout(Math.random() * 3_000);
     }
   } catch (error) {

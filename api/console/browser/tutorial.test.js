@@ -23,10 +23,11 @@ const keyboard = {
 
 /** Moves the focus to an element by Tab or Shift+Tab, and returns the keyboard. @param {Locator} target */
 async function tabTo(target) {
-  const element = await target.elementHandle();
+  await target.waitFor();
   await target.page().waitForLoadState();
   for (let presses = 0; presses < 100; presses++) {
-    const key = await element?.evaluate((element) => {
+    // The element is found anew each time, because a live update may replace it.
+    const key = await target.evaluateAll(([element]) => {
       if (element.matches(":focus-visible")) return "";
       const position = element.compareDocumentPosition(document.activeElement ?? document.body);
       return position & Node.DOCUMENT_POSITION_FOLLOWING ? "Shift+Tab" : "Tab";

@@ -1,10 +1,11 @@
 // Checks a page's accessibility and layout, and saves its screenshots.
 
 import assert from "node:assert/strict";
-import axe from "axe-core";
+import { readFileSync } from "node:fs";
 import { DESKTOP } from "./browser.js";
 import { REPORTS } from "./system.js";
 
+const AXE = readFileSync(new URL(import.meta.resolve("axe-core/axe.min.js")), "utf8");
 const WCAG_22_AA = ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa"];
 const LOOKS = /** @type {const} */ ([
   ["dark", { width: 320, height: 640 }],
@@ -17,7 +18,9 @@ const LOOKS = /** @type {const} */ ([
  * @param {string} name
  */
 export async function audit(page, name) {
-  await page.evaluate(axe.source);
+  const devTools = await page.context().newCDPSession(page);
+  await devTools.send("Runtime.evaluate", { expression: AXE });
+  await devTools.detach();
   // A pressed pointer holds live updates back, which would replace elements during the check.
   await page.dispatchEvent("body", "pointerdown");
   const faults = await page.evaluate(findUnescapedText);
@@ -41,6 +44,8 @@ function findUnescapedText() {
 
 /** Finds violations of axe-core's rules, and sideways scrolling. It runs in the browser. @param {string[]} runOnly */
 async function findViolations(runOnly) {
+  /** @type {typeof import("axe-core")} */
+  const axe = Reflect.get(window, "axe");
   const { violations } = await axe.run({ runOnly, resultTypes: ["violations"], preload: false });
   const faults = violations.map(
     ({ id, nodes }) => `${id} (${nodes.length}) at ${nodes[0].html} ${nodes[0].failureSummary}`,

@@ -9,13 +9,17 @@ import { TIMEOUT_MS } from "./system.js";
 /** @typedef {import("playwright-core").Page} Page */
 
 export const DESKTOP = { width: 1440, height: 900 };
+/** The headless shell is Chromium without its own user interface, which costs time in every tab. */
+const PROGRAMS = ["chromium-headless-shell", "chromium"];
 
 export function launch() {
-  const onPath = process.env.PATH?.split(":").map((folder) => `${folder}/chromium`);
-  const executablePath = process.env.CHROMIUM ?? onPath?.find(existsSync);
+  const folders = process.env.PATH?.split(":") ?? [];
+  const onPath = PROGRAMS.flatMap((name) => folders.map((folder) => `${folder}/${name}`));
+  const executablePath = process.env.CHROMIUM ?? onPath.find(existsSync);
   assert(executablePath, "put chromium on the PATH, or set CHROMIUM");
   const disabled = ["gpu", "quic", "background-networking", "component-update", "sync"];
-  return chromium.launch({ executablePath, args: disabled.map((feature) => `--disable-${feature}`) });
+  const args = [...disabled.map((feature) => `--disable-${feature}`), "--font-render-hinting=none"];
+  return chromium.launch({ executablePath, args });
 }
 
 /**

@@ -1,4 +1,5 @@
 // A tour of every page on a busy cluster, with axe-core and screenshots.
+// This file takes longest, so its name sorts first: the others then run beside it.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
