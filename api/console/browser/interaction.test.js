@@ -1,6 +1,7 @@
 // What only a browser can show: live updates, shortcuts, uploads and other origins.
 
 import assert from "node:assert/strict";
+import { renameSync, statSync } from "node:fs";
 import { createServer } from "node:http";
 import { after, before, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
@@ -14,7 +15,7 @@ const browser = await launch();
 before(async () => {
   await cluster.start(3);
   await cluster.addAdmin();
-  await cluster.addUser("partner", ["--upload-bandwidth=500"]);
+  await cluster.addUser("partner", ["--upload-bandwidth=500", "--download-bandwidth=500", "--make-folders"]);
 });
 after(() => Promise.all([browser.close(), cluster.stop()]));
 
@@ -64,6 +65,21 @@ test("a transfer on another node appears with its rate, and is ended", async (t)
   await see(page, "Ended 1 session.");
   await assert.rejects(client.finish());
   await see(page, "Nobody is connected");
+});
+
+test("a slow download shows what was sent, not what the client has requested", async (t) => {
+  const page = await open(t, "sessions");
+  const copy = `${cluster.folder}/copy.bin`;
+  renameSync(cluster.file(2e9), `${cluster.folder}/files/partner/film.bin`);
+  const client = cluster.sftp("partner", [`get film.bin ${copy}`], { node: 1 });
+  const row = page.getByRole("row", { name: /film\.bin ([2-9]|\d\d+)(\.\d)? MiB [3-6]\d\d(\.\d)? KiB\/s/ });
+  const shown = Number(/([\d.]+) MiB/.exec(await row.innerText())?.[1]);
+  const arrived = statSync(copy).size / 2 ** 20;
+  await cluster.command(["user", "update", "partner", "--disable"]);
+  await assert.rejects(client.finish());
+  await cluster.command(["user", "update", "partner", "--enable"]);
+  await see(page, "Nobody is connected");
+  assert(shown < arrived + 0.75, `${shown} MiB are shown, and ${arrived} MiB have arrived`);
 });
 
 test("a paused page stays as it is, and catches up at Resume", async (t) => {

@@ -69,6 +69,8 @@ pub struct Session {
     last_event: AtomicU64,
     bytes_uploaded: AtomicU64,
     bytes_downloaded: AtomicU64,
+    /// The downloaded bytes that still wait for the socket. A slow client may request minutes' worth ahead.
+    bytes_unsent: AtomicU64,
 }
 
 impl Session {
@@ -121,6 +123,7 @@ impl Session {
             last_event: AtomicU64::new(0),
             bytes_uploaded: AtomicU64::new(0),
             bytes_downloaded: AtomicU64::new(0),
+            bytes_unsent: AtomicU64::new(0),
         });
         lifecycle.hold(Arc::clone(&session));
         metrics::gauge!("flotilla_sessions").increment(1.0);

@@ -72,7 +72,12 @@ impl AsyncWrite for SocketHalf<'_> {
             ready!(self.socket.poll_write_ready(cx))?;
             match self.session.connection().gate().write(|| self.socket.try_write(&data[..allowed])) {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                written => return Poll::Ready(written.inspect(|length| self.throttle.spend(rate, *length))),
+                written => {
+                    let length = written?;
+                    self.throttle.spend(rate, length);
+                    self.session.note_sent(length);
+                    return Poll::Ready(Ok(length));
+                }
             }
         }
     }

@@ -97,10 +97,25 @@ impl Session {
         self.open_files.lock().len()
     }
 
-    /// Returns the session's active transfers, each with its handle's number.
+    /// Returns the session's active transfers, each with its handle's number. Downloads share the unsent bytes by size.
     pub(crate) fn transfers(&self) -> Vec<(u64, ActiveTransfer)> {
         let open = self.open_files.lock();
-        open.iter().filter_map(|(number, file)| Some((*number, file.active()?))).collect()
+        let mut all = Vec::from_iter(open.iter().filter_map(|(number, file)| Some((*number, file.active()?))));
+        let downloads = Vec::from_iter(all.iter_mut().filter(|(_, one)| !one.upload).map(|(_, one)| &mut one.size));
+        let read: u128 = downloads.iter().map(|size| u128::from(**size)).sum();
+        let sent = read.saturating_sub(self.bytes_unsent.load(Ordering::Relaxed).into());
+        for size in downloads {
+            *size = (u128::from(*size) * sent / read.max(1)) as u64;
+        }
+        all
+    }
+
+    /// Records that the front end has written `bytes` to the client's socket. Download rates follow these calls.
+    pub fn note_sent(&self, bytes: usize) {
+        let rest = |unsent: u64| (unsent > 0).then(|| unsent.saturating_sub(bytes as u64));
+        if let Ok(unsent) = self.bytes_unsent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
+            self.services.monitor.downloaded_bytes.fetch_add(unsent.min(bytes as u64), Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn note_uploaded(&self, bytes: u64) {
@@ -111,7 +126,7 @@ impl Session {
 
     pub(crate) fn note_downloaded(&self, bytes: u64) {
         self.bytes_downloaded.fetch_add(bytes, Ordering::Relaxed);
-        self.services.monitor.downloaded_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.bytes_unsent.fetch_add(bytes, Ordering::Relaxed);
         metrics::counter!("flotilla_bytes_downloaded_total").increment(bytes);
     }
 }

@@ -121,6 +121,9 @@ impl StreamState {
 
     pub(super) fn note_sent(&self, bytes: usize) {
         self.sent.fetch_add(bytes as u64, Ordering::Relaxed);
+        if let Some(session) = self.session() {
+            session.note_sent(bytes);
+        }
         self.unanswered.store(0, Ordering::Relaxed);
     }
 
