@@ -1,7 +1,7 @@
 //! The few facts that every console page shows. They come from the local state, without any wait.
 
 use flotilla_cluster::lease::TTL_MS;
-use flotilla_model::NodeId;
+use flotilla_model::{AccountId, NodeId};
 
 use super::{Caller, Service, wall_ms};
 use crate::access::Verb;
@@ -55,6 +55,11 @@ impl Service {
     /// Returns a node's name, or its number if it has been removed.
     pub fn node_name(&self, node: NodeId) -> String {
         self.local_state().node(node).map_or_else(|| format!("node {node}"), |row| row.name.clone())
+    }
+
+    /// Returns the home with this number, if it still exists and the caller is not restricted to a role.
+    pub fn home_name(&self, caller: &Caller, account: AccountId) -> Option<String> {
+        self.local_state().account(account).filter(|_| caller.role.is_none()).map(|row| row.root.to_string())
     }
 
     /// Returns the cluster's id. It is empty until this node has applied the first log entry.

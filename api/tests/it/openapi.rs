@@ -96,7 +96,7 @@ fn the_document_is_sound() {
 /// The OpenAPI document must avoid constructs that break client generators, such as unsigned formats and null defaults.
 #[test]
 fn the_document_says_nothing_that_generators_do_not_know() {
-    let formats = BTreeSet::from(["binary", "int32", "int64", "uuid"]);
+    let formats = BTreeSet::from(["binary", "double", "int32", "int64", "uuid"]);
     each(&DOCUMENT, &mut |schema| {
         if let Some(format) = schema["format"].as_str() {
             assert!(formats.contains(format), "{schema}");

@@ -48,7 +48,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let main = html! {
         (card(&cx, "hooks", "Hook calls", hooks::tabs(&cx), hooks))
         (card(&cx, "moves", "Moves", html! {}, moves))
-        (card(&cx, "uploads", "Interrupted uploads", html! {}, uploads))
+        (card(&cx, "uploads", "Unfinished uploads", html! {}, uploads))
     };
     let side = html! {
         (card(&cx, "scans", "Quota scans", html! {}, scans))

@@ -28,7 +28,7 @@ use crate::route::Route;
 use crate::ui::{self, Form, Icon};
 
 const PAGE_EVENTS: usize = 100;
-const LATEST_CHANGES: usize = 4;
+const LATEST_CHANGES: usize = 3;
 const TIME_EXAMPLES: &str = "2h, 7d or 2027-01-31";
 const VIEWS: [(&str, &str); 4] =
     [("Events", "/history"), ("A file", "/history/file"), ("A user", "/history/user"), ("Totals", "/history/totals")];
@@ -150,9 +150,8 @@ pub async fn latest_changes(cx: &Context) -> Markup {
             ul.list {
                 @for event in &found.page.events {
                     li { div {
-                        p { (Entry::of(cx, event, true).sentence) }
+                        p.between { span { (Entry::of(cx, event, true).sentence) } (ui::time(event.timestamp)) }
                         (changes::differences(event, 2))
-                        small { (ui::time(event.timestamp)) }
                     } }
                 }
             }

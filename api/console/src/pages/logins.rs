@@ -134,7 +134,7 @@ fn item(cx: &Context, Group { newest, times, addresses, last_login }: &Group) ->
                 }
                 small { "Reason: " (ui::text(&newest.reason)) ". " (cause.remedy) }
                 small {
-                    (ui::time(newest.at)) ". " (origin(newest))
+                    "Last attempt: " (ui::time(newest.at)) ". " (origin(newest))
                     @if addresses.len() > 1 { ". " (ui::count(addresses.len())) " addresses in all." }
                 }
             }

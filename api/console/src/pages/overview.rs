@@ -67,7 +67,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
         ("storages", card_of("Storages", &facts.status, Status::storages_card)),
     ];
     let content = html! {
-        div.head { (cx.live("verdict", verdict(&cx, &facts))) div.row { (buttons(&cx)) } }
+        div.head { (cx.live("verdict", verdict(&cx, &facts))) div.row { @if cx.caller.has_quorum() { (buttons(&cx)) } } }
         @if cx.may(Verb::GetStatus) || cx.may(Verb::ListSessions) { (cx.live("figures", figures::card(&cx, &facts))) }
         (grid(&cx, wide, narrow))
     };

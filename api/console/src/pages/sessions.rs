@@ -29,6 +29,9 @@ async fn show(cx: Arc<Context>) -> Outcome {
     sessions.retain(|row| !only_transfers || row.transfers.as_ref().is_none_or(|all| !all.is_empty()));
     let list = match (sessions.is_empty(), only_transfers || !user.is_empty()) {
         (false, _) => rows(&cx, &sessions, true),
+        (true, _) if !cx.caller.has_quorum() => {
+            ui::empty(Icon::Warn, "No session is known", "Nodes that this one cannot reach may have some.", "")
+        }
         (true, false) => ui::empty(Icon::Sessions, "Nobody is connected", "A session appears here at its login.", ""),
         (true, true) => {
             let clear = html! { a.button href=(ui::url("/sessions", &[])) { "Clear the filter" } };
@@ -80,7 +83,7 @@ fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Markup {
     let first: &[_] = if is_full {
         &[("User", ""), ("Protocol", "wide"), ("Since", "wide"), ("Address", "wide")]
     } else {
-        &[("Address", "")]
+        &[("Address", "wide")]
     };
     let others = [("Node", "wide"), ("File", ""), ("Moved", "n wide"), ("Rate", "n"), ("Idle", "n wide"), ("", "n")];
     let shown = html! { @for session in sessions.iter().take(MAX_ROWS) { (row(cx, session, is_full)) } };
@@ -105,7 +108,7 @@ fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Markup {
                 td.wide { (ui::text(&session.protocol)) }
                 td.wide { (ui::time(session.opened_wall.0)) }
             }
-            td.wide[is_full] { (ui::code(&session.remote)) }
+            td.wide { (ui::code(&session.remote)) }
             td.wide { (ui::text(&row.node_name)) }
             (transfer_cells(row.transfers.as_deref()))
             td.n.wide { @if let Some(idle) = row.idle_ms { (ui::duration(idle)) } @else { (ui::unknown()) } }

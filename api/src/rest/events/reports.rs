@@ -27,8 +27,8 @@ pub(crate) struct FileQuery {
 pub(crate) async fn file(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    QueryParams(FileQuery { username, path, until }): QueryParams<FileQuery>,
     ReadOptions { stale }: ReadOptions,
+    QueryParams(FileQuery { username, path, until }): QueryParams<FileQuery>,
 ) -> Result<JsonResponse<FileLife>, ErrorResponse> {
     let search = EventSearch { username, path, until_time: time("until", until, parse_until)?, ..Default::default() };
     let (index, life) = service.file_life(&caller, search, stale).await?;
@@ -48,8 +48,8 @@ pub(crate) struct TotalsQuery {
 pub(crate) async fn totals(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-    QueryParams(TotalsQuery { username, from, until }): QueryParams<TotalsQuery>,
     ReadOptions { stale }: ReadOptions,
+    QueryParams(TotalsQuery { username, from, until }): QueryParams<TotalsQuery>,
 ) -> Result<JsonResponse<Totals>, ErrorResponse> {
     let (from_time, until_time) = (time("from", from, parse_from)?, time("until", until, parse_until)?);
     let search = EventSearch { username: username.unwrap_or_default(), from_time, until_time, ..Default::default() };
@@ -74,8 +74,8 @@ pub(crate) async fn user(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
-    QueryParams(UserQuery { at }): QueryParams<UserQuery>,
     ReadOptions { stale }: ReadOptions,
+    QueryParams(UserQuery { at }): QueryParams<UserQuery>,
 ) -> Result<JsonResponse<PastUser>, ErrorResponse> {
     let (index, fields) = service.past_user(&caller, &username, time("at", Some(at), parse_until)?, stale).await?;
     Ok(JsonResponse::at(index, PastUser { fields }))

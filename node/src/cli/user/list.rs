@@ -16,8 +16,8 @@ use crate::cli::user_fields::to_json;
 const FOUND_COLUMNS: &[&str] =
     &["username", "state", "role", "quota_percent", "quota_size", "quota_files", "expiration_date", "last_login"];
 
-#[derive(Args, Clone, Debug)]
-#[command(after_help = "Terms:
+const TERMS: &str = "Terms that a user must all meet. Quote them, because the shell reads <, > and *.
+
   acme                part of the name or e-mail; also name:acme and email:acme
   acme*               beginning of the name
   SHA256:AGAw         beginning of a key's fingerprint
@@ -25,14 +25,15 @@ const FOUND_COLUMNS: &[&str] =
   disabled            state; also enabled, expired and moving
   quota>90            percent of the quota; also quota:none
   expires<14d         expires within 14 days; also expires<2027-01-31 and expires:never
-  login>90d           no login for 90 days; also login<2027-01-31 and login:never
+  login>90d           no login for 90 days; also login<2027-01-31 and login:never";
 
-Examples:
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "Examples:
   flotilla user list 'quota>90' --sort -quota
-  flotilla user list 'role:partners login>90d' --sort login --limit 20")]
+  flotilla user list role:partners --sort login --limit 20")]
 pub struct ListArgs {
     /// Terms that a user must all meet. Quote them, because the shell reads <, > and *.
-    #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long_help = TERMS, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     filter: Vec<String>,
     /// Sorts by name, quota, expires or login. A leading - reverses the order.
     #[arg(long, allow_hyphen_values = true)]

@@ -99,7 +99,7 @@ fn tokens_card(cx: &Context, all: &[Arc<Token>]) -> Markup {
 fn keys_card(cx: &Context, keys: &[ApiKeyView]) -> Markup {
     let rows = html! {
         @for key in keys.iter().take(ROWS) {
-            @let (label, admin) = (&key.input.label, &key.input.admin);
+            @let (label, admin) = (if key.input.label.is_empty() { &key.id } else { &key.input.label }, &key.input.admin);
             tr {
                 td title=(ui::visible(&key.input.description)) { b { (ui::text(label)) } }
                 td.wide { (ui::code(&key.id)) }

@@ -26,7 +26,7 @@ pub async fn list(cx: &Context) -> Content {
         @if uploads.is_empty() {
             (ui::empty(Icon::Up, "No upload to resume", "The data of an interrupted upload waits here.", ""))
         } @else {
-            (ui::table("Interrupted uploads", COLUMNS, rows))
+            (ui::table("Unfinished uploads", COLUMNS, rows))
         }
         (pager(cx, CURSOR, next))
     })

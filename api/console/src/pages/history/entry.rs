@@ -58,7 +58,7 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
             "logged in",
             html! {
                 (from) (method(detail(event, "method")))
-                @if let Some(key) = event.details.get("key") { " " (ui::code(key)) }
+                @if let Some(key) = event.details.get("key") { " " (short_fingerprint(key)) }
             },
         ),
         "session_refused" => (Tone::Bad, Icon::Bad, "could not log in", html! { (reason(event)) (from) }),
@@ -77,6 +77,11 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
         @if event.kind == "session_opened" { " on " (node(cx, &event.object_name)) }
     };
     Entry { at: event.timestamp, mark: ui::mark(tone, icon), sentence, notes: html! { small { (notes) } } }
+}
+
+/// Renders enough of a fingerprint to tell a user's keys apart.
+fn short_fingerprint(key: &str) -> Markup {
+    html! { span title=(ui::visible(key)) { (ui::code(format_args!("{key:.17}…"))) } }
 }
 
 fn cut_reason(reason: &str) -> &str {

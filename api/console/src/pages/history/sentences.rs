@@ -2,6 +2,7 @@
 
 use flotilla_api::human::size;
 use flotilla_api::service::events::EventView;
+use flotilla_model::AccountId;
 use maud::{Markup, Render, html};
 
 use super::entry::{detail, node, number, username};
@@ -15,19 +16,19 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("user_deleted", "{actor} deleted the user {object}"),
     ("user_imported", "{user} was imported from {source}"),
     ("user_import_undone", "The import of {object} from {source} was undone"),
-    ("admin_logged_in", "The admin {object} logged in"),
+    ("admin_logged_in", "{object} logged in as an admin"),
     ("file_events_in_doubt", "{node} failed during a session of {user}. File events since {since} may be missing"),
     ("file_events_lost", "A node may have lost file events: up to {count}"),
     ("action_given_up", "The hook call for event {object} was given up"),
     ("actions_resent", "{actor} sent {calls} again"),
     ("actions_dismissed", "{actor} dismissed {calls}"),
     ("upload_removed", "{actor} removed the interrupted upload {name} of {user}, with {size}"),
-    ("account_scanned", "A scan of home number {object} counted {files} with {bytes}"),
-    ("account_marked", "Home number {object} needs a scan"),
+    ("account_scanned", "A scan of the home {home} counted {files} with {bytes}"),
+    ("account_marked", "The home {home} needs a scan"),
     ("account_removed", "The home {root} is no longer counted. Its files remain"),
     ("scan_asked", "{actor} asked for a scan of {root}"),
-    ("scan_given_up", "The scan of home number {object} was given up"),
-    ("epoch_fenced", "A stopped node can no longer write to home number {object}"),
+    ("scan_given_up", "The scan of the home {home} was given up"),
+    ("epoch_fenced", "A stopped node can no longer write to the home {home}"),
     ("import_begun", "{actor} began an import from {object}"),
     ("import_shown", "The import from {object} made its new users visible: {created}"),
     ("import_finished", "The import from {object} finished: {created} added, {changed} changed"),
@@ -79,6 +80,10 @@ fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
         "user" => cx.user_link(username(event)),
         "object" => ui::text(&event.object_name),
         "node" => node(cx, &event.object_name),
+        "home" => match event.object_name.parse().ok().and_then(|id| cx.service.home_name(&cx.caller, AccountId(id))) {
+            Some(home) => ui::code(home),
+            None => html! { "with the number " (ui::text(&event.object_name)) },
+        },
         "kind" => ui::code(&event.kind),
         "type" => event.object_type.replace("api_", "API ").render(),
         "changed_how" => match event.changes.as_slice() {

@@ -31,7 +31,8 @@ impl Concern {
 
 /// Takes the first of `count` concerns, and folds the others into a line such as "Refused: 7 more".
 pub(super) fn fold(all: impl Iterator<Item = Concern>, count: usize, kind: &str, url: String) -> Vec<Concern> {
-    let mut lines = Vec::from_iter(all.take(MAX_OF_A_KIND));
+    // Folding a single concern would save no line.
+    let mut lines = Vec::from_iter(all.take(if count == MAX_OF_A_KIND + 1 { count } else { MAX_OF_A_KIND }));
     let (count, tone) = (count.saturating_sub(lines.len()), lines.last().map_or(Tone::Soft, |last| last.tone));
     if count > 0 {
         let title = format!("{kind}: {} more", ui::count(count));

@@ -33,7 +33,7 @@ fn refusals(cx: &Context, users: &[RefusedUser]) -> Vec<Concern> {
         let title = html! { (cx.user_link(username.as_str())) " cannot log in" };
         let detail = html! {
             (logins::cause(&latest.cause).words) ", " (ui::plural(latest.times, "attempt"))
-            ", last at " (ui::clock(latest.at))
+            " until " (ui::clock(latest.at))
         };
         Concern::new(Tone::Bad, title, detail, ("See why", ui::url("/logins", &[("user", username.as_str())])))
     };

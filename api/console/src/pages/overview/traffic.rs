@@ -66,13 +66,14 @@ pub(super) fn transfers_card(cx: &Context, facts: &Facts) -> Markup {
         @else { a href=(ui::url("/sessions", &[("show", "transfers")])) { "All " (ui::count(all.len())) } }
     };
     let rows = html! { @for (session, transfer) in all.iter().take(MAX_TRANSFERS) { (row(cx, session, transfer)) } };
+    let is_complete = facts.knows_transfers() && cx.caller.has_quorum();
     let content = html! {
         @if !all.is_empty() {
             (ui::table("Fastest transfers", &COLUMNS, rows))
-        } @else if facts.knows_transfers() {
+        } @else if is_complete {
             (ui::empty(Icon::Sessions, "No transfer is running", "Uploads and downloads appear here.", ""))
         }
-        @if !facts.knows_transfers() { footer.small { "The transfers of nodes that do not report are unknown." } }
+        @if !is_complete { footer.small { "The transfers of nodes that do not report are unknown." } }
     };
     ui::card("Fastest transfers", link, content)
 }

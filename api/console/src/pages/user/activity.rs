@@ -111,7 +111,7 @@ impl<'a> Problem<'a> {
                 ("Raise the quota, or have files removed.", Some("limits"))
             }
             _ if reason.contains("is not allowed here") => {
-                ("Allow it, or have another folder used.", Some("permissions"))
+                ("Allow it, or ask the partner to use another folder.", Some("permissions"))
             }
             _ if reason.contains("hook") => ("Look at the hook's log.", None),
             _ if reason.contains("no such file") => ("Check that the folder exists.", None),
@@ -129,7 +129,7 @@ impl<'a> Problem<'a> {
 
     fn notice(self, user: &User) -> Markup {
         let text = html! {
-            b { (self.title) } " (" (ui::time(self.at)) "): " (ui::text(self.reason)) ". "
+            b { (self.title) } " (" (ui::time(self.at)) "). " (ui::text(ui::sentence(self.reason))) " "
             (self.success.unwrap_or(self.remedy))
             @if self.success.is_none() && user.updated_at > self.at { " The settings have changed since." }
         };

@@ -30,6 +30,7 @@ impl Usage {
         let quota = cx.service.quota_message(state, user);
         let is_counted = !quota.uncertain && state.account(user.account).is_some_and(|account| account.inspected);
         let kept = state.resumable_uploads(user.account).filter(|upload| upload.username == user.username);
+        let kept = kept.filter(|upload| state.is_at_rest(user.account, upload));
         Usage {
             kept: kept.fold((0, 0), |(count, bytes), upload| (count + 1, upload.length.saturating_add(bytes))),
             stored: is_counted.then_some((quota.used_size, quota.used_files)),
@@ -37,6 +38,7 @@ impl Usage {
             scan: match (quota.scanning, quota.scan_wanted, quota.last_scan_index) {
                 (true, ..) => "A scan is running",
                 (_, true, _) => "A scan is due",
+                (.., 0) if is_counted => "Counted since the home was empty",
                 (.., 0) => "Never scanned",
                 _ => "Counted since the last scan",
             },
