@@ -13,6 +13,7 @@ mod tests;
 mod walk;
 mod watchlist;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -30,8 +31,12 @@ use crate::error::{ApiError, Code};
 
 /// The maximum number of users in one page.
 pub const MAX_FOUND: usize = 1_000;
-/// How long a walk in name order may take. It leaves room to answer within 100 ms.
+/// How long the first page of a walk in name order may take. It leaves room to answer within 100 ms.
 const WALK_BUDGET: Duration = Duration::from_millis(60);
+/// The same for later pages. Whoever goes on wants the result, and not a dozen further empty pages.
+const LATER_WALK_BUDGET: Duration = Duration::from_secs(1);
+/// The shortest and the longest wait for a walk's result. Between them, the request's deadline decides.
+const RESULT_WAIT: Range<Duration> = Duration::from_millis(200)..Duration::from_secs(60);
 /// The number of users that a walk visits between two readings of the clock.
 const CLOCK_STRIDE: usize = 256;
 /// How long a walk may wait for its turn.
@@ -95,8 +100,12 @@ impl Service {
         let search = Search::new(query, caller.role.clone(), wall_ms())?;
         let state = self.state(stale).await?;
         let turns = if search.needs_all_users() { &self.user_walks.full } else { &self.user_walks.budgeted };
+        let budget = match query.page_token.as_str() {
+            "" => WALK_BUDGET,
+            _ => request_context::cap_timeout(LATER_WALK_BUDGET * 2) / 2,
+        };
         run_walk(turns, move || {
-            let end = Instant::now() + WALK_BUDGET;
+            let end = Instant::now() + budget;
             let found = search.run(&state, |steps| steps.is_multiple_of(CLOCK_STRIDE) && Instant::now() >= end);
             (state, found)
         })
@@ -114,7 +123,10 @@ async fn run_walk<T: Send + 'static>(
         let _turn = turn;
         walk()
     });
-    thread.await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+    let ended =
+        tokio::time::timeout(request_context::cap_timeout(RESULT_WAIT.end).max(RESULT_WAIT.start), thread).await;
+    let ended = ended.map_err(|_| ApiError::new(Code::TooMany, "there are too many users to read in time"))?;
+    ended.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
 async fn wait_for_turn<T>(turn: impl Future<Output = T>) -> Result<T, ApiError> {
