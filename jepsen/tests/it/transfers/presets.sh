@@ -1,4 +1,5 @@
 # Presets, their folders and the dry runs agree with what a real client may do.
+ssh-keygen -yf demo.key >demo.key.pub
 add() { flotilla user add "$@" --key-file demo.key.pub --no-password; }
 random 100 f
 
