@@ -99,6 +99,7 @@ async fn a_node_without_a_report_is_unknown_and_not_idle() {
     site.open_session("demo");
     let root = site.root();
     root.get("/").await.shows("Uploadsunknown").shows("Refused loginsunknown").lacks("0 B/s").lacks("No transfer");
+    root.get("/").await.shows("node1 sends no report").lacks("Nothing needs attention");
     root.get("/sessions").await.shows("unknown").lacks("No transfer");
     site.cluster.no_quorum.store(true, Ordering::Release);
     root.get("/").await.shows("Not serving").shows("Sessionsunknown").lacks("Nothing needs attention");

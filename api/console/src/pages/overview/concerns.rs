@@ -121,7 +121,8 @@ fn nodes(nodes: &[NodeActivity]) -> Vec<Concern> {
     let disks = reports().filter_map(|(name, health)| full_disk("The data disk of", name, health.data_disk?));
     let certificates =
         reports().flat_map(|(name, health)| health.certificates.iter().filter_map(move |one| ending(&name, one)));
-    let kinds: [(_, Vec<_>); 3] = [
+    let kinds: [(_, Vec<_>); 4] = [
+        ("Nodes without a report", nodes.iter().filter_map(without_report).collect()),
         ("Nodes that do not serve", nodes.iter().filter_map(not_serving).collect()),
         ("Full disks", storages.chain(disks).collect()),
         ("Expiring certificates", certificates.collect()),
@@ -144,6 +145,13 @@ fn not_serving(node: &NodeActivity) -> Option<Concern> {
     }
     let reason = node.health.as_ref()?.unready.first()?;
     Some(of_cluster(Tone::Warn, title("is not ready"), ui::text(reason)))
+}
+
+/// Names a node whose health is unknown, so that the card does not claim that all is well.
+fn without_report(node: &NodeActivity) -> Option<Concern> {
+    let title = html! { b { (ui::text(&node.name)) } " sends no report" };
+    let detail = "It is starting or runs an older version. Its disks and refusals are not checked";
+    (node.answers && node.health.is_none()).then(|| of_cluster(Tone::Soft, title, detail))
 }
 
 fn full_disk(kind: &str, name: Markup, space: Space) -> Option<Concern> {
