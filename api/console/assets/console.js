@@ -189,7 +189,7 @@ function showNoAnswer(form, button) {
   /** @param {string} tag @param {object} properties */
   const create = (tag, properties) => Object.assign(document.createElement(tag), properties);
   const notice = create("div", { id: "no-answer", className: "notice warn", role: "alert" });
-  const textContent = "No answer came, so the outcome is not known. Ask again: the change is never made twice.";
+  const textContent = "No answer came, so the outcome is not known. It is safe to ask again.";
   const again = create("button", { className: "button slim", textContent: "Ask again" });
   again.addEventListener("click", () => send(form, button));
   notice.append(create("p", { textContent }), again);

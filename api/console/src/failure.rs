@@ -20,7 +20,7 @@ pub fn for_form(error: ApiError) -> Result<ApiError, ApiError> {
 /// Says what an error means for the admin.
 pub fn advice(error: &ApiError) -> &'static str {
     match error.code {
-        Code::Unknown => "The change may have been made. Ask again to find out: it is never made twice.",
+        Code::Unknown => "The change may have been made. It is safe to ask again.",
         Code::RevisionMismatch => "Someone else changed this meanwhile, so your change was not made.",
         Code::RequestExpired => "This form is too old to tell whether it was sent before. Check the current values.",
         Code::RequestReused => "This form was already sent with other values. Check the current values.",

@@ -124,7 +124,10 @@ pub async fn dismiss(cx: Arc<Context>) -> Outcome {
     };
     Ok(cx.ask(Question {
         title: format!("Dismiss {}?", ui::plural(count, "hook call")),
-        consequences: html! { p { "A dismissed call can never be sent again. Its event stays in the history." } },
+        consequences: html! {
+            p { "A dismissed call can never be sent again. Its event stays in the history." }
+            @if cx.form.has("all") { p { "This includes calls that are given up before you confirm." } }
+        },
         command: ["action", "dismiss", argument].map(String::from).into(),
         button: "Dismiss".into(),
         cancel: Some(page_url()),
