@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -41,7 +41,7 @@ test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass
 # The model checks are CPU-bound, so they run at low priority while the other tests wait.
 NEXTEST = .ci/nextest run --workspace --locked --cargo-quiet
 test: test-needs test-programs ## the Rust tests, with real clients and real processes; ends with the list of flaky tests
-	deploy/check.sh gate
+	PROGRAM=$(TARGET)/debug/flotilla deploy/check.sh gate
 	said=$$($(CARGO) test --workspace --locked --quiet --doc) || { echo "$$said"; exit 1; }
 	@rm -rf target/test-reports
 	@nice -n 19 $(NEXTEST) --profile models --show-progress none & $(NEXTEST) --profile others; others=$$?; \
@@ -66,7 +66,7 @@ BROWSER_TESTS = api/console/browser
 test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; under 3 minutes)
 	$(BROWSER_TESTS)/install.sh
 	npm --prefix $(BROWSER_TESTS) run --silent verify
-	.ci/lint-python $(TARGET)/tmp/python-lint jepsen/scripts/time-console.py
+	.ci/lint-python $(TARGET)/tmp/python-lint jepsen/scripts/time-console.py deploy/helm/check_pods.py
 	@rm -rf target/test-reports/console
 	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
 
@@ -76,6 +76,10 @@ screenshot: test-programs ## write docs/console.png from a real cluster, after M
 
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
+test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, after these tests' format and lints (a minute)
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp
+	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
@@ -96,7 +100,7 @@ import-million:  ## 1,000,000 users from PostgreSQL into three nodes, searched, 
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/import-million.sh $(TARGET)/release/flotilla $(USERS)
 
-bench:           ## benchmark against OpenSSH in the same run (minutes; ARGS=--quick for a smoke test)
+bench:           ## benchmark against OpenSSH, vsftpd, Pure-FTPd and ProFTPD in the same run (minutes; ARGS=--quick for a smoke test)
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/bench $(ARGS)
 	$(CARGO) bench --locked -p flotilla-raft -p flotilla-model -p flotilla-vfs
@@ -131,9 +135,11 @@ jepsen-smoke: test-programs ## a fault run of some two minutes, the last part of
 # whereas CI uses fixed ones.
 LONG ?= 600
 NEW_SEED := $(shell date +%s)
-test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, the stores' faults, then the simulation and a run with all faults for LONG seconds each
+test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the stores' faults, then the simulation and a run with all faults for LONG seconds each
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
+	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
+	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores ARGS="-m long"
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
@@ -152,13 +158,18 @@ mutants:         ## builds with planted bugs; each must be caught by its workloa
 # Uses the whole workspace's features, to reuse the dependencies that `make test` built.
 SECONDS ?= 60
 SEED ?= 1
-SIM = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked --features flotilla-raft/simulation,flotilla-raft/planted-bugs --test sim --
+SIM_TEST = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked --features flotilla-raft/simulation --test sim
+SIM = $(SIM_TEST) --features flotilla-raft/planted-bugs --
 
 sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed until one fails
 	$(SIM) soak $(SECONDS) $(SEED)
 
+# The gate plants no bug. Without that feature it also reuses the model's build, which takes minutes.
+sim-program:
+	$(SIM_TEST) --no-run
+
 sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 300 fixed seeds
-	$(SIM) gate
+	$(SIM_TEST) -- gate
 
 sim-replay:      ## SEED=n: one run with its trace
 	$(SIM) replay $(SEED)

@@ -11,6 +11,7 @@ import uuid
 import paramiko
 import requests
 
+from ftp_ports import Ports
 from processes import Processes, run, soon
 from proxy import Proxy
 from servers import Folder, ok, plain
@@ -61,16 +62,23 @@ class Client(paramiko.SFTPClient):
 
 
 class Cluster(Processes):
+    options = ()
+
+    def __init__(self, folder):
+        super().__init__(folder)
+        self.reserved = Ports()
+
     def start(self, settings="", nodes=3, environment={}):
         self.files, self.vault = Folder(self.folder / "files"), Folder(self.folder / "vault", self.folder.with_suffix(".passphrase"), PASSPHRASE)
         settings = settings if "[stores]" in settings else STORES + settings
         if "[[storage]]" not in settings:
             settings += self.files.section() + self.vault.section()
         for number in range(1, nodes + 1):
-            (self.folder / f"node{number}/conf.d").mkdir(parents=True)
+            (self.folder / f"node{number}/conf.d").mkdir(parents=True, exist_ok=True)
             (self.folder / f"node{number}/conf.d/stores.toml").write_text(settings)
         self.environment, said = NO_CLOUD | environment, self.folder / "dev.log"
-        self.spawn("dev", PROGRAM, "dev", "--nodes", nodes, "--dir", self.folder, **self.environment)
+        options = self.options or ["--port-offset", self.reserved.offset()]
+        self.spawn("dev", PROGRAM, "dev", "--nodes", nodes, "--dir", self.folder, *options, **self.environment)
         soon(lambda: "\nready" in said.read_text() or self.running["dev"].poll() is not None)
         assert "\nready" in said.read_text(), said.read_text()
         pids, ports, self.admins, self.restarts = zip(*re.findall(r"pid (\d+) sftp \S+:(\d+) admin (\S+) restart: (.*)", said.read_text()))
@@ -85,6 +93,7 @@ class Cluster(Processes):
         self.running["dev"].terminate()
         self.running["dev"].wait()
         super().stop()
+        self.reserved.close()
 
     def restart(self, node, *wrapper, until=None, signal=9):
         process = os.pidfd_open(self.pids[node])

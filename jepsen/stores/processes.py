@@ -3,21 +3,21 @@ import contextlib
 import itertools
 import os
 import signal
-import socket
 import subprocess
 import time
 from pathlib import Path
 
+from ftp_ports import Ports
+
 TOOLS = Path(os.environ["TOOLS"])
 # Below the kernel's ephemeral port range.
 PORTS = itertools.count(29000)
+RESERVED = Ports()
 
 
 def free_port():
-    for port in PORTS:
-        with socket.socket() as probe, contextlib.suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            return port
+    """Reserves a port until this process ends."""
+    return next(port for port in PORTS if RESERVED.reserve([port], [port]))
 
 
 def soon(check, seconds=90):
@@ -51,9 +51,10 @@ class Processes:
 
     def spawn(self, name, *line, **environment):
         with open(self.folder / f"{name}.log", "a") as log:
+            # The server stays in this session, because `nice` has no effect between sessions.
             self.running[name] = subprocess.Popen(
                 [str(word) for word in line], stdin=subprocess.PIPE, stdout=log, stderr=log,
-                cwd=self.folder, env=os.environ | environment, start_new_session=True)
+                cwd=self.folder, env=os.environ | environment, process_group=0)
 
     def kill(self, name):
         process = self.running.pop(name)
@@ -65,10 +66,10 @@ class Processes:
         for name in list(self.running):
             self.kill(name)
 
-    def serve(self, *arguments):
+    def serve(self, *arguments, **options):
         """Runs the server for the lifetime of a pytest fixture."""
         try:
-            self.start(*arguments)
+            self.start(*arguments, **options)
             yield self
         finally:
             self.stop()

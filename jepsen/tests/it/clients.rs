@@ -27,7 +27,7 @@ sftp.get_channel().settimeout(60)
 /// `putfo` sends all WRITEs at once and matches each reply to its oldest request.
 const PUTS: &str = r#"
 content = os.urandom(20 << 20)
-for n in range(8):
+for n in range(int(os.environ.get("FLOTILLA_ROUNDS", 3))):
     assert sftp.putfo(io.BytesIO(content), "put.bin").st_size == len(content)
     if n % 3 == 1:
         try:

@@ -12,7 +12,11 @@ use flotilla_jepsen::workload::sampler::Account;
 use futures::future::join_all;
 
 const MIB: u64 = 1 << 20;
-const RUNS: usize = 20;
+
+/// Returns how often each race runs. `make test-long` raises it.
+fn runs() -> usize {
+    std::env::var("FLOTILLA_ROUNDS").map_or(5, |rounds| rounds.parse().unwrap())
+}
 
 /// Uploads files of `sizes` at once, the n-th through node `nodes[n]`, each over a connection of its own.
 async fn race(lab: &Lab, user: &str, sizes: &[u64], nodes: &[usize]) -> Vec<Upload> {
@@ -111,10 +115,10 @@ async fn check(lab: &Lab, user: &str, sizes: &[u64], nodes: &[usize], expected: 
     most.samples
 }
 
-async fn twenty(name: &str, sizes: &[u64], nodes: &[usize], expected: usize, limit: (u64, u64)) {
+async fn repeat(name: &str, sizes: &[u64], nodes: &[usize], expected: usize, limit: (u64, u64)) {
     let lab = Lab::start(3).await.unwrap();
     let mut looks = 0;
-    for run in 0..RUNS {
+    for run in 0..runs() {
         let user = format!("{name}{run}");
         lab.user(&user, 0, limit.0, limit.1).await.unwrap();
         looks += check(&lab, &user, sizes, nodes, expected, limit).await;
@@ -126,7 +130,7 @@ async fn twenty(name: &str, sizes: &[u64], nodes: &[usize], expected: usize, lim
 async fn of_two_that_do_not_fit_together_exactly_one_succeeds() {
     let lab = Lab::start(3).await.unwrap();
     let mut looks = 0;
-    for run in 0..RUNS {
+    for run in 0..runs() {
         for (name, size, nodes) in
             [("six", 6, [1, 2]), ("nine", 9, [2, 3]), ("samenode", 6, [1, 1]), ("sameninenode", 9, [3, 3])]
         {
@@ -141,7 +145,7 @@ async fn of_two_that_do_not_fit_together_exactly_one_succeeds() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_24_uploads_of_one_mebibyte_exactly_ten_fit() {
     let nodes: Vec<usize> = (0..24).map(|n| n % 3 + 1).collect();
-    twenty("many", &[MIB; 24], &nodes, 10, (10 * MIB, 0)).await;
+    repeat("many", &[MIB; 24], &nodes, 10, (10 * MIB, 0)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -149,7 +153,7 @@ async fn of_two_files_that_do_not_fit_together_exactly_one_succeeds() {
     let lab = Lab::start(3).await.unwrap();
     // Two small uploads finish quickly, so some runs get no sample.
     let mut looks = 0;
-    for run in 0..RUNS {
+    for run in 0..runs() {
         for (name, nodes) in [("twonodes", [1, 2]), ("others", [3, 1]), ("onenode", [2, 2])] {
             let user = format!("{name}{run}");
             lab.user(&user, 0, 0, 1).await.unwrap();
@@ -164,7 +168,7 @@ async fn of_24_files_exactly_ten_fit_over_three_nodes_and_on_one() {
     let lab = Lab::start(3).await.unwrap();
     let spread: Vec<usize> = (0..24).map(|n| n % 3 + 1).collect();
     let mut looks = 0;
-    for run in 0..RUNS {
+    for run in 0..runs() {
         let single = vec![run % 3 + 1; 24];
         // One node needs fewer runs to show it.
         for (name, nodes) in [("spread", &spread), ("single", &single)].into_iter().take(if run < 6 { 2 } else { 1 }) {
@@ -179,12 +183,13 @@ async fn of_24_files_exactly_ten_fit_over_three_nodes_and_on_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn log_commands_do_not_depend_on_the_number_of_writes() {
     let lab = Lab::start(3).await.unwrap();
+    let mebibytes: u64 = std::env::var("FLOTILLA_UPLOAD_MIB").map_or(128, |size| size.parse().unwrap());
     let mut commands = Vec::new();
     for (user, chunk) in [("small", 32 * 1024), ("large", 256 * 1024 - 4096)] {
         lab.user(user, 0, 4096 * MIB, 0).await.unwrap();
         let (began, (before, notes_before)) = (Instant::now(), quota_commands(&lab).await);
         let sftp = Sftp::login(lab.sftp_port(2), user).await.unwrap().expect("login");
-        let outcome = sftp.upload("/big", 1024 * MIB, chunk).await;
+        let outcome = sftp.upload("/big", mebibytes * MIB, chunk).await;
         assert!(matches!(outcome, Upload::Stored), "{outcome:?}\n{}", lab.log_tails());
         sftp.leave().await;
         lab.sessions_left(0).await.unwrap();
@@ -195,9 +200,9 @@ async fn log_commands_do_not_depend_on_the_number_of_writes() {
         assert!(notes <= 11.0 + seconds / 16.0, "{notes} resume notes in {seconds} s");
         std::fs::remove_file(lab.files().join(user).join("big")).unwrap();
     }
-    eprintln!("quota commands of a 1 GiB upload: {} at 32 KiB, {} at 252 KiB", commands[0], commands[1]);
+    eprintln!("quota commands of a {mebibytes} MiB upload: {} at 32 KiB, {} at 252 KiB", commands[0], commands[1]);
     assert!(commands.iter().all(|count| *count > 0.0 && *count <= 40.0), "{commands:?}");
-    // The uploads take 32,768 and 4,162 writes. Only the amount of quota requested ahead differs.
+    // The first upload takes eight times as many writes. Only the amount of quota requested ahead differs.
     assert!((commands[0] - commands[1]).abs() <= 10.0, "{commands:?}");
 }
 

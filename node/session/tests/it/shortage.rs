@@ -11,7 +11,7 @@ use crate::fleet::{Fleet, FleetNode};
 
 const MIB: u64 = 1 << 20;
 const CHUNK: u64 = 256 << 10;
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 40;
 
 /// Returns the number of random seeds with which each case runs. To run more, use
 /// `FLOTILLA_SEEDS=5000 cargo test -p flotilla-session shortage`.

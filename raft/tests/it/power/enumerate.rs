@@ -13,7 +13,7 @@ use super::{record, strace};
 use crate::writer::{ENGINES, Promises};
 
 /// The default number of strace recordings to check. `FLOTILLA_CRASH_TRACES` overrides it.
-const TRACES: u64 = 2;
+const TRACES: u64 = 1;
 /// The number of threads that check disk images.
 const WORKERS: usize = 2;
 
