@@ -106,7 +106,7 @@ impl Reloader {
         let changes = compare(&config, &next, self.tls.is_some())?;
         let applied = self.merged(&config, &next);
         // All that can fail comes first.
-        let ssh = flotilla_ssh::ReloadableConfig::of(applied.sftp.trusted_proxies()?, &applied.sftp.limits()?);
+        let ssh = applied.sftp.limits()?.reloadable(applied.sftp.trusted_proxies()?);
         let material = admin_tls::load_valid(&applied)?;
         let log = self.logs.prepare(&applied.log)?;
         // The last step that can fail.

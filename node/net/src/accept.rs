@@ -4,11 +4,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use flotilla_session::Protocol;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::listener::{BACKLOG, set_socket_options};
+use crate::telemetry;
 
 /// The pause after the system runs out of file descriptors or memory. Connections wait in the backlog meanwhile.
 const EXHAUSTED_PAUSE: Duration = Duration::from_millis(200);
@@ -20,7 +23,12 @@ const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// the listener, so that new connections are refused at once.
 ///
 /// `serve` receives each connection, and must not block.
-pub async fn run(listener: TcpListener, drain: CancellationToken, serve: impl Fn(TcpStream, SocketAddr)) {
+pub async fn run(
+    protocol: Protocol,
+    listener: TcpListener,
+    drain: CancellationToken,
+    serve: impl Fn(TcpStream, SocketAddr),
+) {
     let mut last_logged: Option<Instant> = None;
     loop {
         let accepted = tokio::select! {
@@ -37,11 +45,22 @@ pub async fn run(listener: TcpListener, drain: CancellationToken, serve: impl Fn
             Err(error) => {
                 if last_logged.is_none_or(|at| at.elapsed() > ERROR_LOG_INTERVAL) {
                     last_logged = Some(Instant::now());
-                    tracing::error!(sender = "ssh", %error, advice = advice(&error), "connections cannot be accepted");
+                    let sender = telemetry::sender(protocol);
+                    tracing::error!(sender, %error, advice = advice(&error), "connections cannot be accepted");
                 }
-                metrics::counter!("flotilla_ssh_accept_errors_total").increment(1);
+                telemetry::accept_errors(protocol).increment(1);
                 tokio::time::sleep(EXHAUSTED_PAUSE).await;
             }
+        }
+    }
+}
+
+/// Waits until all accept loops have ended. A panic is counted under the label `part`.
+pub async fn join(mut loops: JoinSet<()>, part: &'static str) {
+    while let Some(ended) = loops.join_next().await {
+        if ended.is_err() {
+            tracing::error!("an accept loop panicked");
+            metrics::counter!("flotilla_panics_total", "in" => part).increment(1);
         }
     }
 }

@@ -1,18 +1,25 @@
 //! The network code that does not depend on a file transfer protocol.
 //!
-//! A server binds a [`listener`] and runs the [`accept`] loop on it. For each new connection it reads the [`proxy`]
-//! header, and checks the banned addresses ([`penalties`]) and the limits on unfinished logins ([`startups`]). It then
-//! writes only through a [`GatedSocket`].
+//! A server binds a [`listener`] and runs the [`accept`] loop on it. For each new connection, the node's [`Admission`]
+//! reads the [`proxy`] header, and checks the banned addresses ([`penalties`]) and the limits on unfinished logins
+//! ([`startups`]). The server then writes only through a [`GatedSocket`], and ends by a [`Shutdown`].
 
 pub mod accept;
+mod admission;
 pub mod listener;
 mod liveness;
 pub mod penalties;
 pub mod proxy;
+mod refusal;
+mod shutdown;
 mod socket;
 pub mod startups;
 mod tcp_info;
+mod telemetry;
 pub mod throttle;
 
+pub use admission::{Admission, AdmissionConfig, Arrival, OpenConnection, ReloadableConfig};
+pub use refusal::Refusal;
+pub use shutdown::Shutdown;
 pub use socket::GatedSocket;
 pub use tcp_info::TcpStatus;

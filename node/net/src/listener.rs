@@ -48,7 +48,7 @@ pub fn bind(address: SocketAddr) -> std::io::Result<TcpListener> {
 
 /// Sets the socket options of an accepted connection (protocol rule 2.5). A failure is only logged, because such a
 /// connection is about to end.
-pub(crate) fn set_socket_options(tcp: &TcpStream) {
+pub fn set_socket_options(tcp: &TcpStream) {
     let keepalive =
         TcpKeepalive::new().with_time(KEEPALIVE_TIME).with_interval(KEEPALIVE_INTERVAL).with_retries(KEEPALIVE_RETRIES);
     let socket = socket2::SockRef::from(tcp);

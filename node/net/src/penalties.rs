@@ -132,7 +132,8 @@ impl Penalties {
         table.by_source.get(&source_of(address)).is_some_and(|penalty| penalty.enforced && now < penalty.expires_at)
     }
 
-    pub fn note(&self, address: IpAddr, offence: Offence) {
+    /// Adds a penalty. If that begins a ban, returns the banned source and the ban's length.
+    pub fn note(&self, address: IpAddr, offence: Offence) -> Option<(IpAddr, Duration)> {
         let cost = match offence {
             Offence::AuthFailed => self.rules.auth_failed,
             Offence::NoAuth => self.rules.no_auth,
@@ -140,7 +141,7 @@ impl Penalties {
             Offence::Crashed => self.rules.crashed,
         };
         if cost.is_zero() || self.rules.sources == 0 || self.is_exempt(address) {
-            return;
+            return None;
         }
         let (now, source) = (Instant::now(), source_of(address));
         let mut table = self.table.lock();
@@ -148,11 +149,9 @@ impl Penalties {
         let mut penalty = known.unwrap_or(Penalty { expires_at: now, offences: [0; 4], enforced: false });
         penalty.offences[offence as usize] += 1;
         penalty.expires_at = (penalty.expires_at + cost).min(now + self.rules.max);
-        if !penalty.enforced && penalty.expires_at - now >= self.rules.min {
-            penalty.enforced = true;
-            metrics::counter!("flotilla_ssh_sources_penalised_total").increment(1);
-            tracing::warn!(sender = "ssh", %source, seconds = (penalty.expires_at - now).as_secs(), "source refused for a while");
-        }
+        let length = penalty.expires_at - now;
+        let begins_ban = !penalty.enforced && length >= self.rules.min;
+        penalty.enforced |= begins_ban;
         table.set(source, penalty);
         // The table is bounded. A flood of sources that are not banned yet never evicts an active ban.
         if table.by_source.len() > self.rules.sources
@@ -160,6 +159,7 @@ impl Penalties {
         {
             table.remove(evicted);
         }
+        begins_ban.then_some((source, length))
     }
 }
 

@@ -48,7 +48,7 @@ pub fn is_header(bytes: &[u8]) -> bool {
 }
 
 /// Parses a header, and returns it with its length. Returns `None` if more bytes are needed.
-pub(crate) fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
+pub fn parse(bytes: &[u8]) -> Result<Option<(ProxyHeader, usize)>, ProxyError> {
     let shared = |signature: &[u8]| {
         let length = bytes.len().min(signature.len());
         bytes[..length] == signature[..length]

@@ -18,7 +18,7 @@ use crate::tcp_info::{self, TcpStatus};
 pub struct GatedSocket {
     tcp: Arc<TcpStream>,
     connection: Arc<Connection>,
-    abort: AbortId,
+    abort: Option<AbortId>,
 }
 
 impl GatedSocket {
@@ -28,7 +28,7 @@ impl GatedSocket {
         let tcp = Arc::new(tcp);
         let for_abort = Arc::clone(&tcp);
         let abort = connection.gate().add_abort(Box::new(move || reset(&for_abort)));
-        Arc::new(GatedSocket { tcp, connection, abort })
+        Arc::new(GatedSocket { tcp, connection, abort: Some(abort) })
     }
 
     /// Selects this socket as the one to probe when the server checks whether the client is still alive.
@@ -51,6 +51,11 @@ impl GatedSocket {
     /// served.
     pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         self.connection.gate().write(|| self.tcp.try_write(bytes))
+    }
+
+    /// Like [`Self::try_write`], for several slices in one system call.
+    pub fn try_write_vectored(&self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
+        self.connection.gate().write(|| self.tcp.try_write_vectored(slices))
     }
 
     /// Returns the kernel's view of the connection, or `None` if it cannot be read.
@@ -76,7 +81,9 @@ impl GatedSocket {
 impl Drop for GatedSocket {
     fn drop(&mut self) {
         // This waits for a cut in progress. Otherwise the socket could close normally and still send its queued data.
-        self.connection.gate().remove_abort(self.abort);
+        if let Some(abort) = self.abort.take() {
+            self.connection.gate().remove_abort(abort);
+        }
     }
 }
 

@@ -52,8 +52,8 @@ fn cut_text(reason: CutReason) -> &'static str {
 
 type AbortHook = Box<dyn Fn() + Send + Sync>;
 
-/// Identifies a hook that [`Gate::add_abort`] has registered. It is valid until the hook is removed.
-#[derive(Clone, Copy)]
+/// Identifies a hook that [`Gate::add_abort`] has registered. Removing the hook consumes it, because a later hook
+/// may get the same number.
 pub struct AbortId(usize);
 
 /// Whether socket writes are blocked, and the time at which they last progressed or began to block.

@@ -6,6 +6,7 @@ use flotilla_auth::Cidr;
 use flotilla_net::listener::Listen;
 use flotilla_net::penalties::PenaltyRules;
 use flotilla_net::startups::StartupLimits;
+use flotilla_net::{AdmissionConfig, ReloadableConfig};
 
 use crate::command::Program;
 use crate::host_keys::HostKeys;
@@ -23,16 +24,6 @@ pub struct Config {
     pub engine: flotilla_sftp::Config,
 }
 
-/// The settings that can change while the SSH server runs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReloadableConfig {
-    pub trusted_proxies: Vec<Cidr>,
-    pub login_grace: Duration,
-    pub connections: usize,
-    /// See [`Limits::idle`]. A change also applies to open sessions.
-    pub idle: Duration,
-}
-
 /// Which key exchanges and MACs are offered. `default` adds those that only older clients need, last in order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -42,13 +33,13 @@ pub enum Algorithms {
     Strict,
 }
 
-impl ReloadableConfig {
-    pub fn of(trusted_proxies: Vec<Cidr>, limits: &Limits) -> Self {
-        ReloadableConfig {
-            trusted_proxies,
-            login_grace: limits.login_grace,
-            connections: limits.connections,
-            idle: limits.idle,
+impl Config {
+    pub(crate) fn admission(&self) -> AdmissionConfig {
+        AdmissionConfig {
+            startups: self.limits.startups(),
+            penalties: self.limits.penalties.clone(),
+            header_timeout: self.limits.first_bytes,
+            reloadable: self.limits.reloadable(self.trusted_proxies.clone()),
         }
     }
 }
@@ -97,7 +88,17 @@ pub struct Limits {
 }
 
 impl Limits {
-    pub(crate) fn startups(&self) -> StartupLimits {
+    /// Returns the settings that can change while the server runs.
+    pub fn reloadable(&self, trusted_proxies: Vec<Cidr>) -> ReloadableConfig {
+        ReloadableConfig {
+            trusted_proxies,
+            login_grace: self.login_grace,
+            connections: self.connections,
+            idle: self.idle,
+        }
+    }
+
+    fn startups(&self) -> StartupLimits {
         StartupLimits {
             begin: self.startups_begin,
             percent: self.startups_percent,

@@ -1,21 +1,18 @@
-//! The lifecycle of one connection: PROXY header, handshake, session and shutdown.
+//! The lifecycle of one connection: admission, handshake, session and shutdown.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_net::listener::ProxyProtocol;
 use flotilla_net::penalties::Offence;
-use flotilla_net::proxy::{self, ProxyError, ProxyHeader};
-use flotilla_net::startups::{DropReason, StartupPermit};
-use flotilla_session::{Connection, EndReason, Gate};
+use flotilla_net::{Arrival, OpenConnection};
+use flotilla_session::{Connection, EndReason, Gate, Protocol};
 use russh::Disconnect;
 use russh::server::RunningSession;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tracing::Instrument;
-use tracing::field::Empty;
 
 use crate::handler::{AttemptOutcome, Handler, HandlerError, Peer};
 use crate::liveness;
@@ -33,144 +30,55 @@ const DRAIN_IDLE_TIME: Duration = Duration::from_secs(2);
 /// Why a connection ended before its handshake.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum PreLoginError {
-    #[error(transparent)]
-    Dropped(#[from] DropReason),
-    #[error("too many connections")]
-    Full,
-    #[error("{0} is no trusted proxy")]
-    Untrusted(SocketAddr),
-    #[error("PROXY header: {0}")]
-    Proxy(#[from] ProxyError),
-    #[error("PROXY header took too long")]
-    ProxyTimeout,
     #[error("an unexpected PROXY header")]
     UnexpectedProxy,
     #[error("client sent no identification in time")]
     NoIdentification,
     #[error("{0}")]
     Handshake(#[from] HandlerError),
-    #[error("socket: {0}")]
-    Socket(#[from] std::io::Error),
-}
-
-/// Counts an open connection until dropped.
-struct ConnectionGuard(Arc<ServerState>);
-
-impl ConnectionGuard {
-    fn new(shared: &Arc<ServerState>) -> Result<Self, PreLoginError> {
-        let before = shared.open.fetch_add(1, Ordering::AcqRel);
-        metrics::gauge!("flotilla_ssh_connections").increment(1.0);
-        let open = ConnectionGuard(Arc::clone(shared));
-        if before < shared.reloadable.load().connections { Ok(open) } else { Err(PreLoginError::Full) }
-    }
-}
-
-impl Drop for ConnectionGuard {
-    fn drop(&mut self) {
-        self.0.open.fetch_sub(1, Ordering::AcqRel);
-        metrics::gauge!("flotilla_ssh_connections").decrement(1.0);
-    }
 }
 
 /// Spawns the task of a new connection. If the node has too many, it drops the connection before any work is done.
-pub(crate) fn spawn(shared: &Arc<ServerState>, tcp: TcpStream, peer: SocketAddr, proxy: ProxyProtocol) {
-    let entered = ConnectionGuard::new(shared).and_then(|open| {
-        let permit = shared.startups.enter()?;
-        Ok((open, permit))
-    });
-    let (open, permit) = match entered {
-        Ok(entered) => entered,
-        Err(closed) => return log_closed(shared, peer, "", &closed),
-    };
+pub(crate) fn spawn(shared: &Arc<ServerState>, mut tcp: TcpStream, peer: SocketAddr, proxy: ProxyProtocol) {
+    let Ok(mut open) = shared.admission.enter(Protocol::Ssh, peer) else { return };
     let shared_task = Arc::clone(shared);
-    shared.tasks.spawn(async move {
-        let served = serve(&shared_task, tcp, peer, proxy, permit).await;
-        drop(open);
-        if let Err(closed) = served {
-            log_closed(&shared_task, peer, "", &closed);
+    shared.shutdown.tasks.spawn(async move {
+        if let Ok(arrival) = open.admit(&mut tcp, proxy).await {
+            let span = arrival.span();
+            serve(&shared_task, tcp, arrival, &open).instrument(span).await;
         }
     });
 }
 
-fn log_closed(shared: &ServerState, peer: SocketAddr, client: &str, closed: &PreLoginError) {
-    metrics::counter!("flotilla_ssh_closed_before_login_total").increment(1);
-    if let Some(why) = refusal::refusal_reason(closed, shared.config.algorithms) {
-        shared.core.login_monitor().record_refused_connection(peer.ip(), client, &why);
+async fn serve(shared: &Arc<ServerState>, tcp: TcpStream, arrival: Arrival, open: &OpenConnection) {
+    let Arrival { connection, first, permit, login_deadline } = arrival;
+    let stream = StreamState::new(tcp, Arc::clone(&connection), login_deadline);
+    let sock = SshStream::new(Arc::clone(&stream), first, shared.config.limits.handshake_bytes);
+    let peer = Peer::new(Arc::clone(shared), Arc::clone(&connection), stream, permit);
+    if let Err(closed) = run_ssh(peer, sock, open).await {
+        let why = refusal::refusal_reason(&closed, shared.config.algorithms);
+        shared.admission.record_closed(Protocol::Ssh, connection.remote(), connection.client(), &closed, why);
     }
-    tracing::debug!(sender = "ssh", remote_addr = %peer, reason = %closed, "connection closed");
-}
-
-async fn serve(
-    shared: &Arc<ServerState>,
-    mut tcp: TcpStream,
-    peer: SocketAddr,
-    proxy: ProxyProtocol,
-    mut permit: StartupPermit,
-) -> Result<(), PreLoginError> {
-    let deadline = Instant::now() + shared.reloadable.load().login_grace;
-    let own = (peer, tcp.local_addr()?);
-    let (header, first) = match proxy {
-        ProxyProtocol::Off => (ProxyHeader::Local, Vec::new()),
-        ProxyProtocol::Required => read_proxy(shared, &mut tcp, peer).await?,
-    };
-    let (remote, local) = match header {
-        ProxyHeader::Proxied { source, destination } => (source, destination),
-        ProxyHeader::Local => own,
-    };
-    // A trusted proxy's own address is never banned, because all of its clients connect through it.
-    let is_proxy = proxy == ProxyProtocol::Required && header == ProxyHeader::Local;
-    let is_banned = !is_proxy && shared.penalties.is_banned(remote.ip());
-    let admitted =
-        if is_banned { Err(DropReason::Penalised) } else { permit.set_source(remote.ip(), rand::random_range(0..100)) };
-    if let Err(dropped) = admitted {
-        // Log the client's address, not the proxy's.
-        log_closed(shared, remote, "", &dropped.into());
-        return Ok(());
-    }
-    // An error span is enabled at every log level. The empty fields are filled after the login.
-    let span = tracing::error_span!("connection", remote_addr = %remote, connection_id = Empty, username = Empty);
-    let served = async {
-        let connection = shared.core.connection(remote, local);
-        let stream = StreamState::new(tcp, Arc::clone(&connection), deadline);
-        let sock = SshStream::new(Arc::clone(&stream), first, shared.config.limits.handshake_bytes);
-        let peer = Peer::new(Arc::clone(shared), Arc::clone(&connection), stream, permit, is_proxy);
-        if let Err(closed) = run_ssh(peer, sock).await {
-            log_closed(shared, remote, connection.client(), &closed);
-        }
-        shared.core.left_without_login(&connection);
-    };
-    served.instrument(span).await;
-    Ok(())
-}
-
-async fn read_proxy(
-    shared: &ServerState,
-    tcp: &mut TcpStream,
-    peer: SocketAddr,
-) -> Result<(ProxyHeader, Vec<u8>), PreLoginError> {
-    if !shared.reloadable.load().trusted_proxies.iter().any(|range| range.contains(peer.ip())) {
-        return Err(PreLoginError::Untrusted(peer));
-    }
-    let header = tokio::time::timeout(shared.config.limits.first_bytes, proxy::read(tcp)).await;
-    Ok(header.map_err(|_| PreLoginError::ProxyTimeout)??)
+    shared.core.left_without_login(&connection);
 }
 
 /// Runs the SSH protocol, from our identification string to the last byte.
-async fn run_ssh(peer: Arc<Peer>, sock: SshStream) -> Result<(), PreLoginError> {
+async fn run_ssh(peer: Arc<Peer>, sock: SshStream, open: &OpenConnection) -> Result<(), PreLoginError> {
+    let penalise = |offence| open.penalise(offence, &peer.shared.shutdown.drain);
     // Check this before russh starts. russh first calls the handler within a login request, where the reason could only
     // be sent after a misleading authentication failure.
     let unavailable = peer.unavailable().await;
-    let timeout = peer.shared.config.limits.first_bytes.min(peer.shared.reloadable.load().login_grace);
+    let timeout = peer.shared.config.limits.first_bytes.min(peer.shared.admission.login_grace());
     let started = russh::server::run_stream(peer.shared.russh(), sock, Handler::new(Arc::clone(&peer)));
     let mut running = match tokio::time::timeout(timeout, started).await {
         Ok(Ok(running)) => running,
         Ok(Err(error)) => {
-            penalise(&peer, Some(Offence::NoAuth));
+            penalise(Some(Offence::NoAuth));
             let is_proxy = peer.stream.greeting().is_proxy_header();
             return Err(if is_proxy { PreLoginError::UnexpectedProxy } else { PreLoginError::Handshake(error) });
         }
         Err(_) => {
-            penalise(&peer, Some(Offence::Grace));
+            penalise(Some(Offence::Grace));
             return Err(PreLoginError::NoIdentification);
         }
     };
@@ -182,7 +90,7 @@ async fn run_ssh(peer: Arc<Peer>, sock: SshStream) -> Result<(), PreLoginError> 
     let ended = tokio::select! {
         ended = &mut running => Some(ended),
         () = peer.stream.dead() => None,
-        () = peer.shared.stop.cancelled() => { gate.cut(DRAINED); None }
+        () = peer.shared.shutdown.stop.cancelled() => { gate.cut(DRAINED); None }
         () = drained(&peer) => { gate.cut(DRAINED); None }
         why = liveness::wait_until_inactive(&peer) => end_inactive(&peer, &mut running, why).await,
     };
@@ -193,7 +101,7 @@ async fn run_ssh(peer: Arc<Peer>, sock: SshStream) -> Result<(), PreLoginError> 
         None => wait_for_russh(running, &gate).await,
     };
     note_end(&peer.connection, &peer.stream, &ended);
-    penalise(&peer, offence(&peer, &ended));
+    penalise(offence(&peer, &ended));
     if peer.stream.is_logged_in() { Ok(()) } else { ended.map_err(PreLoginError::Handshake) }
 }
 
@@ -222,7 +130,7 @@ async fn end_inactive(
 /// Waits until a drain has begun and this connection has no open file, no running job and no traffic for
 /// [`DRAIN_IDLE_TIME`].
 async fn drained(peer: &Peer) {
-    peer.shared.drain.cancelled().await;
+    peer.shared.shutdown.drain.cancelled().await;
     let mut moved = peer.stream.bytes_transferred();
     loop {
         tokio::time::sleep(DRAIN_IDLE_TIME).await;
@@ -246,14 +154,6 @@ fn offence(peer: &Peer, ended: &Result<(), HandlerError>) -> Option<Offence> {
         (AttemptOutcome::WrongCredential, _) => Some(Offence::AuthFailed),
         (AttemptOutcome::Nothing, _) if Instant::now() >= peer.stream.login_deadline() => Some(Offence::Grace),
         (AttemptOutcome::Nothing, _) => Some(Offence::NoAuth),
-    }
-}
-
-/// Adds a penalty to the connection's source address. A proxy's own connections are exempt. So are all connections
-/// while the node drains, because the node ends them itself.
-fn penalise(peer: &Peer, offence: Option<Offence>) {
-    if let Some(offence) = offence.filter(|_| !peer.is_proxy && !peer.shared.drain.is_cancelled()) {
-        peer.shared.penalties.note(peer.connection.remote().ip(), offence);
     }
 }
 

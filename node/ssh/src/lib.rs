@@ -22,8 +22,9 @@ mod stream;
 mod plain_tests;
 
 pub use command::Program;
-pub use config::{Algorithms, Config, Limits, ReloadableConfig};
+pub use config::{Algorithms, Config, Limits};
 pub use error::Error;
+pub use flotilla_net::ReloadableConfig;
 pub use flotilla_net::listener::{Listen, ProxyProtocol};
 pub use flotilla_net::penalties::PenaltyRules;
 pub use host_keys::{ExportedKey, HostKeyError, HostKeys, RSA_RISK, generate_host_keys};

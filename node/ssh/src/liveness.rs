@@ -74,7 +74,7 @@ impl IdleMonitor<'_> {
             self.active = Instant::now();
         }
         self.seen = now;
-        let idle = self.peer.shared.reloadable.load().idle;
+        let idle = self.peer.shared.admission.idle();
         (!idle.is_zero()).then(|| idle.saturating_sub(self.active.elapsed()))
     }
 

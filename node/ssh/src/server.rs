@@ -1,22 +1,17 @@
 //! The SSH server, which binds its listeners and runs until it is drained.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, RwLock};
 
-use arc_swap::ArcSwap;
 use flotilla_cluster::Cluster;
-use flotilla_net::accept;
 use flotilla_net::listener::{self, ProxyProtocol};
-use flotilla_net::penalties::Penalties;
-use flotilla_net::startups::Startups;
-use flotilla_session::Core;
+use flotilla_net::{Admission, ReloadableConfig, Shutdown, accept};
+use flotilla_session::{Core, Protocol};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 
-use crate::config::{Config, ReloadableConfig};
+use crate::config::Config;
 use crate::connection;
 use crate::error::Error;
 use crate::host_keys::HostKeys;
@@ -43,9 +38,14 @@ impl Handle {
         &self.addresses
     }
 
+    /// Returns the limits and bans of new connections, for the node's other servers to share.
+    pub fn admission(&self) -> Arc<Admission> {
+        Arc::clone(&self.shared.admission)
+    }
+
     /// Applies the settings to new connections. The idle timeout also applies to open ones.
     pub fn reload(&self, settings: ReloadableConfig) {
-        self.shared.reloadable.store(Arc::new(settings));
+        self.shared.admission.reload(settings);
     }
 
     /// Uses these host keys for new connections.
@@ -54,9 +54,9 @@ impl Handle {
         *russh = Arc::new(policy::russh_config(&self.shared.config, keys));
     }
 
-    /// Returns the number of open connections, logged in or not.
+    /// Returns the number of open connections of all protocols, logged in or not.
     pub fn connections(&self) -> usize {
-        self.shared.open.load(Ordering::Acquire)
+        self.shared.admission.connections()
     }
 }
 
@@ -74,20 +74,13 @@ impl SshServer {
             addresses.push(listener.local_addr().map_err(failed)?);
             listeners.push((listener, listen.proxy_protocol));
         }
-        let penalties = Penalties::new(config.limits.penalties.clone());
-        core.login_monitor().add_ban_list(Arc::clone(&penalties) as _);
         let shared = Arc::new(ServerState {
             russh: RwLock::new(Arc::new(policy::russh_config(&config, &config.host_keys))),
-            startups: Startups::new(&config.limits.startups()),
-            reloadable: ArcSwap::from_pointee(ReloadableConfig::of(config.trusted_proxies.clone(), &config.limits)),
-            penalties,
+            admission: Admission::new(config.admission(), Arc::clone(core.login_monitor())),
             config,
             core,
             cluster,
-            open: AtomicUsize::new(0),
-            tasks: TaskTracker::new(),
-            drain: CancellationToken::new(),
-            stop: CancellationToken::new(),
+            shutdown: Shutdown::default(),
         });
         Ok(SshServer { shared, listeners, addresses })
     }
@@ -112,24 +105,9 @@ impl SshServer {
         for (listener, proxy) in self.listeners {
             let shared = Arc::clone(&self.shared);
             let serve = move |tcp, peer| connection::spawn(&shared, tcp, peer, proxy);
-            loops.spawn(accept::run(listener, drain.clone(), serve));
+            loops.spawn(accept::run(Protocol::Ssh, listener, drain.clone(), serve));
         }
-        while let Some(ended) = loops.join_next().await {
-            if ended.is_err() {
-                tracing::error!("an accept loop panicked");
-                metrics::counter!("flotilla_panics_total", "in" => "ssh_accept").increment(1);
-            }
-        }
-        let shared = self.shared;
-        shared.drain.cancel();
-        shared.tasks.close();
-        if tokio::time::timeout(shared.config.limits.drain, shared.tasks.wait()).await.is_err() {
-            tracing::info!(
-                connections = shared.open.load(Ordering::Acquire),
-                "drain time is over, cutting what is left"
-            );
-            shared.stop.cancel();
-            shared.tasks.wait().await;
-        }
+        accept::join(loops, "ssh_accept").await;
+        self.shared.shutdown.run(self.shared.config.limits.drain).await;
     }
 }

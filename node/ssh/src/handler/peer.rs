@@ -24,8 +24,6 @@ pub(crate) struct Peer {
     pub(crate) shared: Arc<ServerState>,
     pub(crate) connection: Arc<Connection>,
     pub(crate) stream: Arc<StreamState>,
-    /// Whether this is a trusted proxy's own connection, such as a health check.
-    pub(crate) is_proxy: bool,
     /// The tracing span that identifies the connection in each log line. russh's task has no span of its own, so every
     /// callback enters this span.
     pub(crate) span: Span,
@@ -54,13 +52,11 @@ impl Peer {
         connection: Arc<Connection>,
         stream: Arc<StreamState>,
         permit: StartupPermit,
-        is_proxy: bool,
     ) -> Arc<Self> {
         Arc::new(Peer {
             shared,
             connection,
             stream,
-            is_proxy,
             span: Span::current(),
             handle: SetOnce::new(),
             permit: Mutex::new(Some(permit)),
