@@ -142,7 +142,7 @@ impl Admission {
     /// Shows a refusal in the login monitor, if operators need to know of it.
     pub fn record_refusal(&self, protocol: Protocol, remote: SocketAddr, refusal: &Refusal) {
         if let Some(why) = refusal.reason(protocol) {
-            self.monitor.record_refused_connection(remote.ip(), "", &why);
+            self.monitor.record_refused_connection(remote.ip(), protocol.unnamed_client(), &why);
         }
     }
 
@@ -193,7 +193,8 @@ impl OpenConnection {
     }
 
     fn record(&self, refusal: &Refusal) {
-        self.admission.record_closed(self.protocol, self.remote, "", refusal, refusal.reason(self.protocol));
+        let client = self.protocol.unnamed_client();
+        self.admission.record_closed(self.protocol, self.remote, client, refusal, refusal.reason(self.protocol));
     }
 
     /// Adds a penalty to the client's address. A proxy's own connections are exempt. So are all connections once `drain`

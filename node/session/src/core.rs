@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use flotilla_auth::Verifier;
 use flotilla_auth::decoy::Decoys;
 use flotilla_cluster::Cluster;
-use flotilla_cluster::report::HookFailure;
+use flotilla_cluster::report::{FtpPorts, HookFailure};
 use flotilla_vfs::Storage;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -122,6 +122,11 @@ impl Core {
     /// Sets where the node's report gets its health from. Until then, the node gives no report.
     pub fn set_health_source(&self, source: HealthSource) {
         let _ = self.services.monitor.health.set(source);
+    }
+
+    /// Adds the FTP server's data ports to the node's report.
+    pub fn set_ftp_ports(&self, ports: FtpPorts) {
+        let _ = self.services.monitor.ftp_ports.set(ports);
     }
 
     /// Returns the failure of this node's latest queued hook call, if it failed.

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_cluster::report::{MeteredTransfer, NodeHealth, NodeReport, Rates, Span};
+use flotilla_cluster::report::{FtpPorts, MeteredTransfer, NodeHealth, NodeReport, Rates, Span};
 use flotilla_cluster::{Clock, SystemClock};
 use flotilla_model::SessionId;
 use parking_lot::Mutex;
@@ -34,6 +34,7 @@ pub(crate) struct Monitor {
     pub uploaded_bytes: AtomicU64,
     pub downloaded_bytes: AtomicU64,
     pub health: OnceLock<HealthSource>,
+    pub ftp_ports: OnceLock<FtpPorts>,
     registry: Arc<Registry>,
     logins: Arc<LoginMonitor>,
     started: Instant,
@@ -54,6 +55,7 @@ impl Monitor {
             uploaded_bytes: AtomicU64::new(0),
             downloaded_bytes: AtomicU64::new(0),
             health: OnceLock::new(),
+            ftp_ports: OnceLock::new(),
             registry,
             logins,
             started: Instant::now(),
@@ -92,6 +94,7 @@ impl Monitor {
             traffic: Span::ALL.map(|span| readings.totals.intervals(now, span, asked_at)),
             at: SystemClock.wall().0,
             last_requests: self.registry.last_requests(),
+            ftp_ports: self.ftp_ports.get().cloned(),
         })
     }
 

@@ -8,8 +8,12 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 /// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
 /// their first increment.
-const INITIAL_COUNTERS: [&str; 17] = [
+const INITIAL_COUNTERS: [&str; 21] = [
     "flotilla_action_retries_total",
+    "flotilla_ftp_accept_errors_total",
+    "flotilla_ftp_closed_before_login_total",
+    "flotilla_ftp_relayed_total",
+    "flotilla_ftp_sources_penalised_total",
     "flotilla_history_damaged_total",
     "flotilla_panics_total",
     "flotilla_raft_entries_total",

@@ -1,6 +1,8 @@
 //! What a node reports about itself to operators: its health, its transfers and its past traffic.
 //!
-//! No decision depends on a report. Peers encode these types by position, so a released one cannot grow.
+//! No decision about access depends on a report. Peers encode these types by position, so a released one cannot grow.
+
+use std::ops::RangeInclusive;
 
 use flotilla_model::LogIndex;
 use serde::{Deserialize, Serialize};
@@ -25,6 +27,16 @@ pub struct NodeReport {
     pub last_requests: Vec<LastRequest>,
     /// The intervals of each of [`Span::ALL`], newest first. They reach back no further than the node's start.
     pub traffic: [Vec<Interval>; 3],
+    /// `None` on a node that does not serve FTP.
+    pub ftp_ports: Option<FtpPorts>,
+}
+
+/// The ports on which a node accepts the data connections of its FTP sessions.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FtpPorts {
+    pub passive: RangeInclusive<u16>,
+    /// The port for connections that other nodes relay. It is on the host of the node's peer address.
+    pub relay: Option<u16>,
 }
 
 /// The condition of a node and of what it depends on.
@@ -79,7 +91,7 @@ pub struct StorageHealth {
 /// A certificate that a node presents, with its validity in Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// `peer` or `admin`.
+    /// `peer`, `admin` or `ftp`.
     pub name: String,
     pub valid_from: u64,
     pub expires_at: u64,

@@ -67,6 +67,7 @@ fn busy_site() -> (Site, [SessionId; 2]) {
         transfers: vec![upload(sessions[1], "/other-file", 41 << 20), upload(sessions[0], HOSTILE, 3 << 20)],
         last_requests: vec![LastRequest { session: sessions[0], at: now - 300_000 }],
         traffic: [vec![past; 4], Vec::new(), Vec::new()],
+        ftp_ports: None,
     })));
     (site, sessions)
 }
