@@ -109,7 +109,7 @@ async fn admit(shared: Arc<ServerState>, listen: Listen, mut tcp: TcpStream, mut
     let _in_span = span.enter();
     if !has_logged_in(&connection) {
         shared.admission.record_closed(Protocol::Ftp, connection.remote(), connection.client(), &"no login", None);
-        }
+    }
     open.penalise(offence, &shared.drain);
     shared.core.left_without_login(&connection);
 }
