@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use flotilla_cluster::login_monitor::FTP_CLIENT;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -41,6 +42,14 @@ impl Protocol {
         match self {
             Protocol::Ssh => "SFTP",
             Protocol::Ftp => "FTP",
+        }
+    }
+
+    /// Returns the description of a client that has not named itself.
+    pub fn unnamed_client(self) -> &'static str {
+        match self {
+            Protocol::Ssh => "",
+            Protocol::Ftp => FTP_CLIENT,
         }
     }
 
@@ -110,12 +119,17 @@ impl Connection {
 
     /// Sets the client's version string. Later calls are ignored.
     pub fn set_client_version(&self, version: String) {
-        let _ = self.client.set(version);
+        let _ = self.client.set(match self.protocol {
+            Protocol::Ftp => format!("{FTP_CLIENT} {version}"),
+            // Quotation marks keep this client from being listed under FTP.
+            Protocol::Ssh if version.starts_with(FTP_CLIENT) => format!("{version:?}"),
+            Protocol::Ssh => version,
+        });
     }
 
-    /// Returns the client's version string, or an empty string if none has arrived yet.
+    /// Returns the client's version string, or [`Protocol::unnamed_client`] if none has arrived yet.
     pub fn client(&self) -> &str {
-        self.client.get().map_or("", String::as_str)
+        self.client.get().map_or(self.protocol.unnamed_client(), String::as_str)
     }
 
     /// Records that the client sent bytes. The socket calls this after each non-empty read, so it must stay cheap.

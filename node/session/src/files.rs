@@ -63,7 +63,7 @@ impl FileError {
     }
 }
 
-/// SFTP's open flags, decoded.
+/// How to open a file. The flags are those of SFTP.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OpenFlags {
     pub read: bool,
@@ -72,6 +72,17 @@ pub struct OpenFlags {
     pub create: bool,
     pub truncate: bool,
     pub exclusive: bool,
+    /// Where the client's data is meant to begin, if its writes carry no offsets.
+    pub continues: Option<Continuation>,
+}
+
+/// What a client assumes about the bytes that its stream of data continues (protocol rule 16.3).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Continuation {
+    /// The data continues an interrupted upload of this length.
+    Upload(u64),
+    /// The data goes to the end of the file. The value is the file's size, if the client has asked for it.
+    End(Option<u64>),
 }
 
 /// The result of `statvfs`, capped by the quota.

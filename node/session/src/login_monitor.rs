@@ -61,6 +61,7 @@ impl LoginMonitor {
             client_ip = %refused.address,
             cause = refused.cause,
             client_version = refused.client,
+            protocol = refused.protocol(),
             times,
             error = refused.reason,
             "connection refused"

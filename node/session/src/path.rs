@@ -47,12 +47,12 @@ impl VPath {
         VPath(path)
     }
 
-    pub(crate) fn root() -> Self {
+    pub fn root() -> Self {
         VPath(Vec::new())
     }
 
     /// Appends a component. An empty `name` leaves the path unchanged.
-    pub(crate) fn join(&self, name: &[u8]) -> VPath {
+    pub fn join(&self, name: &[u8]) -> VPath {
         match (self.is_root(), name.is_empty()) {
             (true, _) => VPath(name.to_vec()),
             (_, true) => self.clone(),

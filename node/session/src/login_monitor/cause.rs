@@ -23,6 +23,8 @@ pub enum RefusalCause {
     /// The login could not be decided because of a missing quorum, a timeout or a shutdown.
     Unavailable,
     NoCommonAlgorithm,
+    /// An FTP client did not use TLS where it must, or its handshake failed.
+    Tls,
     ProxyHeader,
     Banned,
     TooManyConnections,
@@ -44,6 +46,7 @@ impl RefusalCause {
             RefusalCause::NoSession => "no_session",
             RefusalCause::Unavailable => "unavailable",
             RefusalCause::NoCommonAlgorithm => "no_common_algorithm",
+            RefusalCause::Tls => "tls",
             RefusalCause::ProxyHeader => "proxy_header",
             RefusalCause::Banned => "held_off",
             RefusalCause::TooManyConnections => "too_many_connections",

@@ -80,6 +80,7 @@ fn is_alike(one: &RefusedLogin, other: &RefusedLogin) -> bool {
     one.address == other.address
         && one.cause == other.cause
         && one.method == other.method
+        && one.protocol() == other.protocol()
         && one.username == other.username
 }
 

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Mount;
 use crate::session::{Work, credited_inode};
-use crate::{FileError, VPath};
+use crate::{Continuation, FileError, VPath};
 
 /// How long the session remembers a file size that it reported to the client. A client requests the size just before it
 /// resumes an upload.
@@ -147,7 +147,12 @@ impl Mount {
         self.noted_target(work, self.real_path(work, path).await.as_ref().unwrap_or(path)).await
     }
 
-    async fn stored_at(&self, work: &Work, path: &VPath, follow: bool) -> Result<Option<FileStat>, FileError> {
+    pub(crate) async fn stored_at(
+        &self,
+        work: &Work,
+        path: &VPath,
+        follow: bool,
+    ) -> Result<Option<FileStat>, FileError> {
         match self.root.stat(path.as_bytes(), follow, &work.guard).await {
             Err(VfsError::NotFound) => Ok(None),
             found => found.map(Some).map_err(|error| self.failure(error)),
@@ -196,6 +201,16 @@ impl Mount {
         }
     }
 
+    /// Returns whether the last stat of `path` showed a file that another session of this user was replacing.
+    pub(crate) async fn showed_replaced_file(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
+        let Some(target) = self.followed_target(work, path).await? else { return Ok(false) };
+        let noted = self.own_notes(&self.session.state(), |noted| noted.target == target).pop();
+        let shown = self.shown_sizes.all();
+        let showed_stored =
+            shown.iter().any(|(other, size, _)| *other == target && matches!(size, ShownSize::OfStored(_)));
+        Ok(showed_stored && noted.is_none_or(|noted| !noted.has_failed()))
+    }
+
     /// Returns the interrupted uploads of a folder, for its listing.
     pub(crate) async fn kept_in(&self, work: &Work, path: &VPath) -> Result<Vec<DirEntry>, FileError> {
         if self.own_notes(&self.session.state(), |_| true).is_empty() {
@@ -219,7 +234,12 @@ impl Mount {
 
     /// Decides whether an OPEN without TRUNC resumes an interrupted upload at `path`. Fails if the file size last
     /// reported to the client is outdated, because the client would write at the wrong offset.
-    pub(crate) async fn to_resume(&self, work: &Work, path: &VPath) -> Result<Resume, FileError> {
+    pub(crate) async fn to_resume(
+        &self,
+        work: &Work,
+        path: &VPath,
+        continues: Option<Continuation>,
+    ) -> Result<Resume, FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(Resume::No) };
         let noted = self.current_notes(|at| at.covers(&target)).await.pop();
         let stored = self.stored_at(work, path, true).await?;
@@ -231,6 +251,8 @@ impl Mount {
             (Some(shown), Some(noted)) if shown == ShownSize::OfPart(noted.file.clone(), noted.length) => {
                 Ok(if noted.length == 0 { Resume::FromStart } else { Resume::Part(noted) })
             }
+            // A client that has never seen the part's size cannot know which bytes are missing.
+            (None, Some(_)) if continues == Some(Continuation::End(None)) => Err(FileError::CannotResume),
             (None, Some(noted)) if noted.length > 0 => Ok(Resume::Part(noted)),
             (shown, _) if shown.is_none() || shown == old_size.map(ShownSize::OfStored) => Ok(otherwise),
             _ => Err(FileError::UploadTaken),

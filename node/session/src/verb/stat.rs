@@ -8,11 +8,20 @@ use crate::files::FileError;
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<FileStat, FileError> {
+    with_permission(session, path, follow, Permission::List).await
+}
+
+async fn with_permission(
+    session: &Session,
+    path: &[u8],
+    follow: bool,
+    needed: Permission,
+) -> Result<FileStat, FileError> {
     let (mount, path) = session.resolve(path)?;
     let work = mount.begin().await?;
-    let rights = mount.authorize(&work, &path.parent(), &[Permission::List])?;
+    let rights = mount.authorize(&work, &path.parent(), &[needed])?;
     if let Some(upload) = mount.find_upload(&work, &path).await? {
-        mount.authorize_own(&work, &path, &upload, &[Permission::List]).await?;
+        mount.authorize_own(&work, &path, &upload, &[needed]).await?;
         return upload.stat(&mount, &work).await;
     }
     let found =
@@ -21,17 +30,36 @@ pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<
 }
 
 impl Session {
+    /// Returns the attributes of `path` to a user who may list or download it.
+    pub async fn stat_for_download(&self, path: &[u8]) -> Result<FileStat, FileError> {
+        match run(self, path, true).await {
+            Err(FileError::NotAllowed(_)) => with_permission(self, path, true, Permission::Download).await,
+            found => found,
+        }
+    }
+
+    /// Returns whether the last stat of `path` showed a file that another session of this user was replacing. A client
+    /// that retries that upload would take the old size for its progress.
+    pub async fn showed_replaced_file(&self, path: &[u8]) -> Result<bool, FileError> {
+        let (mount, path) = self.resolve(path)?;
+        mount.showed_replaced_file(&mount.begin().await?, &path).await
+    }
+
     /// Returns whether `path` is a folder that the user may write to or list. Unlike a stat, it does not require
     /// `list`.
     pub async fn takes_files(&self, path: &[u8]) -> bool {
+        self.is_folder(path).await.unwrap_or(false)
+    }
+
+    /// Returns whether `path` is a folder. Fails with `NotAllowed` unless the user may write to it or list it.
+    pub async fn is_folder(&self, path: &[u8]) -> Result<bool, FileError> {
         use Permission::*;
-        let Ok((mount, path)) = self.resolve(path) else { return false };
-        let (Ok(work), Ok(user)) = (mount.begin().await, mount.user()) else {
-            return false;
-        };
-        let may_know =
-            [Upload, Overwrite, CreateDirs, List].into_iter().any(|right| crate::rights::allows(&user, &path, right));
-        let is_folder = |found: FileStat| found.kind == flotilla_vfs::FileKind::Directory;
-        may_know && mount.root.stat(path.as_bytes(), true, &work.guard).await.is_ok_and(is_folder)
+        let (mount, path) = self.resolve(path)?;
+        let (work, user) = (mount.begin().await?, mount.user()?);
+        if ![Upload, Overwrite, CreateDirs, List].into_iter().any(|right| crate::rights::allows(&user, &path, right)) {
+            return Err(FileError::NotAllowed("list"));
+        }
+        let found = mount.stored_at(&work, &path, true).await?.ok_or(FileError::NotFound)?;
+        Ok(found.kind == flotilla_vfs::FileKind::Directory)
     }
 }

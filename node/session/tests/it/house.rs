@@ -183,10 +183,24 @@ pub fn told(outcome: &AuthOutcome) -> String {
     }
 }
 
-pub const WRITE: OpenFlags =
-    OpenFlags { read: false, write: true, append: false, create: true, truncate: true, exclusive: false };
-pub const READ: OpenFlags =
-    OpenFlags { read: true, write: false, append: false, create: false, truncate: false, exclusive: false };
+pub const WRITE: OpenFlags = OpenFlags {
+    read: false,
+    write: true,
+    append: false,
+    create: true,
+    truncate: true,
+    exclusive: false,
+    continues: None,
+};
+pub const READ: OpenFlags = OpenFlags {
+    read: true,
+    write: false,
+    append: false,
+    create: false,
+    truncate: false,
+    exclusive: false,
+    continues: None,
+};
 
 /// Uploads a file with OPEN, WRITE and CLOSE.
 pub async fn put(session: &Session, path: &str, content: &[u8]) -> Result<(), FileError> {

@@ -114,3 +114,17 @@ async fn a_further_channel_beyond_the_limit_is_told_of() {
     assert_eq!((row.username.as_str(), row.cause.as_str()), ("demo", "session_limit"));
     assert!(row.reason.starts_with("a further channel of a connection: demo has 1 of 1 sessions"), "{}", row.reason);
 }
+
+#[tokio::test]
+async fn each_protocol_has_its_own_row_whatever_the_client_calls_itself() {
+    let house = House::build().await;
+    house.create("demo", |_| {});
+    let address = ([127, 0, 0, 1], 21).into();
+    for (protocol, name) in [(Protocol::Ftp, None), (Protocol::Ftp, Some("SSH-2.0-x")), (Protocol::Ssh, Some("FTP"))] {
+        let connection = Connection::with_protocol(address, address, protocol);
+        name.into_iter().for_each(|name| connection.set_client_version(name.into()));
+        assert!(matches!(house.login_on(&connection, "demo", "wrong").await, AuthOutcome::Rejected));
+    }
+    let rows = Vec::from_iter(refused(&house).await.iter().map(|row| (row.protocol(), row.times)));
+    assert_eq!(rows, [("SFTP", 1), ("FTP", 2)]);
+}

@@ -25,8 +25,15 @@ use crate::troubled::{Troubled, Troubles};
 
 const QUOTA: u64 = 400_000;
 const NAMES: u64 = 8;
-const ANEW: OpenFlags =
-    OpenFlags { read: false, write: true, append: false, create: true, truncate: true, exclusive: false };
+const ANEW: OpenFlags = OpenFlags {
+    read: false,
+    write: true,
+    append: false,
+    create: true,
+    truncate: true,
+    exclusive: false,
+    continues: None,
+};
 
 /// Starts an upload and leaves it open.
 async fn begin(session: &Session, path: &str, content: &[u8]) -> Arc<dyn OpenFile> {
@@ -232,8 +239,15 @@ async fn make_folders(session: &Session) {
     }
 }
 
-const IN_PLACE: OpenFlags =
-    OpenFlags { read: false, write: true, append: false, create: false, truncate: false, exclusive: false };
+const IN_PLACE: OpenFlags = OpenFlags {
+    read: false,
+    write: true,
+    append: false,
+    create: false,
+    truncate: false,
+    exclusive: false,
+    continues: None,
+};
 
 /// Ends the sessions, and waits until the recorded usage equals the usage on disk. It requests no scan, so the nodes
 /// must correct any excess by themselves.

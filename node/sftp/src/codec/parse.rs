@@ -102,5 +102,6 @@ fn open_flags(bits: u32) -> OpenFlags {
         create: bits & open::CREATE != 0,
         truncate: bits & open::TRUNCATE != 0,
         exclusive: bits & open::EXCLUSIVE != 0,
+        continues: None,
     }
 }
