@@ -1,0 +1,47 @@
+//! RETR, which sends a file.
+
+use std::ops::Range;
+
+use flotilla_session::{Files, OpenFile, OpenFlags, SetStat};
+
+use super::client::Client;
+use super::transfer::{AbortOn, end};
+use crate::data::Pending;
+use crate::reply::{Outcome, require};
+use crate::stream::CHUNK;
+
+impl Client<'_, '_> {
+    pub async fn download(&mut self, name: &[u8]) -> Outcome {
+        let offset = self.prepare_transfer()?.offset;
+        let flags = OpenFlags { read: true, ..OpenFlags::default() };
+        let file = self.session.open(self.path(name)?.as_bytes(), flags, SetStat::default()).await?;
+        let sent = async {
+            let size = file.stat().await?.size;
+            require(offset <= size, 554, "the offset of REST is beyond the end of the file")?;
+            let remark = format!("sending the file ({} bytes)", size - offset);
+            self.transfer(&remark, AbortOn::HangUp, |pending| send(pending, &*file, offset..size)).await
+        };
+        end(&*file, sent.await).await
+    }
+}
+
+async fn send(pending: Pending<'_>, file: &dyn OpenFile, mut range: Range<u64>) -> Outcome<()> {
+    let (mut data, mut cached) = (pending.open().await?, Vec::new());
+    while !range.is_empty() {
+        let wanted = (range.end - range.start).min(CHUNK as u64) as usize;
+        cached.clear();
+        let bytes = match file.read_now(range.start, wanted, &mut cached).transpose()? {
+            Some(length) => {
+                file.note_read(range.start, length);
+                &cached[..]
+            }
+            None => &file.read(range.start, wanted).await?[..],
+        };
+        require(!bytes.is_empty(), 451, "the file has become shorter during the transfer")?;
+        data.write(bytes).await?;
+        range.start += bytes.len() as u64;
+        // A fast client must not keep other tasks from this thread.
+        tokio::task::yield_now().await;
+    }
+    data.deliver().await
+}

@@ -1,0 +1,179 @@
+//! A data connection, which carries one file or listing.
+//!
+//! FTP sends no length, so an orderly close means that the file is complete. A data socket is therefore reset unless its
+//! transfer has succeeded, even if the process is killed (protocol rule 16.4).
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use flotilla_net::GatedSocket;
+use flotilla_session::Connection;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::SetOnce;
+use tokio::time::{sleep, timeout};
+
+use crate::config::Config;
+use crate::passive::Expected;
+use crate::reply::{Outcome, Reply, require};
+use crate::stream::{self, CHUNK, Meter, Stream};
+use crate::tls::DataTls;
+
+/// The first and the longest pause between two checks whether the client's machine has received all data.
+const DELIVERY_PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
+/// How long the data of a refused upload is still read. Clients look at the reply only once they have sent all.
+const DISCARD_TIME: Duration = Duration::from_secs(1);
+
+/// Where the next data connection comes from.
+pub(crate) enum Endpoint {
+    Passive(Expected),
+    Active(SocketAddr),
+}
+
+/// Stops a transfer at its next wait for the data connection. A file operation is never interrupted.
+#[derive(Default)]
+pub(crate) struct Abort(SetOnce<&'static str>);
+
+impl Abort {
+    pub fn set(&self, why: &'static str) {
+        let _ = self.0.set(why);
+    }
+
+    /// Runs `wait`, or fails if the transfer is aborted first.
+    pub async fn or<T>(&self, wait: impl Future<Output = T>) -> Outcome<T> {
+        tokio::select! {
+            biased;
+            why = self.0.wait() => Err(Reply::new(426, format!("transfer aborted: {why}"))),
+            done = wait => Ok(done),
+        }
+    }
+}
+
+/// A data connection that is not open yet.
+pub(crate) struct Pending<'a> {
+    pub endpoint: Endpoint,
+    pub tls: Option<DataTls>,
+    pub config: &'a Config,
+    pub connection: &'a Arc<Connection>,
+    pub meter: Arc<Meter>,
+    pub abort: Arc<Abort>,
+}
+
+impl Pending<'_> {
+    /// Waits for the connection, and runs its TLS handshake.
+    pub async fn open(self) -> Outcome<DataConnection> {
+        let Pending { endpoint, tls, config, connection, meter, abort } = self;
+        let arrived = abort.or(timeout(config.data_timeout, endpoint.connection(connection.local().ip()))).await?;
+        let missing = || Reply::new(425, "no data connection was made: a firewall may block its port");
+        let (tcp, first) = arrived.ok().flatten().ok_or_else(missing)?;
+        tcp.set_zero_linger().map_err(broken)?;
+        let socket = GatedSocket::new(tcp, Arc::clone(connection));
+        let stream = stream::plain(&socket, &first, Some(meter));
+        let Some(tls) = tls else { return Ok(DataConnection { stream, socket, abort }) };
+
+        let accepted = abort.or(timeout(config.data_timeout, tls.accept(stream))).await?;
+        let failed = |error| Reply::new(425, format!("the TLS handshake of the data connection failed: {error}"));
+        let (stream, is_resumed) = accepted.unwrap_or_else(|late| Err(late.into())).map_err(failed)?;
+        let is_proved = is_resumed || !config.require_reuse;
+        require(is_proved, 522, "the data connection must reuse the TLS session of the control connection")?;
+        Ok(DataConnection { stream, socket, abort })
+    }
+}
+
+impl Endpoint {
+    /// Returns the connection, and the bytes that were already read from it.
+    async fn connection(self, local: IpAddr) -> Option<(TcpStream, Vec<u8>)> {
+        let client = match self {
+            Endpoint::Passive(mut expected) => return expected.connection().await,
+            Endpoint::Active(client) => client,
+        };
+        let socket = if local.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }.ok()?;
+        // Clients accept the connection only from the address that they dialled.
+        socket.bind((local, 0).into()).ok()?;
+        let tcp = socket.connect(client).await.ok()?;
+        flotilla_net::listener::set_socket_options(&tcp);
+        Some((tcp, Vec::new()))
+    }
+}
+
+/// The result of a read from a data connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Received {
+    Data,
+    End,
+    /// The connection was closed without TLS's `close_notify`.
+    UnconfirmedEnd,
+}
+
+pub(crate) struct DataConnection {
+    stream: Stream,
+    socket: Arc<GatedSocket>,
+    abort: Arc<Abort>,
+}
+
+impl DataConnection {
+    /// Appends the bytes that have arrived to `buffer`.
+    pub async fn read(&mut self, buffer: &mut BytesMut) -> Outcome<Received> {
+        if buffer.capacity() < CHUNK / 4 {
+            buffer.reserve(CHUNK);
+        }
+        match self.abort.or(self.stream.read_buf(buffer)).await? {
+            Ok(0) => Ok(Received::End),
+            Ok(_) => Ok(Received::Data),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(Received::UnconfirmedEnd),
+            Err(error) => Err(broken(error)),
+        }
+    }
+
+    pub async fn write(&mut self, bytes: &[u8]) -> Outcome<()> {
+        self.abort.or(self.stream.write_all(bytes)).await?.map_err(broken)
+    }
+
+    /// Closes the connection in order. It does not matter if the client has already left.
+    pub async fn close(mut self) {
+        let _ = self.abort.or(self.stream.shutdown()).await;
+        let _ = socket2::SockRef::from(self.socket.tcp()).set_linger(None);
+    }
+
+    /// Drops the rest of a refused upload. The connection is reset if that takes too long.
+    pub async fn discard(mut self) {
+        if let Ok(Ok(_)) = timeout(DISCARD_TIME, tokio::io::copy(&mut self.stream, &mut tokio::io::sink())).await {
+            self.close().await;
+        }
+    }
+
+    /// Ends the data, and waits until it has left this machine. Until then, a cut can still discard it.
+    pub async fn deliver(mut self) -> Outcome<()> {
+        Arc::clone(&self.abort).or(self.delivered()).await?.map_err(broken)?;
+        self.close().await;
+        Ok(())
+    }
+
+    async fn delivered(&mut self) -> io::Result<()> {
+        self.stream.flush().await?;
+        // A client that knows the size may close as soon as it has the last byte.
+        let _ = self.stream.shutdown().await;
+        let (mut pause, mut has_answered) = (DELIVERY_PAUSES.0, false);
+        loop {
+            let has_ended = self.socket.tcp().peer_addr().is_err();
+            match self.socket.tcp_status() {
+                Some(status) if has_ended && status.stalled.is_some() => {
+                    return Err(io::ErrorKind::ConnectionReset.into());
+                }
+                Some(status) if !has_ended && (status.awaits_ack || status.stalled.is_some()) => {}
+                _ => return Ok(()),
+            }
+            tokio::select! {
+                _ = self.stream.read_u8(), if !has_answered => has_answered = true,
+                () = sleep(pause) => pause = (pause * 2).min(DELIVERY_PAUSES.1),
+            }
+        }
+    }
+}
+
+fn broken(error: io::Error) -> Reply {
+    Reply::new(426, format!("the data connection broke: {}", error.kind()))
+}

@@ -1,0 +1,79 @@
+//! The lines of LIST, NLST, MLSD and MLST.
+
+use std::time::UNIX_EPOCH;
+
+use chrono::DateTime;
+use flotilla_session::{FileKind, FileStat};
+
+use crate::command::argument::TIME_FORMAT;
+
+const FACTS: [&str; 4] = ["type", "size", "modify", "UNIX.mode"];
+/// The last second of the year 9999, which is the latest time that the format can hold.
+const LATEST_TIME: i64 = 253_402_300_799;
+/// The first second of the year 1000.
+const EARLIEST_TIME: i64 = -30_610_224_000;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Format {
+    /// The lines of `ls -l`, for LIST.
+    Long,
+    /// Only names, for NLST.
+    Names,
+    /// Machine-readable facts, for MLSD and MLST.
+    Facts(Facts),
+}
+
+impl Format {
+    /// Appends the line of one entry, without its line end.
+    pub fn write(self, out: &mut Vec<u8>, name: &[u8], stat: &FileStat) {
+        match self {
+            Format::Long => {
+                let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
+                return flotilla_sftp::codec::long_name(out, name, stat, now);
+            }
+            Format::Names => {}
+            Format::Facts(facts) => out.extend(facts.of(stat).bytes().chain(*b" ")),
+        }
+        out.extend(name);
+    }
+}
+
+/// The facts that a client has selected with OPTS MLST, in the order of [`FACTS`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Facts([bool; FACTS.len()]);
+
+impl Facts {
+    pub const ALL: Facts = Facts([true; FACTS.len()]);
+
+    /// Parses a list such as `type;size;`, and ignores unknown facts.
+    pub fn parse(list: &[u8]) -> Self {
+        Facts(FACTS.map(|fact| list.split(|byte| *byte == b';').any(|name| name.eq_ignore_ascii_case(fact.as_bytes()))))
+    }
+
+    /// Lists all facts for FEAT, with a star after each selected one.
+    pub fn offered(self) -> String {
+        FACTS.into_iter().zip(self.0).flat_map(|(fact, is_on)| [fact, if is_on { "*;" } else { ";" }]).collect()
+    }
+
+    pub fn selected(self) -> String {
+        FACTS.into_iter().zip(self.0).filter(|(_, is_on)| *is_on).flat_map(|(fact, _)| [fact, ";"]).collect()
+    }
+
+    fn of(self, stat: &FileStat) -> String {
+        let kind = match stat.kind {
+            FileKind::File => "file",
+            FileKind::Directory => "dir",
+            FileKind::Symlink => "OS.unix=symlink",
+            FileKind::Other => "OS.unix=special",
+        };
+        let values =
+            [kind.to_owned(), stat.size.to_string(), time(stat.mtime.0), format!("{:04o}", stat.mode & 0o7777)];
+        (0..FACTS.len()).filter(|at| self.0[*at]).flat_map(|at| [FACTS[at], "=", &values[at], ";"]).collect()
+    }
+}
+
+/// Formats Unix seconds as in RFC 3659.
+pub(crate) fn time(seconds: i64) -> String {
+    let time = DateTime::from_timestamp(seconds.clamp(EARLIEST_TIME, LATEST_TIME), 0);
+    time.unwrap_or_default().format(TIME_FORMAT).to_string()
+}
