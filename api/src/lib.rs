@@ -20,7 +20,7 @@ pub use peer::CertificateName;
 pub use readiness::Readiness;
 pub use requests::{HTTPD, REQUESTS};
 pub use rest::openapi;
-pub use server::{AddressHeader, ApiServer, Config, Tls, TlsError, TlsMaterial, TrustedProxies};
+pub use server::{AddressHeader, ApiServer, Config, ServerCertificate, Tls, TlsError, TlsMaterial, TrustedProxies};
 pub use service::filesystem::{FilesystemError, Filesystems, WithSecret};
 pub use service::vault::{HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
 pub use service::{Caller, Service};

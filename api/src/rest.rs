@@ -88,7 +88,7 @@ fn route_table() -> Routes {
             Get,
             "/logins/refused",
             ListRefusedLogins,
-            "Logins over SFTP that were refused, on all nodes",
+            "Logins over SFTP or FTP that were refused, on all nodes",
             logins::refused,
         )
         .route(Get, "/logins/held", ListHeldAddresses, "Temporarily banned addresses", logins::held)

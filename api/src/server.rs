@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use self::accept::{HttpListener, Timeouts};
 use self::local::LocalListener;
 pub use self::proxies::{AddressHeader, TrustedProxies};
-pub use self::tls::{Tls, TlsError, TlsMaterial};
+pub use self::tls::{ServerCertificate, Tls, TlsError, TlsMaterial};
 use crate::access::Verb;
 use crate::readiness::Readiness;
 use crate::service::Service;

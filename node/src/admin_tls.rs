@@ -7,16 +7,15 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use flotilla_api::{Tls, TlsMaterial};
 
-use crate::config::{AdminTlsSection, Config, secret_file};
+use crate::config::{AdminTlsSection, Config};
 use crate::identity::Identity;
+use crate::pem_files::{read, read_pair};
 
 /// Reads the certificates and the key for `[admin.tls]`. Returns `None` without that section.
 pub fn load(config: &Config) -> Result<Option<TlsMaterial>> {
     let Some(tls) = &config.admin.tls else { return Ok(None) };
     let (chain_pem, key_pem) = match (&tls.certificate_file, &tls.key_file) {
-        (Some(certificate), Some(key)) => {
-            (read("admin.tls.certificate_file", certificate)?, secret_file::read("admin.tls.key_file", key)?)
-        }
+        (Some(certificate), Some(key)) => read_pair("admin.tls", certificate, key)?,
         _ => {
             let identity = Identity::open(&config.node.data)?;
             (identity.certificate_pem, identity.key_pem)
@@ -73,8 +72,4 @@ pub fn names(config: &Config) -> Vec<String> {
 /// Checks that `text` can appear in a certificate: an IP address, or a DNS name without a trailing dot.
 pub fn is_name(text: &str) -> bool {
     !text.ends_with('.') && rustls::pki_types::ServerName::try_from(text).is_ok()
-}
-
-fn read(key: &str, file: &Path) -> Result<String> {
-    std::fs::read_to_string(file).with_context(|| format!("{key} = {}: cannot be read", file.display()))
 }

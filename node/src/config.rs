@@ -5,9 +5,11 @@
 mod actions;
 mod check;
 pub mod command;
+mod ftp;
 mod history;
 mod layers;
 mod parse;
+mod port_range;
 mod preflight;
 mod problem;
 mod quota;
@@ -33,9 +35,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::actions::ActionsSection;
+pub use self::ftp::{FtpSection, FtpTlsSection};
 pub use self::layers::Layers;
 #[cfg(test)]
 use self::layers::Origin;
+pub use self::port_range::PortRange;
 pub use self::sftp::SftpSection;
 pub use self::show::flat;
 pub use self::storage::{StorageSection, StoresSection};
@@ -52,6 +56,7 @@ pub struct Config {
     pub peers: PeersSection,
     #[serde(default)]
     pub sftp: SftpSection,
+    pub ftp: Option<FtpSection>,
     #[serde(default)]
     pub actions: ActionsSection,
     /// Enables `flotilla subsystem` for users authenticated by this machine's sshd.
@@ -73,6 +78,13 @@ pub struct Config {
     /// The storages, at least one. A user without `home_dir` gets a home in the first.
     #[serde(default)]
     pub storage: Vec<StorageSection>,
+}
+
+impl Config {
+    /// Returns the `[ftp]` section if it has a listener.
+    pub fn served_ftp(&self) -> Option<&FtpSection> {
+        self.ftp.as_ref().filter(|ftp| !ftp.listen.is_empty())
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]

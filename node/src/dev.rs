@@ -1,6 +1,7 @@
 //! `flotilla dev`: a cluster on loopback as child processes of this binary, with a demo user, an admin and a token.
 
 mod admin;
+mod ftps;
 mod ports;
 
 use std::fs::{File, TryLockError};
@@ -57,6 +58,9 @@ pub struct DevArgs {
     /// Log level of the nodes (`nodeN/node.log`).
     #[arg(long, default_value = "info")]
     log_level: String,
+    /// The nodes' FTPS ports, which are chosen at the start.
+    #[arg(skip)]
+    ftps_ports: Vec<u16>,
 }
 
 impl DevArgs {
@@ -69,8 +73,10 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
     ensure!((1..=9).contains(&arguments.nodes), "--nodes {}: between 1 and 9", arguments.nodes);
     // Validate first, so that an error leaves no folder.
     durability(&arguments)?;
-    arguments.port_offset = Some(ports::free_offset(arguments.nodes, arguments.port_offset)?);
+    let offset = ports::free_offset(arguments.nodes, arguments.port_offset)?;
+    (arguments.port_offset, arguments.ftps_ports) = (Some(offset), ftps::free_ports(arguments.nodes, offset));
     let (dir, _in_use) = prepare_folder(&arguments)?;
+    ftps::ensure_certificate(&dir)?;
     let binary = std::env::current_exe()?;
     let mut children = vec![start_node(&binary, &dir, 1)?];
     join_others(&arguments, &dir, &mut children).await?;
@@ -260,6 +266,7 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
             drain_seconds: DRAIN_SECONDS,
             ..SftpSection::default()
         },
+        ftp: arguments.ftps_ports.get(usize::from(node - 1)).map(|port| ftps::section(dir, *port)),
         admin: AdminSection { listen: local(own.admin), ..AdminSection::default() },
         health: HealthSection::default(),
         raft: RaftSection::default(),
@@ -355,6 +362,7 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
     let first = arguments.ports(1);
     println!("cluster of {} nodes under {}", arguments.nodes, dir.display());
     println!("connect:  sftp -P {} -i {}/demo.key demo@127.0.0.1   (any node's port)", first.sftp, dir.display());
+    println!("ftps:     {}", ftps::how_to_connect(dir, &arguments.ftps_ports));
     println!("password: {}/demo.password", dir.display());
     println!(
         "admin:    FLOTILLA_ENDPOINT=http://127.0.0.1:{} {} --token-file {}/admin.token user list",

@@ -9,6 +9,7 @@ use flotilla_api::{Readiness, Tls};
 use flotilla_cluster::report::{Certificate, NodeHealth, Space, StorageHealth};
 
 use crate::config::{Config, StorageSection};
+use crate::ftp_tls::FtpCertificate;
 use crate::readiness::NodeReadiness;
 
 /// The latest results of the gauges' polls. A report reads only these, so that a hung share cannot block it.
@@ -32,14 +33,23 @@ impl Polled {
 }
 
 /// Makes the node answer requests for its report.
-pub fn publish(config: &Config, readiness: &Arc<NodeReadiness>, polled: Arc<Polled>, tls: Option<Arc<Tls>>) {
+pub fn publish(
+    config: &Config,
+    readiness: &Arc<NodeReadiness>,
+    polled: Arc<Polled>,
+    admin: Option<Arc<Tls>>,
+    ftp: Option<Arc<FtpCertificate>>,
+) {
     // The reference is weak, because `readiness` owns the core.
     let (config, node) = (config.clone(), Arc::downgrade(readiness));
-    let source = move || node.upgrade().map(|node| health(&config, &node, &polled, tls.as_deref()));
+    let source = move || {
+        let listeners = admin.iter().map(|tls| tls.certificate()).chain(ftp.iter().map(|ftp| ftp.validity()));
+        node.upgrade().map(|node| health(&config, &node, &polled, listeners.collect()))
+    };
     readiness.core.set_health_source(Box::new(source));
 }
 
-fn health(config: &Config, node: &NodeReadiness, polled: &Polled, tls: Option<&Tls>) -> NodeHealth {
+fn health(config: &Config, node: &NodeReadiness, polled: &Polled, of_listeners: Vec<Certificate>) -> NodeHealth {
     let (status, checked) = (node.cluster.status(), node.core.storages());
     let storage = |section: &StorageSection| {
         let problem = checked.iter().find(|one| one.name.as_str() == section.name)?.refused.clone();
@@ -59,7 +69,7 @@ fn health(config: &Config, node: &NodeReadiness, polled: &Polled, tls: Option<&T
         applied_index: status.applied_index,
         data_disk: polled.space(&config.node.data),
         storages: config.storage.iter().filter_map(storage).collect(),
-        certificates: peer_certificate.into_iter().chain(tls.map(Tls::certificate)).collect(),
+        certificates: peer_certificate.into_iter().chain(of_listeners).collect(),
         hook_error: node.core.hook_error(),
     }
 }

@@ -151,6 +151,7 @@ impl MachineArgs {
             history: Default::default(),
             actions: Default::default(),
             subsystem: None,
+            ftp: None,
             node: NodeSection { id: None, name: self.name.clone().unwrap_or_default(), data: data.clone() },
             peers: PeersSection { listen: peer, ..PeersSection::default() },
             sftp: crate::config::SftpSection {

@@ -8,10 +8,11 @@ use parking_lot::Mutex;
 use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigArgs, LogSection, flat};
+use crate::ftp_tls::{self, FtpCertificate};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
-/// The keys that can change without a restart, apart from those under [`TLS_PREFIX`].
+/// The keys that can change without a restart, apart from those under [`TLS_PREFIX`] and [`FTP_TLS_FILES`].
 pub const RELOADABLE: [&str; 7] = [
     "log.level",
     "log.file",
@@ -24,6 +25,8 @@ pub const RELOADABLE: [&str; 7] = [
 /// The prefix of the admin listener's TLS keys, which can be reloaded only if TLS was enabled at startup. Each reload
 /// rereads the certificate and key files, even if their paths are unchanged.
 const TLS_PREFIX: &str = "admin.tls.";
+/// The keys of FTP's certificate, to which the same applies.
+const FTP_TLS_FILES: [&str; 2] = ["ftp.tls.certificate_file", "ftp.tls.key_file"];
 
 /// The configuration currently in effect.
 pub struct RunningConfig {
@@ -65,6 +68,7 @@ pub struct Reloader {
     pub logs: Logs,
     pub ssh: flotilla_ssh::Handle,
     pub tls: Option<Arc<flotilla_api::Tls>>,
+    pub ftp: Option<Arc<FtpCertificate>>,
 }
 
 /// The configuration keys that a reload found changed, split into those applied and those that need a restart.
@@ -108,10 +112,14 @@ impl Reloader {
         // All that can fail comes first.
         let ssh = applied.sftp.limits()?.reloadable(applied.sftp.trusted_proxies()?);
         let material = admin_tls::load_valid(&applied)?;
+        let ftp_certificate = ftp_tls::load_valid(&applied)?;
         let log = self.logs.prepare(&applied.log)?;
         // The last step that can fail.
         if let (Some(tls), Some(material)) = (&self.tls, &material) {
             tls.replace(material).context("admin.tls")?;
+        }
+        if let (Some(ftp), Some(certificate)) = (&self.ftp, ftp_certificate) {
+            ftp.replace(certificate);
         }
         self.logs.replace(log);
         self.ssh.reload(ssh);
@@ -131,6 +139,9 @@ impl Reloader {
         if self.tls.is_some() && next.admin.tls.is_some() {
             config.admin.tls = next.admin.tls.clone();
         }
+        if let (Some(_), Some(ftp), Some((certificate, key))) = (&self.ftp, &mut config.ftp, ftp_tls::files(next)) {
+            (ftp.tls.certificate_file, ftp.tls.key_file) = (Some(certificate.into()), Some(key.into()));
+        }
         config
     }
 }
@@ -138,10 +149,13 @@ impl Reloader {
 fn compare(old: &Config, new: &Config, tls: bool) -> Result<Changes> {
     let (before, after) = (flat(old)?, flat(new)?);
     let tls = tls && new.admin.tls.is_some();
+    let ftps = ftp_tls::files(old).and(ftp_tls::files(new)).is_some();
     let mut changes = Changes::default();
     let keys: std::collections::BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     for key in keys.into_iter().filter(|key| before.get(*key) != after.get(*key)) {
-        let reloadable = RELOADABLE.contains(&key.as_str()) || (tls && key.starts_with(TLS_PREFIX));
+        let reloadable = RELOADABLE.contains(&key.as_str())
+            || (tls && key.starts_with(TLS_PREFIX))
+            || (ftps && FTP_TLS_FILES.contains(&key.as_str()));
         if reloadable { &mut changes.applied } else { &mut changes.needs_restart }.push(key.clone());
     }
     Ok(changes)

@@ -83,6 +83,11 @@ impl Keyring {
         key.seal(cluster_id, name, plain)
     }
 
+    /// Returns the key that encrypted `sealed`, in hexadecimal.
+    pub fn key_of(&self, cluster_id: &str, name: &str, sealed: &[u8]) -> Option<String> {
+        self.keys().iter().rfind(|(_, key)| key.open(cluster_id, name, sealed).is_ok()).map(|(text, _)| text.clone())
+    }
+
     pub fn open(&self, cluster_id: &str, name: &str, sealed: &[u8]) -> Result<Vec<u8>> {
         let keys = self.keys();
         let opened = keys.iter().rev().find_map(|(_, key)| key.open(cluster_id, name, sealed).ok());

@@ -3,6 +3,7 @@
 pub mod consensus;
 mod drain;
 mod front_ends;
+mod ftp;
 mod host_keys;
 mod services;
 mod signals;

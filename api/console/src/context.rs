@@ -21,6 +21,7 @@ pub type Parts = BTreeMap<&'static str, String>;
 
 pub struct Context {
     pub service: Arc<Service>,
+    pub config: crate::Config,
     pub caller: Caller,
     pub visit: Visit,
     /// The route's path.

@@ -18,6 +18,7 @@ mod serve;
 mod ui;
 mod visit;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,6 +42,15 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
 #[derive(Clone, Copy)]
 pub struct Config {
     pub login_lifetime: Duration,
+    /// `None` if this node serves no FTPS.
+    pub ftps: Option<FtpsListener>,
+}
+
+/// The FTPS listener that the console names for partners.
+#[derive(Clone, Copy)]
+pub struct FtpsListener {
+    pub address: SocketAddr,
+    pub is_implicit: bool,
 }
 
 /// The state that all requests share.

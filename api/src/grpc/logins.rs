@@ -22,6 +22,7 @@ impl Logins for GrpcAdapter {
         let total = report.rows.len() as u64;
         let logins = report.rows.into_iter().take(size).map(|(node, login)| v1::RefusedLogin {
             refused_at: login.at,
+            protocol: login.protocol().into(),
             times: login.times,
             node: node.0,
             username: login.username,

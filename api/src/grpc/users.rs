@@ -143,8 +143,8 @@ impl Users for GrpcAdapter {
         request: Request<v1::CheckAccessRequest>,
     ) -> Result<Response<v1::CheckAccessResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::CheckAccessRequest { username, address, method, permission, folder } = request.into_inner();
-        let question = AccessQuestion { address, method, permission, folder };
+        let v1::CheckAccessRequest { username, address, method, permission, folder, protocol } = request.into_inner();
+        let question = AccessQuestion { address, method, permission, folder, protocol };
         let AccessAnswer { allowed, findings, log_index } =
             self.service.check_access(&caller, &username, &question).await?;
         let shown = |Finding { check, allowed, rule }| v1::AccessFinding { check: check.into(), allowed, rule };

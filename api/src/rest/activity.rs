@@ -80,7 +80,7 @@ struct StorageShown {
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "NodeCertificate")]
 struct CertificateShown {
-    /// `peer` or `admin`.
+    /// `peer`, `admin` or `ftp`.
     name: String,
     expires_at: u64,
 }

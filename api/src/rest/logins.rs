@@ -46,7 +46,7 @@ pub(super) struct RefusedShown {
     unanswered_nodes: Vec<u64>,
 }
 
-/// Refused login attempts with the same address, user name, method, cause and node.
+/// Refused login attempts with the same address, user name, protocol, method, cause and node.
 #[derive(Serialize, JsonSchema)]
 struct RefusedLogin {
     /// The time of the last attempt, in milliseconds since 1970.
@@ -56,9 +56,11 @@ struct RefusedLogin {
     /// The name that the client sent, truncated to 255 characters. Empty if it sent none.
     username: String,
     address: String,
+    /// `SFTP` or `FTP`.
+    protocol: String,
     /// `password` or `publickey`. Empty if the client was refused before it tried a method.
     method: String,
-    /// The version string that the client sent.
+    /// The version string that the client sent. Over FTP it begins with `FTP`.
     client: String,
     /// A machine-readable cause, such as `disabled`, `expired`, `address`, `method`, `unknown_user`, `wrong_credential`
     /// or `session_limit`.
@@ -81,6 +83,7 @@ pub(super) async fn refused(
     let total = report.rows.len();
     let logins = report.rows.into_iter().take(limit).map(|(node, login)| RefusedLogin {
         refused_at: login.at,
+        protocol: login.protocol().into(),
         times: login.times,
         node: node.0,
         username: login.username,
@@ -109,7 +112,7 @@ struct HeldAddress {
     /// An address, or the network of an IPv6 address (/64).
     address: String,
     node: u64,
-    /// The service that the ban applies to, `sftp` or `admin`.
+    /// The service that the ban applies to: `admin`, or `sftp`, which includes FTP.
     door: String,
     /// When the ban ends, in milliseconds since 1970.
     ends_at: u64,

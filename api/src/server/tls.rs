@@ -8,6 +8,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, ServerConfig};
 use x509_parser::certificate::Validity;
 use x509_parser::time::ASN1Time;
@@ -21,6 +22,8 @@ pub enum TlsError {
     Pem(&'static str, rustls::pki_types::pem::Error),
     #[error("{0}: holds no certificate")]
     Empty(&'static str),
+    #[error("key: it has a passphrase: write a copy without one, by `openssl pkey`")]
+    EncryptedKey,
     #[error("certificate and key: {0}")]
     Pair(rustls::Error),
     #[error("client CA certificates: {0}")]
@@ -42,6 +45,18 @@ pub struct TlsMaterial {
 }
 
 impl TlsMaterial {
+    /// Parses the chain and the key, and checks that they belong together. `name` names the listener in reports.
+    pub fn certified(&self, name: &str) -> Result<ServerCertificate, TlsError> {
+        let chain = certificates("certificate", &self.chain_pem)?;
+        let Validity { not_before, not_after } = validity(chain.first().ok_or(TlsError::Empty("certificate"))?)?;
+        let key = PrivateKeyDer::from_pem_slice(self.key_pem.as_bytes()).map_err(|error| {
+            if self.key_pem.contains("ENCRYPTED") { TlsError::EncryptedKey } else { TlsError::Pem("key", error) }
+        })?;
+        let key = CertifiedKey::from_der(chain, key, &rustls::crypto::aws_lc_rs::default_provider());
+        let validity = Certificate::from_seconds(name, not_before.timestamp(), not_after.timestamp());
+        Ok(ServerCertificate { key: Arc::new(key.map_err(TlsError::Pair)?), validity })
+    }
+
     /// Checks that the leaf certificate is currently valid. Intermediates are not checked, because clients may not need
     /// all of them.
     pub fn check_validity(&self) -> Result<(), TlsError> {
@@ -55,6 +70,21 @@ impl TlsMaterial {
             return Err(TlsError::Validity(format!("it is not valid before {}", date(not_before))));
         }
         Ok(())
+    }
+}
+
+/// A certificate chain with its key, ready for handshakes.
+#[derive(Debug)]
+pub struct ServerCertificate {
+    pub key: Arc<CertifiedKey>,
+    pub validity: Certificate,
+}
+
+impl ServerCertificate {
+    /// Sets the gauge of the certificate's expiry. Call it when the certificate comes into use.
+    pub fn publish_expiry(&self) {
+        let Certificate { name, expires_at, .. } = self.validity.clone();
+        metrics::gauge!("flotilla_certificate_expires_seconds", "certificate" => name).set((expires_at / 1_000) as f64);
     }
 }
 
@@ -89,11 +119,7 @@ impl Tls {
 }
 
 fn server_config(material: &TlsMaterial) -> Result<(Arc<ServerConfig>, Certificate), TlsError> {
-    let chain = certificates("certificate", &material.chain_pem)?;
-    let leaf = chain.first().ok_or(TlsError::Empty("certificate"))?;
-    let Validity { not_before, not_after } = validity(leaf)?;
-    let expires = not_after.timestamp();
-    let key = PrivateKeyDer::from_pem_slice(material.key_pem.as_bytes()).map_err(|e| TlsError::Pem("key", e))?;
+    let certificate = material.certified("admin")?;
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -102,10 +128,10 @@ fn server_config(material: &TlsMaterial) -> Result<(Arc<ServerConfig>, Certifica
         Some(verifier) => builder.with_client_cert_verifier(verifier),
         None => builder.with_no_client_auth(),
     };
-    let mut config = builder.with_single_cert(chain, key).map_err(TlsError::Pair)?;
+    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&certificate.key))));
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    metrics::gauge!("flotilla_certificate_expires_seconds", "certificate" => "admin").set(expires as f64);
-    Ok((Arc::new(config), Certificate::from_seconds("admin", not_before.timestamp(), expires)))
+    certificate.publish_expiry();
+    Ok((Arc::new(config), certificate.validity))
 }
 
 fn client_verifier(material: &TlsMaterial) -> Result<Option<Arc<dyn ClientCertVerifier>>, TlsError> {

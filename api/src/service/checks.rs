@@ -95,6 +95,7 @@ pub(super) fn folder(path: &str) -> Result<String, ApiError> {
 
 pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
     let methods = &mut filters.denied_login_methods;
+    // This also denies passwords over FTP. Older nodes would ignore the narrower name.
     methods.iter_mut().filter(|name| *name == "password-over-SSH").for_each(|name| *name = "password".into());
     // These methods distinguish a user who may not log in at all from one who needs two steps.
     let is_closed = denies_all(methods, &LOGIN_METHODS) && denies_all(methods, &OTHER_SSH_METHODS);

@@ -39,7 +39,7 @@ async fn an_access_check_of_a_preset_names_the_rule_that_refuses() {
     let server = Server::start().await;
     let body = json!({
         "username": "acme", "password": "correct horse", "max_sessions": 1, "permissions": {"/in/old*": []},
-        "filters": {"allowed_ip": ["192.0.2.0/24"], "denied_ip": ["192.0.2.9"]},
+        "filters": {"allowed_ip": ["192.0.2.0/24"], "denied_ip": ["192.0.2.9"], "denied_protocols": ["FTP"]},
     });
     assert_eq!(server.send(Method::POST, "/users?preset=other", &body).await.json()["field"], "preset");
     let created = server.send(Method::POST, "/users?preset=drop-box", &body).await;
@@ -56,10 +56,15 @@ async fn an_access_check_of_a_preset_names_the_rule_that_refuses() {
         ("192.0.2.1&permission=upload&folder=/in/..", "the entry for / does not allow upload"),
         ("192.0.2.1&folder=/in/older", "the entry for /in/old* does not allow list"),
         ("192.0.2.1&method=publickey", "user has no public key"),
+        ("192.0.2.1&protocol=ftp", "user may not use FTP"),
         ("192.0.2.9", "user may not come from 192.0.2.9: 192.0.2.9 is denied"),
         ("203.0.113.1", "user may not come from 203.0.113.1: the allowed addresses are 192.0.2.0/24"),
     ] {
         assert_eq!(refusals(query).await, rule, "{query}");
+    }
+    for (query, field) in [("DAV", "protocol"), ("FTP&method=publickey", "method")] {
+        let answer = server.get(&format!("/users/acme/access?address=192.0.2.1&protocol={query}")).await;
+        assert_eq!(answer.json()["field"], field);
     }
     server.log_in("acme");
     assert_eq!(refusals("192.0.2.1").await, "1 of 1 sessions are in use");

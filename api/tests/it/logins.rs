@@ -79,6 +79,7 @@ async fn refused_logins_of_all_nodes_come_newest_first_and_a_silent_node_is_name
     assert_eq!(rows, [(1, "ann".into()), (2, "nobody".into()), (1, "bob".into()), (2, String::new())]);
     assert_eq!((&all["total"], &all["unanswered_nodes"]), (&json!(4), &json!([3])));
     assert_eq!(all["logins"][0]["client"], "SSH-2.0-\u{1b}[2J", "text stays text");
+    assert_eq!(all["logins"][0]["protocol"], "SFTP");
     let wanted = [
         ("username=ann", 1, 1),
         ("address=192.0.2.0/24", 3, 3),

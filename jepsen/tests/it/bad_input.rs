@@ -84,7 +84,7 @@ fn occupied_by_a_running_node(lab: &Lab) {
         .fold(text, |text, port| text.replace(&format!(":{port}"), &format!(":{}", port + 5)));
     let other = lab.folder().join("node1/moved.toml");
     std::fs::write(&other, moved).unwrap();
-    let (ok, said) = flotilla(&["serve", "--config", other.to_str().unwrap()]);
+    let (ok, said) = flotilla(&["serve", "--config", other.to_str().unwrap(), "--set", "ftp.listen=[]"]);
     assert!(!ok);
     says(&said, &["data folder", "node1/data", "in use by another process"]);
     std::fs::remove_file(other).unwrap();

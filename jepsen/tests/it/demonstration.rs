@@ -210,8 +210,15 @@ async fn dev_started_again_goes_on_with_what_is_there() {
     let offset = ports.offset;
     let mut secrets = Vec::new();
     for run in 0..2 {
+        // The second run finds a passive port taken, and no certificate, as in the folder of an older release.
+        let _taken = (run == 1).then(|| std::net::TcpListener::bind(("127.0.0.1", 2135 + offset)).unwrap());
         let mut dev = dev(folder.path(), 1, offset).spawn().unwrap();
-        let _rest = until_ready(&mut dev).await;
+        let (printed, _rest) = until_ready(&mut dev).await;
+        let curl = printed.iter().find_map(|line| line.strip_prefix("ftps:")).unwrap();
+        let script = format!("{curl} -T cluster.uuid && {curl} && rm ftps.pem ftps.key");
+        let listed = Command::new("sh").args(["-c", &script]).current_dir(folder.path()).output().await.unwrap();
+        assert!(listed.status.success(), "run {run}: {listed:?}");
+        assert!(String::from_utf8_lossy(&listed.stdout).contains("cluster.uuid"), "run {run}: {listed:?}");
         let second = Command::new(binary().unwrap()).args(["dev", "--fresh", "--dir"]).arg(folder.path()).output();
         let refused = second.await.unwrap();
         assert!(String::from_utf8_lossy(&refused.stderr).contains("is running"), "run {run}: {refused:?}");
@@ -250,19 +257,21 @@ fn dev(folder: &Path, nodes: u16, offset: u16) -> Command {
     dev
 }
 
-/// Waits until `flotilla dev` prints the line `ready`, and returns a reader for the rest of its stdout.
-async fn until_ready(dev: &mut Child) -> Lines<BufReader<ChildStdout>> {
+/// Waits until `flotilla dev` prints the line `ready`. Returns the earlier lines, and a reader for the rest.
+async fn until_ready(dev: &mut Child) -> (Vec<String>, Lines<BufReader<ChildStdout>>) {
+    let mut printed = Vec::new();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let ready = async {
         while let Some(line) = lines.next_line().await.unwrap() {
             if line == "ready" {
                 return true;
             }
+            printed.push(line);
         }
         false
     };
     assert!(tokio::time::timeout(Duration::from_secs(60), ready).await.unwrap(), "it ended");
-    lines
+    (printed, lines)
 }
 
 async fn stop(mut dev: Child) {

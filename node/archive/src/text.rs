@@ -27,6 +27,7 @@ impl EventText {
             match detail {
                 Detail::Role(_) => {}
                 Detail::Method(method) => text.add("method", method),
+                Detail::Protocol(protocol) => text.add("protocol", protocol),
                 Detail::Key(key) => text.add("key", key),
                 Detail::KeyAdded(key) => text.add("keys_added", key),
                 Detail::KeyRemoved(key) => text.add("keys_removed", key),

@@ -16,7 +16,7 @@ use super::user::consistency;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum LoginCommand {
-    /// Lists refused SFTP logins with their reasons, newest first. Each node retains its latest ones until it restarts.
+    /// Lists refused user logins with their reasons, newest first. Each node retains its latest ones until it restarts.
     #[command(after_help = "Example:\n  flotilla login refused --user partner --since 2h")]
     Refused {
         /// Only logins of this user.
@@ -49,7 +49,7 @@ pub enum LoginCommand {
 }
 
 const REFUSAL_COLUMNS: &[&str] =
-    &["refused_at", "times", "node", "node_name", "username", "address", "method", "client", "reason"];
+    &["refused_at", "times", "node", "node_name", "username", "address", "method", "client", "protocol", "reason"];
 const BAN_COLUMNS: &[&str] = &["address", "node", "node_name", "door", "ends_at", "reason"];
 
 pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output, CliError> {
@@ -108,6 +108,8 @@ fn refusal_json(login: &v1::RefusedLogin, names: &BTreeMap<u64, String>) -> Valu
         "username": login.username,
         "address": login.address,
         "method": login.method,
+        // A node that names no protocol serves only SFTP.
+        "protocol": if login.protocol.is_empty() { "SFTP" } else { &login.protocol },
         "client": login.client,
         "cause": login.cause,
         "reason": login.reason,

@@ -1,10 +1,9 @@
 //! Validates configuration values beyond their types.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
 
 use super::problem::Problem;
-use super::{AdminTlsSection, Config, Layers, ProxyProtocol};
+use super::{AdminTlsSection, Config, Layers};
 use crate::{addresses, admin_tls};
 
 /// The upper limit of `sftp.drain_seconds`. A stopping node asks systemd once to extend its stop timeout, and one such
@@ -39,6 +38,9 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     sftp(config, &mut found);
     admin(config, &mut found);
     listeners(config, &mut found);
+    if let Some(ftp) = config.served_ftp() {
+        ftp.check(config, &mut found);
+    }
     for (key, value) in [("entries", config.raft.snapshot_entries), ("bytes", config.raft.snapshot_bytes)] {
         if value == 0 {
             found.note(&format!("raft.snapshot_{key}"), "0 would take snapshots continuously", "give at least 1");
@@ -117,12 +119,11 @@ fn address_ranges(config: &Config, found: &mut ProblemCollector<'_>) {
 }
 
 fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
-    let required = |listen: &super::Listen| listen.proxy_protocol == ProxyProtocol::Required;
     if config.sftp.trusted_proxies.is_empty()
-        && let Some(number) = config.sftp.listen.iter().position(required)
+        && let Some(listener) = addresses::first_behind_proxy(config)
     {
         found.note(
-            &format!("sftp.listen[{number}].proxy_protocol"),
+            &format!("{listener}.proxy_protocol"),
             "\"required\", but no proxy is trusted: every connection would be refused",
             "name the balancers in sftp.trusted_proxies",
         );
@@ -192,10 +193,11 @@ fn admin(config: &Config, found: &mut ProblemCollector<'_>) {
 
 /// Reports listeners that share an address and port.
 fn listeners(config: &Config, found: &mut ProblemCollector<'_>) {
-    let mut taken: BTreeMap<SocketAddr, String> = BTreeMap::new();
-    for (key, address) in addresses::listeners(config).into_iter().filter(|(_, address)| address.port() != 0) {
-        if let Some(other) = taken.insert(address, key.clone()) {
-            found.note(&key, format!("{address} is also used by {other}"), "give each listener its own port");
+    let all = addresses::listeners(config);
+    for (number, (key, address)) in all.iter().enumerate().filter(|(_, (_, address))| address.port() != 0) {
+        let mut same_port = all[..number].iter().filter(|(_, other)| other.port() == address.port());
+        if let Some((other, _)) = same_port.rfind(|(_, other)| addresses::overlap(other.ip(), address.ip())) {
+            found.note(key, format!("{address} is also used by {other}"), "give each listener its own port");
         }
     }
 }
@@ -203,6 +205,9 @@ fn listeners(config: &Config, found: &mut ProblemCollector<'_>) {
 /// Returns warnings about values that are valid but probably unintended.
 pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
+    if let Some(ftp) = &config.ftp {
+        ftp.warn(&mut found);
+    }
     if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";
         found.note("sftp.trusted_proxies", what, "list only the balancers");

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 
+use anyhow::Result;
 use flotilla_api::{Tls, TlsMaterial};
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
@@ -14,7 +15,7 @@ use super::check::ProblemCollector;
 use super::problem::Problem;
 use super::{Config, Layers, secret_file};
 use crate::identity::Identity;
-use crate::{addresses, admin_tls};
+use crate::{addresses, admin_tls, ftp_tls, pem_files};
 
 /// The timeout for checking a storage. A network share blocks while its server is down.
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -25,6 +26,7 @@ const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3_600);
 pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     certificates(config, &mut found);
+    ftp_certificate(config, &mut found);
     log_file(config, &mut found);
     found.problems
 }
@@ -57,22 +59,26 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     if !(is_shown && found.problems.iter().any(|problem| problem.key == "node.data")) {
         certificates(config, &mut found);
     }
+    ftp_certificate(config, &mut found);
     log_file(config, &mut found);
     hook(config, &mut found);
     found.problems
 }
 
-/// Returns a warning if the operator's certificate expires soon.
+/// Returns a warning for each of the operator's certificates that expires soon.
 pub fn expiry_warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
-    let file = config.admin.tls.as_ref().and_then(|tls| tls.certificate_file.as_ref());
-    if let Some(pem) = file.and_then(|file| std::fs::read_to_string(file).ok())
-        && let Ok(end) = flotilla_raft::pki::valid_until(&pem)
-        && let Ok(left) = end.duration_since(SystemTime::now())
-        && left < EXPIRY_WARNING
-    {
-        let what = format!("the certificate expires in {} days", left.as_secs() / 86_400);
-        found.note("admin.tls.certificate_file", what, "put a new one there and reload");
+    let admin = config.admin.tls.as_ref().and_then(|tls| tls.certificate_file.as_deref());
+    let ftp = ftp_tls::files(config).map(|(certificate, _)| certificate);
+    for (key, file) in [("admin.tls.certificate_file", admin), ("ftp.tls.certificate_file", ftp)] {
+        if let Some(pem) = file.and_then(|file| pem_files::read(key, file).ok())
+            && let Ok(end) = flotilla_raft::pki::valid_until(&pem)
+            && let Ok(left) = end.duration_since(SystemTime::now())
+            && left < EXPIRY_WARNING
+        {
+            let what = format!("the certificate expires in {} days", left.as_secs() / 86_400);
+            found.note(key, what, "put a new one there and reload");
+        }
     }
     found.problems
 }
@@ -96,21 +102,25 @@ fn data(config: &Config, found: &mut ProblemCollector<'_>) {
 
 fn certificates(config: &Config, found: &mut ProblemCollector<'_>) {
     let Some(tls) = &config.admin.tls else { return };
-    if let Some(file) = &tls.key_file
-        && let Err(error) = secret_file::check("admin.tls.key_file", file)
-    {
-        return found.note(
-            "admin.tls.key_file",
-            format!("{error:#}"),
-            "make the file readable by the service's user alone",
-        );
-    }
     let usable = admin_tls::load_valid(config).and_then(|material| match material {
         Some(material) => Ok(Tls::new(&material).map(|_| ())?),
         None => Ok(()),
     });
-    if let Err(error) = usable {
-        found.note("admin.tls", format!("{error:#}"), "give valid PEM files that belong together");
+    note_unusable("admin.tls", tls.key_file.as_deref(), usable, found);
+}
+
+fn ftp_certificate(config: &Config, found: &mut ProblemCollector<'_>) {
+    let key_file = ftp_tls::files(config).map(|(_, key)| key);
+    note_unusable("ftp.tls", key_file, ftp_tls::load_valid(config).map(|_| ()), found);
+}
+
+/// Notes why a section's certificate did not load. A problem with the key's file has its own remedy.
+fn note_unusable(section: &str, key_file: Option<&Path>, loaded: Result<()>, found: &mut ProblemCollector<'_>) {
+    let key = format!("{section}.key_file");
+    if let Some(Err(error)) = key_file.map(|file| secret_file::check(&key, file)) {
+        found.note(&key, format!("{error:#}"), "make the file readable by the service's user alone");
+    } else if let Err(error) = loaded {
+        found.note(section, format!("{error:#}"), "give valid PEM files that belong together");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests of configuration layers, origins and error messages.
 
+mod ftp;
+
 use std::time::Duration;
 
 use super::*;

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use super::RunningNode;
 use super::signals::{StopSignals, second_signal};
-use crate::config::{Config, ProxyProtocol};
+use crate::config::Config;
 use crate::notify;
 
 /// The timeout of each shutdown step that follows the file transfers: closing sessions, handing over leadership, and
@@ -71,10 +71,10 @@ impl RunningNode {
     }
 }
 
-/// Returns whether any SFTP listener requires the PROXY protocol, which indicates a load balancer. The balancer is
+/// Returns whether any listener requires the PROXY protocol, which indicates a load balancer. The balancer is
 /// assumed to poll `/readyz`.
 fn has_balancer(config: &Config) -> bool {
-    config.sftp.listen.iter().any(|listen| listen.proxy_protocol == ProxyProtocol::Required)
+    crate::addresses::first_behind_proxy(config).is_some()
 }
 
 #[cfg(test)]

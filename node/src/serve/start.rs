@@ -19,12 +19,12 @@ use super::front_ends::FrontEnds;
 use super::host_keys::{follow_host_keys, wait_host_keys};
 use super::services::{NodeServices, storage_paths};
 use super::signals::StopSignals;
-use super::{LOCAL_SOCKET, RunningNode};
+use super::{LOCAL_SOCKET, RunningNode, ftp};
 use crate::bootstrap::{Bootstrap, parse_host_keys};
 use crate::config::{Config, ConfigArgs};
 use crate::reload::{Reloader, RunningConfig};
 use crate::telemetry::Logs;
-use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
+use crate::{admin_tls, ftp_tls, gauges, notify, telemetry, upkeep, watchdog};
 
 impl RunningNode {
     /// Starts the node, and returns once it accepts clients. On each SIGHUP from `hangup`, the node reloads the
@@ -38,14 +38,15 @@ impl RunningNode {
         let logs = Logs::init(&config.log)?;
         let metrics = telemetry::init_metrics()?;
         crate::addresses::check(config)?;
-        crate::descriptors::raise(config.sftp.max_connections as u64);
+        crate::descriptors::raise(config);
+        let ftp_certificate = ftp_tls::start(config)?;
         let (services, raft) = NodeServices::start(config).await?;
         let NodeServices { identity, keyring, handle, cluster, vault, readiness, .. } = &services;
         let polled = gauges::start(config, Arc::clone(cluster), Arc::clone(readiness));
         let status_updates = tokio::spawn(notify::report_readiness(Arc::clone(readiness)));
 
         let (tls, stop_api) = (admin_tls::start(config)?, CancellationToken::new());
-        crate::health::publish(config, readiness, polled, tls.clone());
+        crate::health::publish(config, readiness, polled, tls.clone(), ftp_certificate.clone());
         let api = tokio::spawn(api_server(config, &services, metrics, tls.clone()).await?.run(stop_api.clone()));
         let mut front_ends = FrontEnds::default();
         watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
@@ -57,7 +58,8 @@ impl RunningNode {
         let running = Arc::new(RunningConfig::new(config.clone()));
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
-        tokio::spawn(Reloader { arguments, running, logs, ssh: ssh.clone(), tls }.run(hangup));
+        ftp::start(config, &services, &ssh, ftp_certificate.clone(), &mut front_ends)?;
+        tokio::spawn(Reloader { arguments, running, logs, ssh: ssh.clone(), tls, ftp: ftp_certificate }.run(hangup));
         let key_updates =
             tokio::spawn(follow_host_keys(handle.clone(), Arc::clone(keyring), cluster_id, ssh, revision));
         let archive = flotilla_archive::Upkeep::new(
@@ -98,7 +100,10 @@ async fn api_server(
         .with_min_password_length(config.admin.min_password_length);
     services.core.login_monitor().add_ban_list(service.ban_list());
     let service = Arc::new(service);
-    let console = flotilla_console::Config { login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600) };
+    let console = flotilla_console::Config {
+        login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600),
+        ftps: ftp::for_partners(config),
+    };
     let listen = flotilla_api::Config {
         listen: config.admin.listen,
         tls,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 19] = [
+const ORDER: [&str; 20] = [
     "flotilla-model",
     "flotilla-quota",
     "flotilla-proto",
@@ -18,6 +18,7 @@ const ORDER: [&str; 19] = [
     "flotilla-net",
     "flotilla-sftp",
     "flotilla-ssh",
+    "flotilla-ftp",
     "flotilla-api",
     "flotilla-console",
     "flotilla-sql-import",
@@ -28,7 +29,7 @@ const ORDER: [&str; 19] = [
 ];
 
 /// The forbidden dependencies of each crate.
-const ABSENT: [(&str, &[&str]); 14] = [
+const ABSENT: [(&str, &[&str]); 15] = [
     ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
     ("flotilla-quota", &["tokio", "rand", "tracing", "rustix"]),
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),
@@ -40,6 +41,7 @@ const ABSENT: [(&str, &[&str]); 14] = [
     ("flotilla-net", &["russh", "flotilla-raft"]),
     ("flotilla-sftp", &["russh"]),
     ("flotilla-ssh", &["openraft", "flotilla-raft"]),
+    ("flotilla-ftp", &["russh", "flotilla-ssh", "openraft", "flotilla-raft"]),
     ("flotilla-api", &["openraft", "flotilla-raft", "flotilla-vfs", "russh"]),
     ("flotilla-sql-import", &["flotilla-cluster", "flotilla-vfs", "tonic"]),
     ("flotilla", &["openraft", "sled", "sqlx"]),

@@ -936,6 +936,9 @@ pub struct CheckAccessRequest {
     /// The folder as the user sees it. The default is "/". Without folder and permission, only the login is checked.
     #[prost(string, tag = "5")]
     pub folder: ::prost::alloc::string::String,
+    /// "SSH" (the default) or "FTP".
+    #[prost(string, tag = "6")]
+    pub protocol: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckAccessResponse {
@@ -3313,7 +3316,7 @@ pub struct NodeStorage {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeCertificate {
-    /// peer or admin.
+    /// peer, admin or ftp.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
@@ -7653,7 +7656,7 @@ pub mod imports_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// Refused login attempts with the same address, user name, method, cause and node.
+/// Refused login attempts with the same address, user name, protocol, method, cause and node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RefusedLogin {
     /// The time of the last attempt, in milliseconds since 1970-01-01 UTC.
@@ -7671,17 +7674,20 @@ pub struct RefusedLogin {
     /// password or publickey. Empty if the client was refused before it tried a method.
     #[prost(string, tag = "6")]
     pub method: ::prost::alloc::string::String,
-    /// The version string that the client sent.
+    /// The version string that the client sent. Over FTP it begins with "FTP".
     #[prost(string, tag = "7")]
     pub client: ::prost::alloc::string::String,
     /// A machine-readable cause, such as disabled, expired, address, method, protocol, unknown_user, wrong_credential,
-    /// no_key_taken, nothing_tried, session_limit, no_session, unavailable, no_common_algorithm, proxy_header, held_off or
-    /// too_many_connections.
+    /// no_key_taken, nothing_tried, session_limit, no_session, unavailable, no_common_algorithm, proxy_header, held_off,
+    /// tls or too_many_connections.
     #[prost(string, tag = "8")]
     pub cause: ::prost::alloc::string::String,
     /// A human-readable explanation.
     #[prost(string, tag = "9")]
     pub reason: ::prost::alloc::string::String,
+    /// SFTP or FTP.
+    #[prost(string, tag = "10")]
+    pub protocol: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListRefusedLoginsRequest {
@@ -7718,7 +7724,7 @@ pub struct HeldAddress {
     pub address: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
     pub node: u64,
-    /// The service that the ban applies to, sftp or admin.
+    /// The service that the ban applies to: admin, or sftp, which includes FTP.
     #[prost(string, tag = "3")]
     pub door: ::prost::alloc::string::String,
     /// Milliseconds since 1970-01-01 UTC.

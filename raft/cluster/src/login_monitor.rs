@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 /// The maximum number of rows in one report.
 pub const MAX_ROWS: usize = 10_000;
 
+/// The first word of an FTP client's description. It carries the protocol, because peers encode a [`RefusedLogin`] by
+/// position and so cannot read a further field.
+pub const FTP_CLIENT: &str = "FTP";
+
 /// An operator's query to a node's login monitor. Another node may forward it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LoginQuery {
@@ -41,7 +45,7 @@ pub struct RefusedLogin {
     pub address: IpAddr,
     /// `password` or `publickey`. Empty if the client did not get that far.
     pub method: String,
-    /// The client's version string.
+    /// The client's SSH version string, or a text that begins with [`FTP_CLIENT`].
     pub client: String,
     /// A one-word, machine-readable cause.
     pub cause: String,
@@ -49,12 +53,19 @@ pub struct RefusedLogin {
     pub reason: String,
 }
 
+impl RefusedLogin {
+    /// Returns `SFTP` or `FTP`.
+    pub fn protocol(&self) -> &'static str {
+        if self.client.starts_with(FTP_CLIENT) { "FTP" } else { "SFTP" }
+    }
+}
+
 /// A banned address. Its connections or logins are refused until the ban ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BannedAddress {
     /// An address, or the network of an IPv6 address.
     pub source: String,
-    /// The service that banned the address: `sftp` or `admin`.
+    /// The service that banned the address: `admin`, or `sftp`, which includes FTP.
     pub door: String,
     /// The end of the ban, in Unix milliseconds by the node's clock.
     pub until: u64,

@@ -72,7 +72,7 @@ export async function addOrdinaryDay(cluster) {
   for (const [username, own] of Object.entries(USERS)) await admin("POST", "users", { ...common, username, ...own });
   await transferFiles(cluster);
   const permissions = { "/": ["list"], "/in": ["list", "upload", "overwrite"], "/out": ["list", "download", "delete"] };
-  await change(admin, "acme-logistics", { permissions });
+  await change(admin, "acme-logistics", { permissions, password: PASSWORD });
   await change(helpdesk, "lab-results", { max_sessions: 3 });
   await change(admin, "old-supplier", { status: 0 });
   await change(helpdesk, "acme-logistics", { quota_size: 5120 * MIB });
@@ -122,7 +122,7 @@ export async function startTransfers(cluster) {
 export const TROUBLE_SETTINGS = `actions = { execute_on = ["rename"], hook = "/bin/false" }
   sftp.penalties = { exempt = ["127.0.0.1"], auth_failed_seconds = 600, no_auth_seconds = 600 }`;
 
-/** Adds background work, a banned address and hostile names to an ordinary day. @param {Cluster} cluster */
+/** Adds background work, FTPS logins, a banned address and hostile names to an ordinary day. @param {Cluster} cluster */
 export async function addTrouble(cluster) {
   await cluster.command(["api-key", "add", "provisioning", "--admin", "helpdesk"]);
   await cluster.command(["quota", "scan", "bank-statements"]);
@@ -139,6 +139,8 @@ export async function addTrouble(cluster) {
     [10, 256 * MIB].map((bytes) => `put ${cluster.file(bytes)} '${HOSTILE.file}'`),
   );
   await assert.rejects(cluster.sftp(HOSTILE.stranger, [], { from: "127.0.0.66" }).finish());
+  await cluster.ftps("acme-logistics", cluster.file(900), "/in/scan.pdf").finish();
+  await assert.rejects(cluster.ftps("lab-results", cluster.file(900), "/scan.pdf").finish());
   await offerHostileAlgorithms(cluster);
   await interruptUpload(cluster);
 }

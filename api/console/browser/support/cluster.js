@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { Child, freePort, killChildren, REPORTS, ROOT, until } from "./system.js";
 
 const BINARY = process.env.FLOTILLA ?? `${ROOT}/target/debug/flotilla`;
+/** The address of FTPS. Each node reuses two of its port numbers there. */
+const FTP_HOST = "127.0.0.21";
 export const PASSWORD = "a password for tests";
 
 /** @typedef {{name: string, admin: number, sftp: number, health: number, origin: string, child: Child}} Node */
@@ -25,6 +27,9 @@ export class Cluster {
     for (const path of [REPORTS, `${this.folder}/files`, `${this.folder}/archive`])
       mkdirSync(path, { recursive: true });
     await new Child("ssh-keygen", ["-t", "ed25519", "-N", "", "-C", "transfer", "-f", `${this.folder}/key`]).finish();
+    const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ftps".split(" ");
+    const files = ["-out", `${this.folder}/ftps.pem`, "-keyout", `${this.folder}/ftps.key`];
+    await new Child("openssl", [...request, "-addext", `subjectAltName=IP:${FTP_HOST}`, ...files]).finish();
     for (let number = 1; number <= size; number++) await this.#addNode(`node${number}`, settings);
     for (let id = 2; id <= size; id++) await this.command(["cluster", "wait", String(id), "--timeout", "60"]);
   }
@@ -38,6 +43,9 @@ export class Cluster {
       `node = { name = "${name}", data = "${this.folder}/${name}" }
       peers.listen = "127.0.0.1:${peer}"
       sftp.listen = [{ address = "127.0.0.1:${sftp}" }]
+      ftp.listen = [{ address = "${FTP_HOST}:${sftp}" }]
+      ftp.passive_ports = "${peer}"
+      ftp.tls = { certificate_file = "${this.folder}/ftps.pem", key_file = "${this.folder}/ftps.key" }
       admin.listen = "127.0.0.1:${admin}"
       health.listen = "127.0.0.1:${health}"
       log.file = "${REPORTS}/${this.name}-${name}.log"
@@ -117,5 +125,16 @@ export class Cluster {
     const child = new Child("sftp", ["-F", config, "-b", "-", ...flags, "127.0.0.1"]);
     child.process.stdin.write(`${commands.join("\n")}\n`);
     return child;
+  }
+
+  /** Uploads a file to the first node over FTPS. @param {string} user @param {string} file @param {string} path */
+  ftps(user, file, path) {
+    const options = ["-sS", "--noproxy", "*", "--ssl-reqd", "--cacert", `${this.folder}/ftps.pem`, "-T", file];
+    return new Child("curl", [
+      ...options,
+      "-u",
+      `${user}:${PASSWORD}`,
+      `ftp://${FTP_HOST}:${this.nodes[0].sftp}${path}`,
+    ]);
   }
 }

@@ -12,7 +12,7 @@ use crate::route::Route;
 use crate::ui::{self, Form, Icon, Tone};
 
 /// The query's fields, which are also the options of `flotilla user check`.
-const FIELDS: [&str; 4] = ["address", "method", "permission", "folder"];
+const FIELDS: [&str; 5] = ["address", "protocol", "method", "permission", "folder"];
 
 pub fn routes() -> Vec<Route> {
     vec![Route::get("/user/access", Verb::GetUser, show)]
@@ -20,8 +20,8 @@ pub fn routes() -> Vec<Route> {
 
 async fn show(cx: Arc<Context>) -> Outcome {
     let name = cx.query("name");
-    let [address, method, permission, folder] = FIELDS.map(|field| cx.query(field).to_owned());
-    let question = AccessQuestion { address, method, permission, folder };
+    let [address, protocol, method, permission, folder] = FIELDS.map(|field| cx.query(field).to_owned());
+    let question = AccessQuestion { address, method, permission, folder, protocol };
     let (result, error) = match cx.service.check_access(&cx.caller, name, &question).await {
         Ok(answer) => (findings(&cx, &answer), None),
         Err(error) if error.field.as_deref().is_some_and(|field| FIELDS.contains(&field)) => {
@@ -48,6 +48,7 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
         (ui::hidden([("name", cx.query("name"))]))
         div.columns {
             (form.field("address", "From address").hint("Such as 192.0.2.7.").text())
+            (form.field("protocol", "Over").select(&[("", "SFTP"), ("FTP", "FTP")]))
             (form.field("method", "With").select(&methods))
             (form.field("permission", "Operation").select(&Vec::from_iter(operations)))
             (form.field("folder", "In folder").placeholder("/").text())
@@ -70,7 +71,7 @@ fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
         ul.list { @for one in &answer.findings { (finding(cx, one)) } }
         footer {
             (ui::command(&command))
-            p.small.under { "Banned addresses, quotas, hooks, symlinks and missing folders are not checked." }
+            p.small.under { "Listeners, bans, quotas, hooks, symlinks and missing folders are not checked." }
         }
     };
     ui::card(html! { "Answer " (verdict) }, "", content)

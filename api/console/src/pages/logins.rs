@@ -12,7 +12,7 @@ use flotilla_api::human::date;
 use flotilla_api::service::logins::LoginFilter;
 use flotilla_api::{ApiError, Verb};
 use flotilla_auth::name::find_login_user;
-use flotilla_cluster::login_monitor::RefusedLogin;
+use flotilla_cluster::login_monitor::{FTP_CLIENT, RefusedLogin};
 use flotilla_model::{NodeId, State};
 use maud::{Markup, html};
 
@@ -26,7 +26,7 @@ use crate::ui::{self, Form, Icon, Tone};
 const MAX_ROWS: usize = 50;
 const MEMORY: &str = "Each node remembers its latest refusals until it restarts. Older ones are in its log.";
 
-/// The refusals with one name and cause.
+/// The refusals with one name, protocol and cause.
 struct Group {
     newest: RefusedLogin,
     times: u64,
@@ -94,18 +94,19 @@ async fn refusals(cx: &Context) -> Result<Markup, ApiError> {
     Ok(ui::card("Refused logins", "", content))
 }
 
-/// Groups refusals by name and cause. Both the rows and the groups are newest first.
+/// Groups refusals by name, protocol and cause. Both the rows and the groups are newest first.
 fn group(state: &State, rows: Vec<(NodeId, RefusedLogin)>) -> Vec<Group> {
     let mut groups = BTreeMap::new();
     for (_, mut login) in rows {
         let user = find_login_user(state, &login.username);
         login.username = user.map_or(login.username, |user| user.username.to_string());
-        let group = groups.entry((login.username.clone(), login.cause.clone())).or_insert_with(|| Group {
-            newest: login.clone(),
-            times: 0,
-            addresses: BTreeSet::new(),
-            last_login: user.map(|user| state.activity(&user.username).last_login),
-        });
+        let group =
+            groups.entry((login.username.clone(), login.protocol(), login.cause.clone())).or_insert_with(|| Group {
+                newest: login.clone(),
+                times: 0,
+                addresses: BTreeSet::new(),
+                last_login: user.map(|user| state.activity(&user.username).last_login),
+            });
         group.times += login.times;
         group.addresses.insert(login.address);
     }
@@ -143,11 +144,12 @@ fn item(cx: &Context, Group { newest, times, addresses, last_login }: &Group) ->
     }
 }
 
-/// Renders the address, method and client of a refused login.
+/// Renders the address, method, protocol and client of a refused login.
 pub fn origin(login: &RefusedLogin) -> Markup {
+    let client = login.client.strip_prefix(FTP_CLIENT).unwrap_or(login.client.trim_start_matches("SSH-2.0-"));
     html! {
-        "From " (ui::code(login.address)) (history::method(&login.method))
-        @if !login.client.is_empty() { ", with " (ui::text(login.client.trim_start_matches("SSH-2.0-"))) }
+        "From " (ui::code(login.address)) (history::method(&login.method)) " over " (login.protocol())
+        @if !client.is_empty() { ", with " (ui::text(client.trim_start_matches(' '))) }
     }
 }
 

@@ -78,7 +78,7 @@ fn end_all_button(cx: &Context, user: &str) -> Markup {
     end::button(cx, ("user", user), html! { "End all…" })
 }
 
-/// Renders the table. Unless `is_full`, it lacks the user, the protocol and the login time.
+/// Renders the table. Unless `is_full`, it lacks the user and the login time.
 fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Markup {
     let first: &[_] = if is_full {
         &[("User", ""), ("Protocol", "wide"), ("Since", "wide"), ("Address", "wide")]
@@ -108,7 +108,7 @@ fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Markup {
                 td.wide { (ui::text(&session.protocol)) }
                 td.wide { (ui::time(session.opened_wall.0)) }
             }
-            td.wide { (ui::code(&session.remote)) }
+            td.wide { (ui::code(&session.remote)) @if !is_full { " " small { (ui::text(&session.protocol)) } } }
             td.wide { (ui::text(&row.node_name)) }
             (transfer_cells(row.transfers.as_deref()))
             td.n.wide { @if let Some(idle) = row.idle_ms { (ui::duration(idle)) } @else { (ui::unknown()) } }

@@ -38,7 +38,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let (usage, activity, partner) = futures::join!(
         Usage::read(&cx, &state, user),
         RecentActivity::read(&cx, name),
-        partner::card(&cx, &state, name),
+        partner::card(&cx, &state, user),
     );
     let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()));
     let content = html! {

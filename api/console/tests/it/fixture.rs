@@ -11,7 +11,7 @@ use axum::extract::ConnectInfo;
 use axum::response::Response;
 use flotilla_api::Service;
 use flotilla_cluster::Cluster;
-use flotilla_console::{BASE, Config};
+use flotilla_console::{BASE, Config, FtpsListener};
 use flotilla_model::command::{CreateUser, IssueToken, Put, WriteCondition};
 use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{
@@ -46,7 +46,9 @@ impl Site {
         let cluster = Switched::start();
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
         let service = Arc::new(prepare(Service::new(cluster.clone(), storages)));
-        let router = flotilla_console::routes(service.clone(), Config { login_lifetime: Duration::from_secs(7_200) });
+        let ftps = Some(FtpsListener { address: ([127, 0, 0, 1], 2121).into(), is_implicit: false });
+        let router =
+            flotilla_console::routes(service.clone(), Config { login_lifetime: Duration::from_secs(7_200), ftps });
         let site = Site { cluster, service, router };
         site.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL));
         site

@@ -38,6 +38,7 @@ async fn refusals_are_grouped_with_their_remedy_and_an_address_is_released_once(
     refuse(&site, &[("acme", "expired"), ("acme", "expired"), ("polar", "address"), (HOSTILE, "unknown_user")]);
     let page = root.get("/logins").await;
     page.shows("acme: Expired, 4 times").shows("Change the expiry").shows("Strangers: 2 attempts").shows(HOSTILE_SHOWN);
+    page.shows("by key over SFTP");
     tenant.get("/logins").await.shows("polar: Address not").lacks("acme").lacks("Strangers").lacks("192.0.2.66");
     let invalid = root.get("/logins?address=nowhere").await;
     assert!(invalid.status == 400 && invalid.html.contains(r#"value="nowhere""#));

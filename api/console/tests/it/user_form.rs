@@ -144,3 +144,16 @@ async fn the_access_check_shows_the_deciding_rule_as_text() {
     refused.shows("Answer Refused").shows(&format!("The entry for /{HOSTILE_SHOWN} does not allow upload"));
     assert_eq!(root.get(&format!("{page}&address=here")).await.shows("not an address").status, 400);
 }
+
+#[tokio::test]
+async fn the_form_sets_the_protocols_and_the_partner_is_told_only_those_that_work() {
+    let site = Site::start();
+    let root = site.root();
+    site.add_user("acme", |user| (user.password_hash, user.public_keys) = (None, vec![KEY.into()]));
+    root.get("/user?name=acme").await.shows("acme@").lacks("FTPS with");
+    let form = edit(&root).await.set("password", PASSWORD).set("denied_protocols", "SSH");
+    root.submit(&form).await.shows("FTPS with explicit TLS").shows("2121").lacks("acme@");
+    root.submit(&edit(&root).await.set("denied_protocols", "HTTP,FTP")).await.shows("acme@").lacks("FTPS with");
+    assert!(root.get("/user/edit?name=acme").await.html.contains(r#"value="HTTP,FTP" selected>SFTP only"#));
+    root.get("/user/access?name=acme&protocol=FTP").await.shows("User may not use FTP");
+}

@@ -29,6 +29,8 @@ pub struct AccessQuestion {
     pub permission: String,
     /// The folder as the user sees it. The default is `/`. Without folder and permission, only the login is checked.
     pub folder: String,
+    /// `SSH` (the default) or `FTP`.
+    pub protocol: String,
 }
 
 /// The result of an access check.
@@ -61,8 +63,19 @@ pub fn operations() -> impl Iterator<Item = Permission> {
 }
 
 impl Service {
-    /// Checks a login over SSH, and one operation. It touches no files, so it sees no symlinks or missing folders. It
-    /// does not check bans, quotas or hooks.
+    /// Returns whether the user has a password and may use it over FTP. Its state and address rules are not checked.
+    pub fn admits_over_ftp(&self, user: &User) -> bool {
+        credential(user, "password", self.home_storage(user)).is_ok()
+            && !user.filters.denied_login_methods.iter().any(|denied| denied == "password")
+            && !user.filters.denied_protocols.iter().any(|denied| denied == Protocol::Ftp.filter_name())
+    }
+
+    fn home_storage(&self, user: &User) -> HomeStorage {
+        self.core.as_ref().map(|core| core.home_storage(user)).unwrap_or_default()
+    }
+
+    /// Checks a login and one operation. It touches no files, so it sees no symlinks or missing folders. It
+    /// does not check listeners, bans, quotas or hooks.
     pub async fn check_access(
         &self,
         caller: &Caller,
@@ -71,17 +84,17 @@ impl Service {
     ) -> Result<AccessAnswer, ApiError> {
         caller.authorize(Verb::GetUser)?;
         let (state, user) = self.find(caller, username, false).await?;
-        let home = self.core.as_ref().map(|core| core.home_storage(&user)).unwrap_or_default();
-        let address = question.address(&user.filters)?;
-        let merit =
-            |method: &&'static str| (credential(&user, method, home).is_ok(), login(&user, address, method).is_ok());
-        let method = question.methods().max_by_key(merit);
+        let home = self.home_storage(&user);
+        let (address, protocol) = (question.address(&user.filters)?, question.protocol()?);
+        let login_by = |method| login(&user, LoginAttempt { address, protocol, method, wall_ms: wall_ms() });
+        let merit = |method: &&'static str| (credential(&user, method, home).is_ok(), login_by(*method).is_ok());
+        let method = question.methods(protocol).max_by_key(merit);
         let method = method.ok_or_else(|| ApiError::field("method", "it is neither password nor publickey"))?;
 
         let verdicts = [
-            ("login", Some(login(&user, address, method))),
+            ("login", Some(login_by(method))),
             ("credential", Some(credential(&user, method, home))),
-            ("session", session(&state, &user, method)),
+            ("session", session(&state, &user, protocol, method)),
             ("storage", home.is_refused.then(|| Err(format!("this node cannot use storage {}", user.home.storage)))),
             ("permission", question.operation()?.map(|(wanted, folder)| permission(&user, home, wanted, &folder))),
         ];
@@ -101,8 +114,19 @@ impl AccessQuestion {
         }
     }
 
-    fn methods(&self) -> impl Iterator<Item = &'static str> {
-        LOGIN_METHODS.into_iter().filter(|method| self.method.is_empty() || self.method == *method)
+    fn protocol(&self) -> Result<Protocol, ApiError> {
+        match self.protocol.to_ascii_uppercase().as_str() {
+            "" | "SSH" | "SFTP" => Ok(Protocol::Ssh),
+            "FTP" | "FTPS" if self.method == "publickey" => Err(ApiError::field("method", "FTP has no login by key")),
+            "FTP" | "FTPS" => Ok(Protocol::Ftp),
+            _ => Err(ApiError::field("protocol", "it is neither SSH nor FTP")),
+        }
+    }
+
+    fn methods(&self, protocol: Protocol) -> impl Iterator<Item = &'static str> {
+        let offered =
+            LOGIN_METHODS.into_iter().filter(move |method| protocol == Protocol::Ssh || *method == "password");
+        offered.filter(|method| self.method.is_empty() || self.method == *method)
     }
 
     fn operation(&self) -> Result<Option<(Permission, VPath)>, ApiError> {
@@ -118,7 +142,8 @@ impl AccessQuestion {
     }
 }
 
-fn login(user: &User, address: IpAddr, method: &'static str) -> Verdict {
+fn login(user: &User, attempt: LoginAttempt) -> Verdict {
+    let address = attempt.address;
     let Filters { allowed_ip, denied_ip, .. } = &user.filters;
     let range = match (matching_range(denied_ip, address), matching_range(allowed_ip, address)) {
         (Some(range), _) => format!("{range} is denied"),
@@ -126,7 +151,7 @@ fn login(user: &User, address: IpAddr, method: &'static str) -> Verdict {
         (None, None) if allowed_ip.is_empty() => "no address rule applies".to_owned(),
         (None, None) => format!("the allowed addresses are {}", allowed_ip.join(", ")),
     };
-    match check_login(user, LoginAttempt { address, protocol: Protocol::Ssh, method, wall_ms: wall_ms() }) {
+    match check_login(user, attempt) {
         Ok(()) => Ok(format!("user is enabled, and {range}")),
         Err(why @ LoginForbidden::Address(_)) => Err(format!("{why}: {range}")),
         Err(why) => Err(why.to_string()),
@@ -146,7 +171,7 @@ fn credential(user: &User, method: &str, home: HomeStorage) -> Verdict {
 }
 
 /// Opens a session in a clone of the state. Returns `None` for a refusal that [`login`] reports.
-fn session(state: &State, user: &User, method: &str) -> Option<Verdict> {
+fn session(state: &State, user: &User, protocol: Protocol, method: &str) -> Option<Verdict> {
     /// A command number that no node has reached.
     const UNUSED: u64 = u64::MAX / 2;
     let Some(node) = state.nodes().find(|node| node.alive) else { return Some(Err("no node has a lease".into())) };
@@ -156,7 +181,7 @@ fn session(state: &State, user: &User, method: &str) -> Option<Verdict> {
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
         remote: String::new(),
-        protocol: Protocol::Ssh.name().into(),
+        protocol: protocol.name().into(),
         method: method.into(),
         ahead: Amount::ZERO,
     };

@@ -8,18 +8,8 @@ use crate::cli::output::{self, Output};
 
 const COLUMNS: &[&str] = &["number", "time", "kind", "object", "actor", "source", "details", "changes"];
 /// The details that only JSON and YAML show.
-const MINOR_DETAILS: &[&str] = &[
-    "address",
-    "bytes_downloaded",
-    "bytes_uploaded",
-    "elapsed_ms",
-    "ended_at",
-    "home",
-    "protocol",
-    "role",
-    "session",
-    "status",
-];
+const MINOR_DETAILS: &[&str] =
+    &["address", "bytes_downloaded", "bytes_uploaded", "elapsed_ms", "ended_at", "home", "role", "session", "status"];
 /// The lengths at which a table shortens a changed value and a detail.
 const MAX_VALUE_BYTES: usize = 120;
 const MAX_DETAIL_BYTES: usize = 512;
@@ -76,6 +66,7 @@ fn is_shown(event: &v1::Event, name: &str, value: &str) -> bool {
         // A file event's user is its actor.
         "username" => event.object_type != "file",
         "size" => value != "0" || event.kind == "upload" || event.kind == "download",
+        "protocol" => value == "FTP",
         "reached_end" => value == "false",
         _ => !MINOR_DETAILS.contains(&name),
     }

@@ -15,6 +15,9 @@ pub struct CheckArgs {
     /// The client's IP address. Required if the user has address rules.
     #[arg(long)]
     address: Option<String>,
+    /// Protocol: SSH or FTP. Default: SSH.
+    #[arg(long)]
+    protocol: Option<String>,
     /// Login method: password or publickey. By default either will do.
     #[arg(long)]
     method: Option<String>,
@@ -30,6 +33,7 @@ pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Outpu
     let request = v1::CheckAccessRequest {
         username: arguments.username,
         address: arguments.address.unwrap_or_default(),
+        protocol: arguments.protocol.unwrap_or_default(),
         method: arguments.method.unwrap_or_default(),
         permission: arguments.permission.unwrap_or_default(),
         folder: arguments.folder.unwrap_or_default(),

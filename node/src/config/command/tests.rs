@@ -137,3 +137,26 @@ fn an_address_of_another_machine_is_named_and_a_port_in_use_is_none() {
     machine.configure(&taken.local_addr().unwrap().to_string(), "");
     assert_eq!(machine.problems(false), [""; 0]);
 }
+
+#[test]
+fn the_ftp_certificate_is_read_as_people_save_it_and_is_checked_for_a_reload() {
+    let machine = Machine::new();
+    let [certificate, key] = ["own.pem", "own.key"].map(|name| machine.at(name).display().to_string());
+    let files = format!("tls = {{ certificate_file = {certificate:?}, key_file = {key:?} }}");
+    let problems = |years, other_key| {
+        machine.own_certificate(years, other_key);
+        machine.configure("127.0.0.1:0", &format!("[ftp]\nlisten = [{{ address = '127.0.0.1:0' }}]\n{files}"));
+        machine.problems(true)
+    };
+    assert_one_problem(&problems((2020, 2021), false), &["ftp.tls", "own.pem", "has expired"]);
+    assert_one_problem(&problems((2020, 2100), true), &["ftp.tls", "belong together"]);
+    assert_eq!(problems((2020, 2100), false), [""; 0]);
+
+    let saved =
+        |file: &str| format!("\u{feff}{}", std::fs::read_to_string(file).unwrap().trim().replace('\n', " \r\n "));
+    std::fs::write(&certificate, saved(&certificate).repeat(2)).unwrap();
+    std::fs::write(&key, Vec::from_iter(saved(&key).encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    assert_eq!(machine.problems(false), [""; 0]);
+    std::fs::write(&key, KeyPair::generate().unwrap().serialize_pem().replace("PRIVATE", "ENCRYPTED PRIVATE")).unwrap();
+    assert_one_problem(&machine.problems(false), &["own.key", "has a passphrase"]);
+}

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Scope, account, validate};
 use crate::command::OpenSession;
+use crate::event::Detail;
 use crate::event::EventKind;
 use crate::{CommandId, CommandOutput, Effect, Refusal, Reply, Session, SessionId, State, User};
 
@@ -95,7 +96,7 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
         first_grant: None,
     };
     session.first_grant = account::session_opened(scope, &session, command.ahead);
-    let details = super::activity::logged_in(scope, user, &session);
+    let details = [super::activity::logged_in(scope, user, &session), protocol_details(command)].concat();
     scope.put(session);
     debug_assert!(user.max_sessions == 0 || scope.state.slots_in_use(&user.username) <= user.max_sessions);
     let (username, remote) = (command.username.clone(), command.remote.clone());
@@ -113,6 +114,12 @@ fn refused(scope: &mut Scope<'_>, command: &OpenSession, refusal: Refusal) -> Re
         _ => return refusal,
     };
     let (username, remote) = (command.username.clone(), command.remote.clone());
-    scope.event(EventKind::SessionRefused { username, remote, reason });
+    let role = scope.state.user(&username).and_then(|user| user.role.clone());
+    scope.event_with(EventKind::SessionRefused { username, remote, reason }, role.as_ref(), protocol_details(command));
     refusal
+}
+
+/// Names the protocol only for FTP, so that older log entries replay to the same events.
+fn protocol_details(command: &OpenSession) -> Vec<Detail> {
+    Vec::from_iter((command.protocol == "FTP").then(|| Detail::Protocol(command.protocol.clone())))
 }

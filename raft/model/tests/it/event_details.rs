@@ -84,3 +84,13 @@ fn long_values_are_evicted_by_their_size() {
     assert!(world.state.changes_compacted_through() > 0);
     assert!(State::from_snapshot(world.state.to_snapshot()).unwrap() == world.state);
 }
+
+#[test]
+fn a_login_over_ftp_names_its_protocol_from_the_level_of_details_on() {
+    for level in [FULL_HISTORY - 1, FULL_HISTORY] {
+        let (mut world, _) = logged_in(level);
+        let (id, Command::OpenSession(open)) = (world.id(1), world.open_command("demo")) else { unreachable!() };
+        world.run_as(id, Command::OpenSession(OpenSession { protocol: "FTP".into(), ..open })).unwrap();
+        assert_eq!(world.last.events[0].details.contains(&Detail::Protocol("FTP".into())), level == FULL_HISTORY);
+    }
+}

@@ -115,20 +115,25 @@ fn problems(status: &Status) -> Vec<String> {
 }
 
 pub fn certificates_card(status: &Status) -> Markup {
+    let has_ftps =
+        status.view.nodes.iter().any(|node| status.health(node).and_then(|it| validity(it, "ftp")).is_some());
+    let listener = |node, name| {
+        let shown = |health| validity(health, name).unwrap_or(html! { span.soft { "No TLS" } });
+        or_unknown(status.health(node).map(shown))
+    };
     let rows = html! {
         @for node in &status.view.nodes {
             tr {
                 td { b { (ui::text(&node.name)) } }
                 td { (or_unknown(status.health(node).and_then(|health| validity(health, "peer")))) }
-                td {
-                    @let admin = |health| validity(health, "admin").unwrap_or(html! { span.soft { "No TLS" } });
-                    (or_unknown(status.health(node).map(admin)))
-                }
+                td { (listener(node, "admin")) }
+                @if has_ftps { td { (listener(node, "ftp")) } }
             }
         }
     };
-    let table = ui::table("Certificates", &[("Node", ""), ("Between nodes", ""), ("Admin listener", "")], rows);
-    ui::card("Certificates", "", table)
+    let mut columns = vec![("Node", ""), ("Between nodes", ""), ("Admin listener", "")];
+    columns.extend(has_ftps.then_some(("FTPS", "")));
+    ui::card("Certificates", "", ui::table("Certificates", &columns, rows))
 }
 
 fn validity(health: &NodeHealth, name: &str) -> Option<Markup> {

@@ -49,7 +49,7 @@ impl Entry {
 }
 
 fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
-    let from = html! { @if let Some(address) = address(event) { "From " (ui::code(address)) } };
+    let from = origin(event).unwrap_or_default();
     let moved = |name| size::display(number(event, name));
     let (tone, icon, verb, notes) = match event.kind.as_str() {
         "session_opened" => (
@@ -77,6 +77,12 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
         @if event.kind == "session_opened" { " on " (node(cx, &event.object_name)) }
     };
     Entry { at: event.timestamp, mark: ui::mark(tone, icon), sentence, notes: html! { small { (notes) } } }
+}
+
+/// Renders the client's address and protocol, if the event has an address. Only logins over SSH name no protocol.
+pub fn origin(event: &EventView) -> Option<Markup> {
+    let protocol = event.details.get("protocol").map_or("SFTP", String::as_str);
+    address(event).map(|address| html! { "From " (ui::code(address)) " over " (ui::text(protocol)) })
 }
 
 /// Renders enough of a fingerprint to tell a user's keys apart.

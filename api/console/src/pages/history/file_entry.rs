@@ -4,7 +4,7 @@ use flotilla_api::human::size;
 use flotilla_api::service::events::EventView;
 use maud::{Markup, html};
 
-use super::entry::{Entry, address, detail, number, reason, subject, username};
+use super::entry::{Entry, detail, number, origin, reason, subject, username};
 use super::time_input;
 use crate::context::Context;
 use crate::ui::{self, Icon, Tone};
@@ -43,16 +43,18 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
                 "upload_failed" | "download_failed" => { "It stopped after " (bytes) ". " },
                 _ => {},
             }
-            @if let Some(address) = address(event) { "From " (ui::code(address)) ". " }
+            @if let Some(origin) = origin(event) { (origin) ". " }
             @if is_about_one_file(event) && cx.path != "/history/file" { a href=(life) { "Follow the file" } }
         }
     };
     Entry { at: event.timestamp, mark: mark(event), sentence, notes }
 }
 
-/// Returns whether two events are the same successful operation by one user in one folder.
+/// Returns whether two events are the same successful operation by one user in one folder, over one protocol.
 pub fn are_similar(one: &EventView, other: &EventView) -> bool {
-    is_about_one_file(one) && (&one.kind, username(one), folder(one)) == (&other.kind, username(other), folder(other))
+    is_about_one_file(one)
+        && (&one.kind, username(one), folder(one)) == (&other.kind, username(other), folder(other))
+        && detail(one, "protocol") == detail(other, "protocol")
 }
 
 /// Describes similar events, which are newest first and not empty. With `may_go_on`, older ones may belong to them.
@@ -79,7 +81,7 @@ pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool
     let notes = html! {
         small {
             @if bytes > 0 { (size::display(bytes)) " within " } @else { "Within " }
-            (ui::duration(elapsed.max(1_000))) ". "
+            (ui::duration(elapsed.max(1_000))) ", over " (ui::text(detail(newest, "protocol"))) ". "
             @if partial > 0 { (ui::count(partial)) " not to the file's end. " }
             a href=(ui::url("/history", &files)) { "Show the files" }
         }

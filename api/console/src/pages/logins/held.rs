@@ -41,7 +41,7 @@ fn row(cx: &Context, node: NodeId, held: &BannedAddress) -> Markup {
     html! {
         tr {
             td { a.name href=(ui::url("/logins", &address)) { (ui::code(&held.source)) } }
-            td.wide { @if held.door == "admin" { "Admin logins" } @else { (held.door.to_uppercase()) } }
+            td.wide { @if held.door == "admin" { "Admin logins" } @else { "SFTP and FTP" } }
             td.wide { (ui::text(cx.service.node_name(node))) }
             td.wide.prose { (ui::text(&held.reason)) }
             td { (ui::clock(held.until)) }

@@ -150,6 +150,6 @@ async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: S
 
 fn undo_notice(cx: &Context) -> Markup {
     let text = "The marked settings have their earlier values. Nothing is saved yet. \
-                A password, the home, groups and denied protocols are not changed back.";
+                A password, the home and groups are not changed back.";
     html! { @if cx.visit.query.has("undo") { (ui::notice(Tone::Warn, text, "")) } }
 }

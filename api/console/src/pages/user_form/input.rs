@@ -40,7 +40,7 @@ pub fn parse(settings: &Settings, password: &str, stored: Option<&User>) -> Resu
         permissions: permissions(settings, stored)?,
         upload_bandwidth: form.number("upload_bandwidth")?.unwrap_or(0),
         download_bandwidth: form.number("download_bandwidth")?.unwrap_or(0),
-        filters: filters(&form, stored)?,
+        filters: filters(&form)?,
         email: form.get("email").trim().to_owned(),
         description: form.get("description").to_owned(),
         additional_info: form.get("additional_info").to_owned(),
@@ -52,7 +52,7 @@ pub fn parse(settings: &Settings, password: &str, stored: Option<&User>) -> Resu
 /// Returns the fields of the API that hold these changed settings.
 pub fn mask(changed: &BTreeSet<&str>) -> Vec<String> {
     let fields = changed.iter().map(|key| match *key {
-        "allowed_ip" | "denied_ip" | "denied_login_methods" | "max_upload_file_size" => "filters",
+        "allowed_ip" | "denied_ip" | "denied_login_methods" | "denied_protocols" | "max_upload_file_size" => "filters",
         // This field covers both kinds of home, and an empty folder for the default one.
         "home_dir" => "filesystem",
         key if is_folder(key) => "permissions",
@@ -79,13 +79,13 @@ fn store(text: &str) -> Result<Value, String> {
     if store["provider"].is_null() { Err("the settings name no provider".to_owned()) } else { Ok(store) }
 }
 
-fn filters(form: &Fields, stored: Option<&User>) -> Result<Filters, ApiError> {
+fn filters(form: &Fields) -> Result<Filters, ApiError> {
     Ok(Filters {
         allowed_ip: words(form.get("allowed_ip")),
         denied_ip: words(form.get("denied_ip")),
         denied_login_methods: words(form.get("denied_login_methods")),
         max_upload_file_size: form.parse("max_upload_file_size", size::parse)?.unwrap_or(0),
-        ..stored.map(|user| user.filters.clone()).unwrap_or_default()
+        denied_protocols: words(form.get("denied_protocols")),
     })
 }
 

@@ -74,6 +74,7 @@ fn options(name: &str, text: &str) -> Option<Vec<String>> {
         ("public_keys", _) => repeated("key_file", ["FILE"]),
         ("filesystem", _) => repeated("filesystem_file", ["FILE"]),
         ("denied_login_methods", _) => repeated("denied_login_method", list()),
+        ("denied_protocols", _) => repeated("denied_protocol", list()),
         ("allowed_ip" | "denied_ip", _) => repeated(name, list()),
         ("email" | "description" | "additional_info", _) => repeated(name, [text]),
         (_, "") => repeated(name, ["0"]),

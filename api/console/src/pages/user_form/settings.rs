@@ -11,7 +11,7 @@ use crate::fields::Fields;
 use crate::ui;
 
 /// The name and label of each input that shows a stored setting.
-pub const INPUTS: [(&str, &str); 20] = [
+pub const INPUTS: [(&str, &str); 21] = [
     ("public_keys", "Public keys"),
     ("quota_size", "Space"),
     ("quota_files", "Files"),
@@ -22,6 +22,7 @@ pub const INPUTS: [(&str, &str); 20] = [
     ("status", "State"),
     ("expiration_date", "Last day"),
     ("denied_login_methods", "Logs in with"),
+    ("denied_protocols", "Protocols"),
     ("allowed_ip", "Allowed addresses"),
     ("denied_ip", "Denied addresses"),
     ("home_dir", "Home folder"),
@@ -63,6 +64,7 @@ impl Settings {
             ("status", if user.status == Status::Enabled { "enabled" } else { "disabled" }.to_owned()),
             ("expiration_date", exact_date(user.expiration_date)),
             ("denied_login_methods", filters.denied_login_methods.join(",")),
+            ("denied_protocols", filters.denied_protocols.join(",")),
             ("allowed_ip", filters.allowed_ip.join("\n")),
             ("denied_ip", filters.denied_ip.join("\n")),
             ("home_dir", if store.is_some() { String::new() } else { one_line(&service.home_dir(&user.home)) }),

@@ -101,7 +101,7 @@ impl<'a> UserForm<'a> {
         let stored = self.stored.get(name).map(|text| text.as_deref().filter(|text| !text.is_empty()));
         let stored = stored.map(|text| match (name, text) {
             (_, None) => stored_value("not set"),
-            ("denied_login_methods", Some(methods)) => stored_value(&format!("not {methods}")),
+            ("denied_login_methods" | "denied_protocols", Some(denied)) => stored_value(&format!("not {denied}")),
             (_, Some(text)) => stored_value(text),
         });
         self.form.field(name, label(name)).autocomplete("off").hint(html! { (stored.unwrap_or_default()) (hint) })
@@ -155,8 +155,18 @@ impl<'a> UserForm<'a> {
             (self.field("denied_ip", "A denial wins.").placeholder("None").textarea(2))
             (self.field("expiration_date", "In UTC, such as 2030-01-31.").placeholder("Never expires").text())
             (self.field("denied_login_methods", "").select(&methods))
+            (self.protocols())
             (self.field("status", "").select(&[("enabled", "Enabled"), ("disabled", "Disabled")]))
         } }
+    }
+
+    /// Renders the allowed protocols. The values are the denied ones, and a stored list gets the label of its effect.
+    fn protocols(&self) -> Markup {
+        let mut options = [("", "SFTP and FTP"), ("FTP", "SFTP only"), ("SSH", "FTP only"), ("SSH,FTP", "None")];
+        let denied = self.form.values.get("denied_protocols");
+        let effect = |list: &str| ["SSH", "FTP"].map(|protocol| list.contains(protocol));
+        options.iter_mut().filter(|(value, _)| effect(value) == effect(denied)).for_each(|(value, _)| *value = denied);
+        self.field("denied_protocols", "FTP includes FTPS. It needs a password and a listener.").select(&options)
     }
 
     fn ownership_and_store(&self) -> Markup {

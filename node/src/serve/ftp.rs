@@ -1,0 +1,56 @@
+//! Starts the FTP server from the `[ftp]` section.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use flotilla_console::FtpsListener;
+use flotilla_ftp::{FtpServer, RelayConfig, TlsMode};
+
+use super::front_ends::FrontEnds;
+use super::services::NodeServices;
+use crate::bootstrap::HOST_KEYS;
+use crate::config::{Config, FtpSection};
+use crate::ftp_tls::FtpCertificate;
+
+/// Starts the FTP server, if it has a listener. It shares the SSH server's connection limits and bans.
+pub(super) fn start(
+    config: &Config,
+    services: &NodeServices,
+    ssh: &flotilla_ssh::Handle,
+    certificate: Option<Arc<FtpCertificate>>,
+    front_ends: &mut FrontEnds,
+) -> Result<()> {
+    let Some(ftp) = config.served_ftp() else { return Ok(()) };
+    let settings = flotilla_ftp::Config {
+        listen: ftp.listen.clone(),
+        certificate: certificate.map(|certificate| certificate as _),
+        require_reuse: ftp.tls.require_reuse,
+        passive_ports: ftp.passive_ports.0.clone(),
+        active: ftp.active,
+        upload_end: ftp.upload_end,
+        data_timeout: Duration::from_secs(ftp.data_timeout_seconds.into()),
+        drain: config.sftp.limits()?.drain,
+        relay: relay(config, ftp, services),
+    };
+    let server = FtpServer::bind(settings, ssh.admission(), Arc::clone(&services.core), Arc::clone(&services.cluster))?;
+    front_ends.spawn("FTP", server.run(front_ends.drain_token()));
+    Ok(())
+}
+
+fn relay(config: &Config, ftp: &FtpSection, services: &NodeServices) -> Option<RelayConfig> {
+    let (cluster, keyring) = (Arc::clone(&services.cluster), Arc::clone(&services.keyring));
+    let cluster_id = services.identity.member.cluster_id.clone();
+    let cluster_key = move || keyring.key_of(&cluster_id, HOST_KEYS, &cluster.state().secret(HOST_KEYS)?.sealed);
+    Some(RelayConfig {
+        cluster_ports: ftp.cluster_ports.clone()?.0,
+        listen: ftp.relay_address(config.peers.listen)?,
+        cluster_key: Arc::new(cluster_key),
+    })
+}
+
+/// Returns the listener that the console names for partners.
+pub(super) fn for_partners(config: &Config) -> Option<FtpsListener> {
+    let listen = config.served_ftp()?.tls_listener()?;
+    Some(FtpsListener { address: listen.address, is_implicit: listen.tls == TlsMode::Implicit })
+}
