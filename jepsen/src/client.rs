@@ -1,5 +1,6 @@
 //! SFTP clients: one built on russh, which gives control over each request, and OpenSSH's `sftp`.
 
+pub mod ftps;
 mod tap;
 
 use std::net::SocketAddr;

@@ -3,6 +3,7 @@
 mod clocks;
 mod command;
 mod disk;
+mod ftps;
 mod prepare;
 mod process;
 
@@ -19,6 +20,7 @@ use tokio::sync::Mutex;
 
 use crate::admin::Admin;
 use crate::check::cluster::{PANIC, RESOURCES, Resources, SNAPSHOTS, VIEW, View};
+use crate::client::ftps::Endpoint;
 use crate::history::Recorder;
 use crate::net::bridge::Bridge;
 use crate::net::switch::Switch;
@@ -37,6 +39,8 @@ pub struct Options {
     /// Runs each node in its own network namespace. Otherwise the nodes share loopback, and TCP relays simulate
     /// partitions.
     pub namespaces: bool,
+    /// Lets clients use FTPS beside SFTP.
+    pub ftps: bool,
     /// The product's binary.
     pub binary: PathBuf,
     /// The folder for all files of the run.
@@ -68,6 +72,8 @@ pub struct FaultCluster {
     pub folder: PathBuf,
     pub network: Network,
     pub recorder: Recorder,
+    /// Each node's FTPS server, if [`Options::ftps`] is set.
+    pub ftps: Vec<Endpoint>,
     nodes: Vec<Mutex<Process>>,
     relays: Vec<tokio::process::Child>,
     /// The TCP relays that can delay and corrupt traffic between nodes, if [`Options::wires`] is set.
@@ -87,13 +93,14 @@ impl FaultCluster {
     pub async fn start(options: &Options, recorder: Recorder) -> Result<FaultCluster> {
         let folder = options.folder.join("cluster");
         let prepared = prepare::prepare(options, &folder).await?;
-        let network = if options.namespaces {
+        let mut network = if options.namespaces {
             Network::Bridge(Bridge::build(options.nodes).await?)
         } else {
             let first = options.port_offset + 1_000;
             Network::Switch(Switch::build(options.nodes, first, |plane, node| prepared.listener(plane, node)).await?)
         };
         prepare::rewrite(options, &folder, &network)?;
+        let ftps = ftps::configure(options, &folder, &mut network).await?;
         let data = (1..=options.nodes).map(|node| folder.join(format!("node{node}/data")));
         let mut disks = Vec::new();
         if options.fault_disks {
@@ -127,7 +134,7 @@ impl FaultCluster {
         let ids = parking_lot::Mutex::new((1..=options.nodes as u64).collect());
         let (nodes, token, binary) = (processes.collect(), prepared.token, options.binary.clone());
         let fleet =
-            FaultCluster { nodes, network, recorder, relays, wires, token, binary, disks, storage, ids, folder };
+            FaultCluster { nodes, network, recorder, ftps, relays, wires, token, binary, disks, storage, ids, folder };
         for node in 1..=options.nodes {
             fleet.begin(node).await?;
         }

@@ -1,7 +1,8 @@
-//! Fault tests against real processes, and benchmarks against OpenSSH. Nothing depends on this crate.
+//! Fault tests against real processes, and benchmarks against other servers. Nothing depends on this crate.
 
 pub mod admin;
 pub mod balancer;
+pub mod certificate;
 pub mod check;
 pub mod client;
 pub mod cluster;

@@ -81,6 +81,15 @@ impl Network {
         }
     }
 
+    /// Returns an address that leads to a further listener of `node`, and that is cut with the node's client traffic.
+    /// On the bridge, the listener's port must be one of [`bridge::FTP_PORTS`].
+    pub async fn route_clients(&mut self, node: Place, listener: SocketAddr) -> Result<SocketAddr> {
+        match self {
+            Network::Bridge(_) => Ok(listener),
+            Network::Switch(switch) => switch.relay_clients(node, listener).await,
+        }
+    }
+
     /// Returns the address at which the test harness reaches a node's listener for one class of traffic.
     pub fn address(&self, plane: Plane, node: Place) -> SocketAddr {
         match self {

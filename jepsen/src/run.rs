@@ -11,13 +11,14 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::check::Findings;
-use crate::check::judge::{BROKEN, FAULTS, ON_A_STORE, PROBLEM, check_history};
+use crate::check::judge::{BROKEN, FAULTS, ON_A_STORE, PROBLEM, PROTOCOLS, check_history};
 use crate::check::linear::Budget;
 use crate::cluster::{FaultCluster, Options};
 use crate::history::{Kind, Operation, Record, Recorder, pair};
 use crate::nemesis::{self, Fault};
 use crate::probe::Machine;
 use crate::stall::{Meter, STALL};
+use crate::workload::session::Protocol;
 use crate::workload::{FinalViolation, Phase, Workload, World, archive};
 
 /// How long clients may take to finish their last operations at the end of a run. This is the longest operation timeout
@@ -38,6 +39,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub workloads: Vec<Workload>,
+    pub protocols: Vec<Protocol>,
     pub faults: Vec<Fault>,
     pub cluster: Options,
     /// Every user's `filesystem` setting as JSON, with `{user}` for the name. `None` selects the nodes' shared folder.
@@ -111,6 +113,7 @@ pub async fn run(plan: &Plan) -> Result<Verdict> {
     }
     let recorder = Recorder::create(&folder.join("history.jsonl"))?;
     recorder.observe(FAULTS, json!(about.faults));
+    recorder.observe(PROTOCOLS, json!(plan.protocols));
     if plan.filesystem.is_some() {
         recorder.observe(ON_A_STORE, json!(true));
     }

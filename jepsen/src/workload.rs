@@ -4,9 +4,11 @@ pub mod archive;
 mod balanced;
 pub mod events;
 mod exclusive;
+mod ftps;
 pub mod quota;
 pub mod revocation;
 pub mod sampler;
+pub mod session;
 pub mod slots;
 pub mod ssh;
 pub mod users;
@@ -23,6 +25,7 @@ use rand::{RngExt, SeedableRng};
 use serde_json::json;
 use tokio::sync::watch;
 
+use self::session::{Protocol, Route};
 use crate::cluster::FaultCluster;
 use crate::history::Recorder;
 use crate::net::Place;
@@ -96,9 +99,17 @@ impl World {
         Ok(Arc::new(World { fleet, recorder, seed, filesystem, balancer, phase, serving, network_fault }))
     }
 
-    /// Returns the login address for a session on `node`. Every third session goes through the balancer.
+    /// Returns the route of a session on `node`. Every third session goes through the balancer, and every second uses
+    /// FTPS if the run has it.
+    pub fn route(&self, node: Place, session: u64) -> Route {
+        let is_sftp = self.fleet.ftps.is_empty() || session.is_multiple_of(2);
+        let protocol = if is_sftp { Protocol::Sftp } else { Protocol::Ftps };
+        Route { node, protocol, is_balanced: session.is_multiple_of(3) }
+    }
+
+    /// Returns the login address for a session on `node` that must use SFTP.
     pub fn sftp(&self, node: Place, session: u64) -> SocketAddr {
-        if session.is_multiple_of(3) { self.balancer.toward(node) } else { self.fleet.sftp(node) }
+        Route { protocol: Protocol::Sftp, ..self.route(node, session) }.address(self)
     }
 
     /// Advances to `phase`, unless the run is already past it.

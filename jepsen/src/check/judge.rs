@@ -5,12 +5,14 @@ mod events;
 mod faults;
 mod grown;
 mod in_use;
+mod protocols;
 mod removed;
 mod revocation;
 mod slots;
 mod storage;
 
 pub use faults::{ALL_TAKEN, Disturbance, FAULTS, HOLDER, disturbances};
+pub use protocols::PROTOCOLS;
 
 use anyhow::Result;
 
@@ -94,6 +96,7 @@ pub fn check_history(records: &[Record], budget: Budget) -> Result<Vec<Findings>
         let findings = min(balanced::of(records, &operations), "uploads stored", 20);
         all.push(min(findings, "uploads judged for slots", 5));
     }
+    all.extend(protocols::check(records, &operations));
     all.extend(archive::check(records, &operations));
     Ok(all)
 }

@@ -5,7 +5,7 @@
 
 use super::{Findings, JUDGED_AT_REST};
 
-/// The timeline of one SFTP session, as its client saw it. Times are in nanoseconds since the run began.
+/// The timeline of one session, as its client saw it. Times are in nanoseconds since the run began.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     pub name: String,

@@ -14,8 +14,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-/// The SSH client's TCP stream. A [`Valve`] can pause its reads and count the received bytes.
-pub(super) struct Tap {
+/// A client's TCP stream. A [`Valve`] can pause its reads and count the received bytes.
+pub struct Tap {
     shared: Arc<Shared>,
 }
 

@@ -51,6 +51,9 @@ pub fn rewrite(options: &Options, folder: &Path, network: &Network) -> Result<()
     for node in 1..=options.nodes {
         let file = folder.join(format!("node{node}/flotilla.toml"));
         let mut config: toml::Table = std::fs::read_to_string(&file)?.parse()?;
+        if !options.ftps {
+            config.remove("ftp");
+        }
         let peers = config["peers"].as_table_mut().context("peers")?;
         if options.namespaces {
             peers.insert("listen".into(), SocketAddr::from((ip(node), port(Plane::Peers))).to_string().into());

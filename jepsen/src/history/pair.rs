@@ -31,7 +31,7 @@ impl Operation {
         self.outcome == Kind::Ok
     }
 
-    /// Returns the id of the operation's SFTP session, which is the process number of its login. It can differ from
+    /// Returns the id of the operation's session, which is the process number of its login. It can differ from
     /// `process`, because each pipelined request has its own process number.
     pub fn session(&self) -> u64 {
         self.asked["session"].as_u64().unwrap_or(self.process)

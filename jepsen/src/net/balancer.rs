@@ -1,8 +1,9 @@
 //! A round-robin TCP balancer over the nodes whose `/readyz` returns 200.
 //!
-//! It also has one port per node that forwards only to that node, for workloads that must record which node served
-//! them.
+//! It also has one port for each SFTP or FTPS listener that forwards only there, for workloads that must record which
+//! node served them.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -20,13 +21,13 @@ const CONNECT: Duration = Duration::from_secs(1);
 /// A running balancer. Dropping it aborts its tasks.
 pub struct Balancer {
     address: SocketAddr,
-    /// The balancer's listening addresses that each forward to a single node, starting with node 1.
-    toward: Vec<SocketAddr>,
+    /// The balancer's listening addresses that each forward to a single listener, by that listener's address.
+    toward: BTreeMap<SocketAddr, SocketAddr>,
     tasks: JoinSet<()>,
 }
 
 impl Balancer {
-    /// Starts the balancer on ephemeral ports. One port balances over all nodes, and each node has another that
+    /// Starts the balancer on ephemeral ports. One port balances over all nodes, and each listener has another that
     /// forwards only to it.
     pub async fn start(fleet: Arc<FaultCluster>) -> Result<Balancer> {
         let ready: Arc<Vec<AtomicBool>> = Arc::new(fleet.places().map(|_| AtomicBool::new(true)).collect());
@@ -41,9 +42,9 @@ impl Balancer {
             });
         }
         let nodes: Vec<(usize, SocketAddr)> = fleet.places().map(|place| (place - 1, fleet.sftp(place))).collect();
-        let mut toward = Vec::new();
-        for node in &nodes {
-            toward.push(listen(&mut tasks, vec![*node], &ready).await?);
+        let mut toward = BTreeMap::new();
+        for node in fleet.ftps.iter().map(|ftps| ftps.control).enumerate().chain(nodes.clone()) {
+            toward.insert(node.1, listen(&mut tasks, vec![node], &ready).await?);
         }
         let address = listen(&mut tasks, nodes, &ready).await?;
         Ok(Balancer { address, toward, tasks })
@@ -53,9 +54,9 @@ impl Balancer {
     pub fn address(&self) -> SocketAddr {
         self.address
     }
-    /// Returns the address that forwards only to `place`.
-    pub fn toward(&self, place: usize) -> SocketAddr {
-        self.toward[place - 1]
+    /// Returns the address that forwards only to a node's `listener`.
+    pub fn toward(&self, listener: SocketAddr) -> SocketAddr {
+        self.toward[&listener]
     }
     /// Stops all tasks and waits for them.
     pub async fn end(mut self) {

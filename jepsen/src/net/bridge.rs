@@ -3,6 +3,7 @@
 //! All of it is inside a private namespace, so it is invisible to the host and disappears when the run ends.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -14,6 +15,9 @@ use super::{Cuts, Place, Plane};
 
 /// The environment variable which shows that this program has already restarted itself in private namespaces.
 const INSIDE: &str = "FLOTILLA_JEPSEN_INSIDE";
+
+/// The nodes' FTP ports, for control and data. They carry client traffic.
+pub const FTP_PORTS: RangeInclusive<u16> = 3000..=3099;
 
 /// A test network made of a Linux bridge, its nftables rules and one network namespace per node.
 pub struct Bridge {
@@ -120,6 +124,7 @@ impl Bridge {
         let mut filter = format!("( sport = :{peers} or dport = :{peers}");
         if !peers_only {
             filter += &format!(" or sport = :{}", port(Plane::Clients));
+            filter += &format!(" or ( sport >= :{} and sport <= :{} )", FTP_PORTS.start(), FTP_PORTS.end());
         }
         filter += " )";
         let mut command = self.command(node, Path::new("ss"));
@@ -147,6 +152,14 @@ fn set(plane: Plane) -> &'static str {
     }
 }
 
+/// Returns all ports of a class of traffic, in the syntax of nftables.
+fn ports(plane: Plane) -> String {
+    match plane {
+        Plane::Clients => format!("{{ {}, {}-{} }}", port(plane), FTP_PORTS.start(), FTP_PORTS.end()),
+        _ => port(plane).to_string(),
+    }
+}
+
 /// Returns the nftables rules that implement partitions and packet loss. The `forward` hook filters traffic between
 /// nodes, and `input` and `output` filter the test harness's traffic.
 fn rules() -> String {
@@ -157,8 +170,8 @@ fn rules() -> String {
     text += "add chain bridge lab loss\nadd chain bridge lab cuts\n";
     for plane in [Plane::Clients, Plane::Peers, Plane::Admin] {
         for side in ["dport", "sport"] {
-            let (port, set) = (port(plane), set(plane));
-            text += &format!("add rule bridge lab cuts tcp {side} {port} ip saddr . ip daddr @{set} counter drop\n");
+            let (ports, set) = (ports(plane), set(plane));
+            text += &format!("add rule bridge lab cuts tcp {side} {ports} ip saddr . ip daddr @{set} counter drop\n");
         }
     }
     text += "add rule bridge lab cuts jump loss\n";

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::{Cut, Cuts, Place, Plane};
 
-/// The TCP relays that simulate partitions on loopback. They carry the traffic between nodes, and the SFTP and admin
+/// The TCP relays that simulate partitions on loopback. They carry the traffic between nodes, and the client and admin
 /// traffic from the test harness to each node.
 pub struct Switch {
     cuts: watch::Sender<Arc<Cuts>>,
@@ -44,6 +44,14 @@ impl Switch {
             }
         }
         Ok(switch)
+    }
+
+    /// Starts a relay for client traffic to the listener `to` of `node`, and returns the relay's address.
+    pub async fn relay_clients(&mut self, node: Place, to: SocketAddr) -> Result<SocketAddr> {
+        let listener = TcpListener::bind(("127.0.0.1", 0)).await?;
+        let (address, there) = (listener.local_addr()?, Cut { plane: Plane::Clients, from: 0, to: node });
+        self.relays.spawn(serve(listener, to, there, self.cuts.subscribe()));
+        Ok(address)
     }
 
     pub fn cut(&self, cuts: &Cuts) {

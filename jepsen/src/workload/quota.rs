@@ -14,14 +14,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use rand::RngExt;
 use rand::rngs::StdRng;
-use russh_sftp::protocol::FileAttributes;
 use serde_json::json;
 
 use super::World;
 use super::sampler::Account;
+use super::session::{Protocol, Session};
 use super::ssh::{self, ChangeOutcome};
 use crate::check::quota::{IdleUsage, Quota};
-use crate::client::Sftp;
 use crate::content::{content, recognise};
 
 const MIB: u64 = 1 << 20;
@@ -96,7 +95,8 @@ struct Client<'a> {
     process: u64,
     random: StdRng,
     node: usize,
-    session: Option<Sftp>,
+    protocol: Protocol,
+    session: Option<Session>,
     /// The id of the current session in the history.
     login: u64,
     next_content: u64,
@@ -118,6 +118,7 @@ impl<'a> Client<'a> {
             process,
             random,
             node: 1,
+            protocol: Protocol::Sftp,
             session: None,
             login: process,
             next_content,
@@ -127,44 +128,46 @@ impl<'a> Client<'a> {
     }
 
     fn asked(&self, path: &str) -> serde_json::Value {
-        json!({"user": self.user, "path": path, "node": self.node, "session": self.login})
+        json!({"user": self.user, "path": path, "node": self.node, "session": self.login, "protocol": self.protocol})
     }
 
-    async fn session(&mut self) -> Option<Sftp> {
+    async fn session(&mut self) -> Option<Session> {
         if let Some(session) = self.session.take() {
             return Some(session);
         }
         self.node = self.world.any_node(&mut self.random);
         self.login = self.world.recorder.process();
-        ssh::login(self.world.sftp(self.node, self.login), self.user, LOGIN).await.ok()
+        let route = self.world.route(self.node, self.login);
+        self.protocol = route.protocol;
+        Session::login(self.world, route, self.user, LOGIN).await.ok()
     }
 
-    async fn put(&mut self, session: &Sftp, path: &str, size: usize, cut_after: Option<usize>) -> ChangeOutcome {
+    async fn put(&mut self, session: &Session, path: &str, size: usize, cut_after: Option<usize>) -> ChangeOutcome {
         self.next_content += 1;
         let id = self.next_content;
         let mut asked = self.asked(path);
         (asked["content"], asked["size"]) = (json!(id), json!(size));
         let open = self.world.recorder.invoke(self.process, "W4.put", asked);
-        let ended = ssh::upload(session, path, &content(id, size), cut_after, STEP).await;
+        let ended = session.upload(path, &content(id, size), cut_after, STEP).await;
         ended.close(open);
         ended
     }
 
-    async fn remove(&mut self, session: &Sftp, path: &str) -> ChangeOutcome {
+    async fn remove(&mut self, session: &Session, path: &str) -> ChangeOutcome {
         let open = self.world.recorder.invoke(self.process, "W4.remove", self.asked(path));
-        let ended = ssh::remove(session, path, STEP).await;
+        let ended = session.remove(path, STEP).await;
         ended.close(open);
         ended
     }
 
     /// Creates, renames or removes a file that only this client uses. Even after a rename, the history identifies the
     /// file by its first name, which is unique.
-    async fn move_own(&mut self, session: &Sftp) -> ChangeOutcome {
+    async fn move_own(&mut self, session: &Session) -> ChangeOutcome {
         if self.own.is_empty() || (self.own.len() < MAX_PRIVATE_FILES && self.random.random_ratio(1, 3)) {
             self.next_content += 1;
             let path = format!("{PRIVATE_FOLDER}/own-{}", self.next_content);
             // The folder may already exist.
-            let _ = tokio::time::timeout(STEP, session.raw.mkdir(PRIVATE_FOLDER, FileAttributes::empty())).await;
+            let _ = tokio::time::timeout(STEP, session.make_folder(PRIVATE_FOLDER)).await;
             self.own.push((path.clone(), vec![path.clone()]));
             let size = self.random.random_range(100..60_000);
             return self.put(session, &path, size, None).await;
@@ -178,7 +181,7 @@ impl<'a> Client<'a> {
             let open = self.world.recorder.invoke(self.process, "W4.move", asked);
             let mut ended = ChangeOutcome::Failed(String::new());
             for from in names.iter().rev() {
-                ended = ssh::rename(session, from, &to, STEP).await;
+                ended = session.rename(from, &to, STEP).await;
                 if !matches!(ended, ChangeOutcome::Failed(_)) {
                     break;
                 }
@@ -195,7 +198,7 @@ impl<'a> Client<'a> {
         let open = self.world.recorder.invoke(self.process, "W4.remove", self.asked(&path));
         let mut ended = ChangeOutcome::Failed(String::new());
         for name in names.iter().rev() {
-            ended = ssh::remove(session, name, STEP).await;
+            ended = session.remove(name, STEP).await;
             if ended == ChangeOutcome::Done {
                 self.gone = Some((path.clone(), name.clone()));
             }
@@ -211,14 +214,14 @@ impl<'a> Client<'a> {
     }
 
     /// Reads a file, and returns whether the read succeeded.
-    async fn read(&mut self, session: &Sftp, path: &str) -> bool {
+    async fn read(&mut self, session: &Session, path: &str) -> bool {
         self.read_at(session, path, path).await
     }
 
     /// Reads the file `name`, which the history calls `path`.
-    async fn read_at(&mut self, session: &Sftp, path: &str, name: &str) -> bool {
+    async fn read_at(&mut self, session: &Session, path: &str, name: &str) -> bool {
         let open = self.world.recorder.invoke(self.process, "W4.read", self.asked(path));
-        match ssh::read(session, name, STEP).await {
+        match session.read(name, STEP).await {
             Ok(seen) => {
                 open.ok(json!({"saw": recognise(seen.as_deref())}));
                 true
@@ -261,7 +264,7 @@ async fn one_client(world: &World, user: &'static str, number: u64, over: impl F
             }
         };
         // Keep a working session. Drop a lost or aborted one without disconnecting.
-        client.session = goes_on.then_some(session).filter(|session| !session.ssh.is_closed());
+        client.session = goes_on.then_some(session).filter(|session| !session.is_closed());
     }
     if let Some(session) = client.session {
         session.leave().await;
@@ -395,7 +398,7 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
 /// It runs after recovery, when no dead node holds reserved quota. So only the clients' own uploads can fill the quota.
 async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
-    let session = super::login_after_recovery(world, 1, user).await?;
+    let session = Session::Sftp(super::login_after_recovery(world, 1, user).await?);
     for path in paths(world, user) {
         let removed = client.remove(&session, &path).await;
         ensure!(!matches!(removed, ChangeOutcome::Unknown(_)), "removing {path} after the recovery: {removed:?}");
@@ -422,7 +425,7 @@ fn paths(world: &World, user: &str) -> Vec<String> {
 
 async fn make_room(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
-    let session = super::login_after_recovery(world, 1, user).await?;
+    let session = Session::Sftp(super::login_after_recovery(world, 1, user).await?);
     for path in paths(world, user) {
         if client.remove(&session, &path).await == ChangeOutcome::Done {
             break;
@@ -436,7 +439,7 @@ async fn read_all(world: &World, user: &'static str) -> Result<()> {
     for node in world.fleet.places() {
         let mut client = Client::new(world, user, 0);
         client.node = node;
-        let session = super::login_after_recovery(world, node, user).await?;
+        let session = Session::Sftp(super::login_after_recovery(world, node, user).await?);
         for name in 0..NAMES {
             ensure!(client.read(&session, &format!("/n{name}")).await, "/n{name} on node {node} after the recovery");
         }
@@ -448,7 +451,7 @@ async fn read_all(world: &World, user: &'static str) -> Result<()> {
 /// Fills the quota exactly, then uploads one more file. Returns whether only that last upload was refused.
 async fn fill(world: &World, user: &'static str, quota: Quota, used: (u64, u64)) -> Result<bool> {
     let mut client = Client::new(world, user, 0);
-    let session = super::login_after_recovery(world, 1, user).await?;
+    let session = Session::Sftp(super::login_after_recovery(world, 1, user).await?);
     let mut stored = true;
     if quota.bytes != 0 {
         let left = quota.bytes.saturating_sub(used.0) as usize;

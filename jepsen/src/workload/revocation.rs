@@ -16,14 +16,14 @@ use russh::keys::ssh_key::private::Ed25519Keypair;
 use serde_json::{Value, json};
 
 use self::reader::Reader;
+use super::session::{Protocol, Route, Session};
 use super::ssh::{self, ConnectFailure};
 use super::{FinalViolation, World};
 use crate::admin;
-use crate::client::Sftp;
 use crate::net::Network;
 
 const LOGIN: Duration = Duration::from_secs(6);
-/// The timeout of an SFTP request. It is longer than a node's lease, so that a session which survives its revocation is
+/// The timeout of a request. It is longer than a node's lease, so that a session which survives its revocation is
 /// observed until it ends.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of a revocation. It may wait for an election, and then up to a second for confirmations.
@@ -154,10 +154,17 @@ impl Credentials {
     fn public_keys(&self) -> Result<Vec<String>> {
         self.key.iter().map(|key| Ok(key.public_key().to_openssh()?)).collect()
     }
-    async fn login(&self, address: SocketAddr) -> Result<Sftp, ConnectFailure> {
+    /// Returns the route of a session. Only SFTP has logins by key.
+    fn route(&self, world: &World, node: usize, session: u64) -> Route {
+        let route = world.route(node, session);
+        if self.key.is_some() { Route { protocol: Protocol::Sftp, ..route } } else { route }
+    }
+    async fn login(&self, world: &World, route: Route) -> Result<Session, ConnectFailure> {
         match &self.key {
-            Some(key) => ssh::login_by_key(address, &self.user, Arc::clone(key), LOGIN).await,
-            None => ssh::login(address, &self.user, LOGIN).await,
+            Some(key) => {
+                ssh::login_by_key(route.address(world), &self.user, Arc::clone(key), LOGIN).await.map(Session::Sftp)
+            }
+            None => Session::login(world, route, &self.user, LOGIN).await,
         }
     }
 }
@@ -170,9 +177,10 @@ async fn one_user(world: &World, user: &str, node: usize, how: RevocationKind, t
     let credentials = &credentials;
     let logins = world.fleet.places().map(|node| async move {
         let process = world.recorder.process();
+        let route = credentials.route(world, node, process);
         // A kick finds its session by the client's address, so bypass the balancer.
-        let address = if how == RevocationKind::Kick { world.fleet.sftp(node) } else { world.sftp(node, process) };
-        (node, process, credentials.login(address).await)
+        let route = if how == RevocationKind::Kick { route.direct() } else { route };
+        (node, process, credentials.login(world, route).await)
     });
     let reader = Reader::stall(world, credentials, node % world.fleet.size() + 1);
     let (logins, reader) = futures::future::join(futures::future::join_all(logins), reader).await;
@@ -181,10 +189,10 @@ async fn one_user(world: &World, user: &str, node: usize, how: RevocationKind, t
     // The candidates for a kick, each with its process and client address.
     let mut there: Vec<(u64, SocketAddr)> = reader.iter().map(|reader| (reader.process, reader.address())).collect();
     for (node, process, login) in logins {
-        if let Ok(sftp) = login {
+        if let Ok(session) = login {
             let (recorder, user, over) = (world.recorder.clone(), user.to_owned(), watch.clone());
-            there.push((process, sftp.valve.local_address()));
-            sessions.spawn(async move { ask(&recorder, process, &user, node, sftp, over).await });
+            there.push((process, session.local_address()));
+            sessions.spawn(async move { ask(&recorder, process, &user, node, session, over).await });
         }
     }
     tokio::time::sleep(time).await;
@@ -213,9 +221,11 @@ async fn one_user(world: &World, user: &str, node: usize, how: RevocationKind, t
 
 /// Tries to log in again with the revoked credential.
 async fn come_back(world: &World, credentials: &Credentials, node: usize) {
-    let asked = json!({"user": credentials.user, "node": node});
-    let open = world.recorder.invoke(world.recorder.process(), "W3.login", asked);
-    match credentials.login(world.fleet.sftp(node)).await {
+    let process = world.recorder.process();
+    let route = credentials.route(world, node, process).direct();
+    let asked = json!({"user": credentials.user, "node": node, "protocol": route.protocol});
+    let open = world.recorder.invoke(process, "W3.login", asked);
+    match credentials.login(world, route).await {
         Ok(_) => open.ok(json!("in")),
         Err(ConnectFailure::Denied) => open.fail("denied"),
         Err(other) => open.fail(format!("{other:?}")),
@@ -227,14 +237,15 @@ async fn ask(
     process: u64,
     user: &str,
     node: usize,
-    sftp: Sftp,
+    session: Session,
     over: tokio::sync::watch::Receiver<bool>,
 ) {
     let mut every = tokio::time::interval(Duration::from_millis(15));
     while !*over.borrow() {
         every.tick().await;
-        let open = recorder.invoke(process, "W3.ask", json!({"user": user, "node": node}));
-        match tokio::time::timeout(REQUEST_TIMEOUT, sftp.raw.stat("/")).await {
+        let asked = json!({"user": user, "node": node, "protocol": session.protocol()});
+        let open = recorder.invoke(process, "W3.ask", asked);
+        match tokio::time::timeout(REQUEST_TIMEOUT, session.stat_root()).await {
             Ok(Ok(_)) => open.ok(json!(null)),
             other => {
                 open.info(format!("{other:?}"));
@@ -242,7 +253,7 @@ async fn ask(
             }
         };
     }
-    sftp.leave().await;
+    session.leave().await;
 }
 
 /// Ends the connection `victim` through the admin API. Returns the nodes that did not confirm this.

@@ -9,9 +9,9 @@ use rand::RngExt;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::ssh::{self, ConnectFailure};
+use super::session::Session;
+use super::ssh::ConnectFailure;
 use super::{FinalViolation, ServedSession, World};
-use crate::client::Sftp;
 
 /// The session limits under test. The workload creates one user per limit, and runs at least `limit + 2` clients for
 /// that user.
@@ -21,7 +21,7 @@ const MIN_CLIENTS: u64 = 5;
 /// The timeout of a login. The server may wait 8 s for a dead session to stop counting against the user's limit, and 5
 /// s for an election.
 const LOGIN: Duration = Duration::from_secs(16);
-/// The timeout of an SFTP request. It is longer than any node freeze, because the test needs the request to be still
+/// The timeout of a request. It is longer than any node freeze, because the test needs the request to be still
 /// waiting in the node's socket when the node resumes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
 /// The maximum number of requests in flight per session. It lets a client keep sending to a frozen node for the whole
@@ -60,12 +60,12 @@ async fn one_client(world: &World, limit: u64, number: u64) {
         let process = world.recorder.process();
         let node = world.any_node(&mut random);
         match acquire(world, process, &user(limit), node).await {
-            Ok(sftp) => {
+            Ok(session) => {
                 // Every fifth session may stay long, so that a pause finds a slot holder.
                 let stays = if random.random_ratio(1, 5) { 12_000 } else { 1_500 };
                 let time = Duration::from_millis(random.random_range(200..stays));
                 let drops = random.random_ratio(1, 4);
-                serve(world, process, &user(limit), node, sftp, time, drops).await;
+                serve(world, process, &user(limit), node, session, time, drops).await;
             }
             Err(_) => world.pause(Duration::from_millis(random.random_range(20..400))).await,
         }
@@ -73,10 +73,12 @@ async fn one_client(world: &World, limit: u64, number: u64) {
 }
 
 /// Logs in and completes one request.
-async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result<Sftp, ConnectFailure> {
-    let open = world.recorder.invoke(process, "W2.acquire", json!({"user": user, "node": node}));
-    let sftp = match ssh::login(world.sftp(node, process), user, LOGIN).await {
-        Ok(sftp) => sftp,
+async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result<Session, ConnectFailure> {
+    let route = world.route(node, process);
+    let asked = json!({"user": user, "node": node, "protocol": route.protocol});
+    let open = world.recorder.invoke(process, "W2.acquire", asked);
+    let session = match Session::login(world, route, user, LOGIN).await {
+        Ok(session) => session,
         Err(refused) => {
             match &refused {
                 ConnectFailure::Limit(text) => open.fail(json!({"limit": text})),
@@ -86,10 +88,10 @@ async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result
             return Err(refused);
         }
     };
-    match tokio::time::timeout(REQUEST_TIMEOUT, sftp.raw.stat("/")).await {
+    match tokio::time::timeout(REQUEST_TIMEOUT, session.stat_root()).await {
         Ok(Ok(_)) => {
             open.ok(json!({"node": node}));
-            Ok(sftp)
+            Ok(session)
         }
         other => {
             let text = format!("logged in, no answer: {other:?}");
@@ -100,9 +102,9 @@ async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result
 }
 
 /// Sends requests for `time`, then disconnects cleanly or drops the connection.
-async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp, time: Duration, drops: bool) {
+async fn serve(world: &World, process: u64, user: &str, node: usize, session: Session, time: Duration, drops: bool) {
     world.serves(process, ServedSession { user: user.to_owned(), node, since_ns: world.recorder.now_ns() });
-    let answered = ask_ahead(world, process, user, node, &sftp, time).await;
+    let answered = ask_ahead(world, process, user, node, &session, time).await;
     world.served(process);
     if !answered {
         return;
@@ -110,19 +112,19 @@ async fn serve(world: &World, process: u64, user: &str, node: usize, sftp: Sftp,
     // Clients always disconnect cleanly in calm phases.
     if drops && !world.is_calm() {
         world.recorder.invoke(process, "W2.release", json!({"user": user, "node": node})).info("dropped");
-        drop(sftp);
+        drop(session);
     } else {
         let open = world.recorder.invoke(process, "W2.release", json!({"user": user, "node": node}));
-        sftp.leave().await;
+        session.leave().await;
         open.ok(json!(null));
     }
 }
 
-/// Keeps a session busy for `time` with pipelined SFTP requests, and waits for their replies.
+/// Keeps a session busy for `time` with pipelined requests, and waits for their replies.
 ///
 /// It sends at most one request every 40 ms, with up to `MAX_IN_FLIGHT` unanswered. Returns `false` if a request fails,
 /// which ends the session.
-async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &Sftp, time: Duration) -> bool {
+async fn ask_ahead(world: &World, login: u64, user: &str, node: usize, session: &Session, time: Duration) -> bool {
     let (over, _) = watch::channel(false);
     let mut idle: Vec<u64> = (0..MAX_IN_FLIGHT).map(|_| world.recorder.process()).collect();
     let mut under_way = FuturesUnordered::new();
@@ -147,12 +149,12 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
                 let due = under_way.len() < QUICK || last.elapsed() >= SLOW;
                 if let Some(process) = idle.pop_if(|_| due) {
                     last = tokio::time::Instant::now();
-                    let question = json!({"user": user, "node": node, "session": session});
+                    let question = json!({"user": user, "node": node, "session": login, "protocol": session.protocol()});
                     let open = world.recorder.invoke(process, "W2.ask", question);
                     let mut over = over.subscribe();
                     under_way.push(async move {
                         let answer = tokio::select! {
-                            answer = tokio::time::timeout(REQUEST_TIMEOUT, sftp.raw.stat("/")) => answer,
+                            answer = tokio::time::timeout(REQUEST_TIMEOUT, session.stat_root()) => answer,
                             _ = over.wait_for(|over| *over) => {
                                 open.info("the session is over");
                                 return (process, false);
@@ -170,7 +172,7 @@ async fn ask_ahead(world: &World, session: u64, user: &str, node: usize, sftp: &
 
 /// Like [`acquire`], but retries for a limited time while the cluster is unavailable. Also returns the process number
 /// under which the history records the last attempt.
-async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<Sftp, ConnectFailure>) {
+async fn acquire_again(world: &World, user: &str, node: usize) -> (u64, Result<Session, ConnectFailure>) {
     let end = tokio::time::Instant::now() + super::AFTER_RECOVERY;
     loop {
         let process = world.recorder.process();
@@ -210,9 +212,9 @@ pub async fn settle(world: &World) -> Result<()> {
                 return Err(FinalViolation { rule: "S-live", text }.into());
             }
         }
-        for (process, node, sftp) in held {
+        for (process, node, session) in held {
             let open = world.recorder.invoke(process, "W2.release", json!({"user": user(limit), "node": node}));
-            sftp.leave().await;
+            session.leave().await;
             open.ok(json!(null));
         }
     }

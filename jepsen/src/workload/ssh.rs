@@ -26,6 +26,15 @@ pub enum ConnectFailure {
     Unavailable(String),
 }
 
+impl ConnectFailure {
+    /// Classifies the reason for which a connection ended during its login.
+    pub fn disconnected(text: String) -> ConnectFailure {
+        // The state machine reports the session limit as "NAME has N of M sessions".
+        let is_limit = text.contains(" sessions") && text.contains(" of ");
+        if is_limit { ConnectFailure::Limit(text) } else { ConnectFailure::Unavailable(text) }
+    }
+}
+
 /// Logs in with the password derived from the user's name.
 pub async fn login(address: SocketAddr, user: &str, limit: Duration) -> Result<Sftp, ConnectFailure> {
     login_with(address, user, &crate::lab::password_of(user), limit).await
@@ -65,11 +74,7 @@ fn classify_login(login: Login, limit: Duration) -> Result<Sftp, ConnectFailure>
     match login {
         Ok(Ok(Ok(sftp))) => Ok(sftp),
         Ok(Ok(Err(SshLoginError::Denied))) => Err(ConnectFailure::Denied),
-        // The state machine reports the session limit as "NAME has N of M sessions".
-        Ok(Ok(Err(SshLoginError::Disconnected(text)))) if text.contains(" sessions") && text.contains(" of ") => {
-            Err(ConnectFailure::Limit(text))
-        }
-        Ok(Ok(Err(SshLoginError::Disconnected(text)))) => Err(ConnectFailure::Unavailable(text)),
+        Ok(Ok(Err(SshLoginError::Disconnected(text)))) => Err(ConnectFailure::disconnected(text)),
         Ok(Err(error)) => Err(ConnectFailure::Unavailable(format!("{error:#}"))),
         Err(_) => Err(ConnectFailure::Unavailable(format!("no session within {limit:?}"))),
     }
@@ -83,7 +88,7 @@ pub enum ChangeOutcome {
     Failed(String),
     /// The change may have taken effect, or may still do so.
     Unknown(String),
-    /// CLOSE succeeded although a WRITE had failed with this message.
+    /// The upload was acknowledged although a write had failed with this message.
     ClosedAnyway(String),
 }
 

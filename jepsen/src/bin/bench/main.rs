@@ -1,12 +1,14 @@
-//! Benchmarks of bounded length that compare Flotilla with OpenSSH in the same run.
+//! Benchmarks of bounded length that compare Flotilla with OpenSSH and three FTPS servers in the same run.
 //!
 //! The arguments select the parts: `transfers`, `small`, `logins`, `commits`, `admin`, `failover`, `memory`,
-//! `events` and `archive`. The default is all. `--quick` only checks that each part works, and its figures are
-//! meaningless. `FLOTILLA_LAB_DIR` sets the folder for the files.
+//! `events`, `archive`, and `ftps` or its cases `ftps-large`, `ftps-small` and `ftps-logins`. The default is all.
+//! `--quick` only checks that each part works, and its figures are meaningless. `FLOTILLA_BIN` sets the binary, and
+//! `FLOTILLA_LAB_DIR` the folder for the files.
 
 mod admin;
 mod failover;
 mod files;
+mod ftps;
 mod history;
 mod memory;
 mod rates;
@@ -58,23 +60,36 @@ const QUICK: Size = Size {
 
 const PARTS: [&str; 9] =
     ["memory", "small", "transfers", "logins", "commits", "admin", "failover", "events", "archive"];
+const FTPS_PARTS: [&str; 4] = ["ftps", "ftps-large", "ftps-small", "ftps-logins"];
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let (flags, wanted): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|text| text.starts_with("--"));
     ensure!(flags.iter().all(|flag| flag == "--quick"), "{flags:?}: the only flag is --quick");
-    ensure!(wanted.iter().all(|part| PARTS.contains(&part.as_str())), "{wanted:?}: the parts are {PARTS:?}");
+    let parts = [&PARTS[..], &FTPS_PARTS].concat();
+    ensure!(wanted.iter().all(|part| parts.contains(&part.as_str())), "{wanted:?}: the parts are {parts:?}");
     let size = if flags.is_empty() { WHOLE } else { QUICK };
     let wants = |part: &str| wanted.is_empty() || wanted.iter().any(|name| name == part);
     let binary = flotilla_jepsen::lab::binary()?;
     println!("binary: {} ({:.1} MB)", binary.display(), std::fs::metadata(&binary)?.len() as f64 / 1e6);
+    if PARTS.into_iter().any(wants) {
+        run_parts(&size, wants).await?;
+    }
+    if FTPS_PARTS.into_iter().any(wants) {
+        ftps::compare(&size, |case| wants("ftps") || wants(case)).await?;
+    }
+    Ok(())
+}
+
+/// Runs those of [`PARTS`] that `wants` selects.
+async fn run_parts(size: &Size, wants: impl Fn(&str) -> bool) -> Result<()> {
     for &events in size.archives.iter().filter(|_| wants("archive")) {
         history::archive(events).await?;
     }
     for durability in ["close", "none"] {
         if wants("events") {
-            history::cost(&size, 1, durability).await?;
-            history::cost(&size, 3, durability).await?;
+            history::cost(size, 1, durability).await?;
+            history::cost(size, 3, durability).await?;
         }
         let whole = durability == "close";
         if !whole && !wants("small") && !wants("transfers") {
@@ -86,27 +101,27 @@ async fn main() -> Result<()> {
         let sshd = Sshd::start(&lab, "internal-sftp")?;
         // Memory first, on nodes that have done nothing else.
         if whole && wants("memory") {
-            memory::per_idle_session(&lab, &sshd, &size).await?;
+            memory::per_idle_session(&lab, &sshd, size).await?;
         }
         if wants("small") {
-            files::small(&lab, &sshd, &size).await?;
+            files::small(&lab, &sshd, size).await?;
         }
         if wants("transfers") {
-            files::large(&lab, &sshd, &size).await?;
-            files::by_scp(&lab, &sshd, &size).await?;
-            files::again(&lab, &size).await?;
+            files::large(&lab, &sshd, size).await?;
+            files::by_scp(&lab, &sshd, size).await?;
+            files::again(&lab, size).await?;
         }
         if whole && wants("logins") {
-            rates::logins(&lab, &sshd, &size).await?;
+            rates::logins(&lab, &sshd, size).await?;
         }
         if whole && wants("commits") {
-            rates::commits(&lab, &size).await?;
+            rates::commits(&lab, size).await?;
         }
         if whole && wants("admin") {
-            admin::calls(&lab, &size).await?;
+            admin::calls(&lab, size).await?;
         }
         if whole && wants("failover") {
-            failover::kills(&mut lab, &size).await?;
+            failover::kills(&mut lab, size).await?;
         }
     }
     Ok(())

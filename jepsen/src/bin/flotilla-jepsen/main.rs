@@ -12,6 +12,7 @@ use flotilla_jepsen::net::{bridge, relay, wire};
 use flotilla_jepsen::probe::Machine;
 use flotilla_jepsen::run::{self, Plan};
 use flotilla_jepsen::workload::Workload;
+use flotilla_jepsen::workload::session::Protocol;
 use flotilla_jepsen::{history, report, selftest, soak};
 
 /// Fault tests against real Flotilla processes. Exits with 0 (valid), 1 (violated) or 2 (unknown).
@@ -86,6 +87,9 @@ struct RunArgs {
     /// Workloads, separated by commas.
     #[arg(short, long, value_enum, value_delimiter = ',', default_value = "w1,w2,w4")]
     workloads: Vec<Workload>,
+    /// Protocols of W2, W3 and W4, separated by commas. Use `sftp` for a binary that serves no FTP.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sftp,ftps")]
+    protocols: Vec<Protocol>,
     /// Faults, separated by commas; `none` for none.
     #[arg(short, long, value_delimiter = ',', default_value = "kill,pause,pause-holder,partition,fast-restart")]
     faults: Vec<String>,
@@ -173,6 +177,7 @@ fn runtime() -> Result<tokio::runtime::Runtime> {
 
 fn start(arguments: RunArgs) -> Result<i32> {
     ensure!((1..=7).contains(&arguments.nodes), "--nodes {}: 1 to 7", arguments.nodes);
+    ensure!(arguments.protocols.contains(&Protocol::Sftp), "--protocols: every run needs sftp");
     let faults = faults(&arguments.faults)?;
     let filesystem = arguments.filesystem.as_deref().map(|file| filesystem(file, &arguments.workloads)).transpose()?;
     // Entering the namespaces restarts this program, so do it before creating `--out`, which must not exist.
@@ -191,6 +196,7 @@ fn start(arguments: RunArgs) -> Result<i32> {
         cluster: Options {
             nodes: arguments.nodes,
             namespaces,
+            ftps: arguments.protocols.contains(&Protocol::Ftps),
             binary: cluster::binary(arguments.binary.as_deref())?,
             folder: std::fs::canonicalize(&arguments.out)?,
             port_offset: arguments.port_offset,
@@ -204,6 +210,7 @@ fn start(arguments: RunArgs) -> Result<i32> {
             strict_history: arguments.seed.unwrap_or(clock) % 3 == 1,
             snapshot_entries: faults.iter().filter_map(|fault| fault.snapshot_entries()).min(),
         },
+        protocols: arguments.protocols,
         faults,
         filesystem,
         stop_at_violation: arguments.stop_at_violation,

@@ -69,5 +69,8 @@ fn stalled(records: &[Record], revocations: &[Revocation], faults: &[Disturbance
         };
         let judged = received(revocations, &one, findings);
         findings.count(READERS, u64::from(judged));
+        if let Some(protocol) = record.value["protocol"].as_str() {
+            findings.count(&format!("{READERS} over {protocol}"), u64::from(judged));
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! A client that interrupts its uploads and resumes them through any node, at the file size that the node reports.
+//! A client that interrupts its uploads and resumes them through any node and protocol, at the size that it is shown.
 
 use std::time::Duration;
 
@@ -9,9 +9,12 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags, StatusCode};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Client, PRIVATE_FOLDER, STEP, World, ssh};
+use super::{Client, PRIVATE_FOLDER, STEP, Session, World, ssh};
 use crate::check::archive::UNANSWERED;
+use crate::client::Sftp;
+use crate::client::ftps::Ftps;
 use crate::content::content;
+use crate::workload::ftps;
 
 /// How long an upload stays open before it is interrupted. This is long enough for the server to keep it for resuming.
 const OPEN_TIME: Duration = Duration::from_millis(1_500);
@@ -28,7 +31,7 @@ pub(super) async fn one_client(world: &World, user: &'static str) {
         let asked = json!({"user": user, "path": path, "content": id, "size": size});
         let (open, whole) = (world.recorder.invoke(client.process, "W4.put", asked), content(id, size));
         match send(&mut client, &path, &whole).await {
-            Some(from) => open.ok(json!({"resumed_at": from})),
+            Some(from) => open.ok(json!({"resumed_at": from, "protocol": client.protocol})),
             None => open.info("given up".to_owned()),
         };
         if let Some(session) = client.session().await {
@@ -60,7 +63,25 @@ async fn send(client: &mut Client<'_>, path: &str, whole: &[u8]) -> Option<usize
 }
 
 async fn resume(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
-    let session = client.session().await.context("no session")?;
+    match client.session().await.context("no session")? {
+        Session::Sftp(session) => by_sftp(client, &session, path, whole, is_last).await,
+        Session::Ftps(session) => by_ftps(client, &session, path, whole, is_last).await,
+    }
+}
+
+async fn by_ftps(client: &mut Client<'_>, session: &Ftps, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
+    let from = ftps::size(session, path).await?;
+    let mut transfer = session.transfer(&format!("STOR {path}"), from).await?;
+    let to = if is_last { whole.len() } else { client.random.random_range(from..=whole.len()) };
+    ftps::write(&mut transfer, &whole[from..to], None).await?;
+    match is_last {
+        true => ftps::finish(transfer).await?,
+        false => client.world.pause(OPEN_TIME).await,
+    }
+    Ok(from)
+}
+
+async fn by_sftp(client: &mut Client<'_>, session: &Sftp, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
     let from = match session.raw.stat(path).await {
         Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile => 0,
         shown => shown?.attrs.len() as usize,

@@ -7,10 +7,9 @@ use std::time::Duration;
 use rand::RngExt;
 use serde_json::json;
 
-use super::{ChangeOutcome, Client, STEP, World};
-use crate::client::Sftp;
+use super::{ChangeOutcome, Client, Protocol, STEP, Session, World};
 use crate::content::content;
-use crate::workload::ssh::{self, Change};
+use crate::workload::ssh::Change;
 
 pub(super) const USER: &str = "w4-shared";
 
@@ -29,7 +28,7 @@ pub(super) async fn one_client(world: &World, number: u64) {
             continue;
         };
         let ended = client.change_shared(&session, &mut sources).await;
-        let goes_on = !matches!(ended, ChangeOutcome::Unknown(_)) && !session.ssh.is_closed();
+        let goes_on = !matches!(ended, ChangeOutcome::Unknown(_)) && !session.is_closed();
         if goes_on && client.random.random_ratio(1, 20) {
             session.leave().await;
         } else {
@@ -44,25 +43,29 @@ pub(super) async fn one_client(world: &World, number: u64) {
 impl Client<'_> {
     /// Makes one random change to a file that all clients write to. `sources` lists the files that this client has
     /// uploaded in order to rename them over such a file.
-    async fn change_shared(&mut self, session: &Sftp, sources: &mut Vec<String>) -> ChangeOutcome {
+    async fn change_shared(&mut self, session: &Session, sources: &mut Vec<String>) -> ChangeOutcome {
         let path = format!("/s{}", self.random.random_range(0..NAMES));
         let (size, at) = (self.random.random_range(0..MAX_FILE_BYTES), self.random.random_range(0..MAX_FILE_BYTES));
         let part = self.random.random_range(1..60_000);
         let exact = (self.world.recorder.now_ns() / TURN).is_multiple_of(2);
+        // FTP can neither write into a file nor resize it.
+        let is_sftp = self.protocol == Protocol::Sftp;
         match self.random.random_range(0..100) {
-            20..40 => self.change_in_place(session, "write", &path, Change::Write { at, bytes: part }).await,
+            20..40 if is_sftp => self.change_in_place(session, "write", &path, Change::Write { at, bytes: part }).await,
             40..60 => self.change_in_place(session, "append", &path, Change::Append { bytes: part }).await,
-            60..80 if !exact => self.change_in_place(session, "resize", &path, Change::Resize { size }).await,
+            60..80 if is_sftp && !exact => {
+                self.change_in_place(session, "resize", &path, Change::Resize { size }).await
+            }
             80..95 if !exact => self.rename_over(session, sources, &path, size as usize).await,
             95.. => {
                 let open = self.begin("remove", &path);
-                let ended = ssh::remove(session, &path, STEP).await;
+                let ended = session.remove(&path, STEP).await;
                 ended.close(open);
                 ended
             }
             _ => {
                 let (open, id) = (self.begin("put", &path), self.next_content);
-                let ended = ssh::upload(session, &path, &content(id, size as usize), None, STEP).await;
+                let ended = session.upload(&path, &content(id, size as usize), None, STEP).await;
                 ended.close(open);
                 ended
             }
@@ -76,16 +79,16 @@ impl Client<'_> {
         self.world.recorder.invoke(self.process, "W4.shared", asked)
     }
 
-    async fn change_in_place(&mut self, session: &Sftp, how: &str, path: &str, change: Change) -> ChangeOutcome {
+    async fn change_in_place(&mut self, session: &Session, how: &str, path: &str, change: Change) -> ChangeOutcome {
         let open = self.begin(how, path);
-        let ended = ssh::change(session, path, change, STEP).await;
+        let ended = session.change(path, change, STEP).await;
         ended.close(open);
         ended
     }
 
     async fn rename_over(
         &mut self,
-        session: &Sftp,
+        session: &Session,
         sources: &mut Vec<String>,
         path: &str,
         size: usize,
@@ -99,7 +102,7 @@ impl Client<'_> {
             return made;
         };
         let open = self.begin("rename-over", path);
-        let ended = ssh::rename_over(session, &source, path, STEP).await;
+        let ended = session.rename_over(&source, path, STEP).await;
         if matches!(ended, ChangeOutcome::Unknown(_)) {
             sources.push(source);
         }

@@ -2,7 +2,7 @@
 //! through a load balancer.
 
 use flotilla_jepsen::check::Findings;
-use flotilla_jepsen::check::judge::check_history;
+use flotilla_jepsen::check::judge::{PROTOCOLS, check_history};
 use flotilla_jepsen::history::Recorder;
 use serde_json::json;
 
@@ -95,6 +95,20 @@ fn events_of_users_are_traced_to_the_changes_that_w1_asked_for() {
     assert_eq!(with(&[]), ["E-reliable"]);
     assert_eq!(with(&[MADE, MADE, MADE]), ["E-unique"]);
     assert_eq!(with(&[MADE, "user_deleted:w1-0-0"]), ["E-phantom"]);
+}
+
+#[test]
+fn a_workload_in_which_a_planned_protocol_did_nothing_decides_nothing() {
+    let history = history();
+    let ask = |name, protocol: &str| history.recorder.invoke(1, name, json!({"protocol": protocol}));
+    history.recorder.observe(PROTOCOLS, json!(["sftp", "ftps"]));
+    for (name, protocol) in [("W2.ask", "sftp"), ("W2.ask", "ftps"), ("W3.ask", "sftp")] {
+        ask(name, protocol).ok(json!(null));
+    }
+    ask("W3.ask", "ftps").info("no answer");
+    assert_eq!(history.of("protocols").unknown, ["vacuous: W3.ask over ftps happened 0 times, at least 1 are needed"]);
+    ask("W3.ask", "ftps").ok(json!(null));
+    assert!(history.of("protocols").is_valid());
 }
 
 #[test]
