@@ -2,8 +2,8 @@
 # Tests the package on three small Debian machines with systemd as PID 1 and a balancer, set up as in docs/install.md.
 # It then cuts storage and power, and the cluster must recover unaided.
 #
-# Needs root, systemd-nspawn, mmdebstrap, iproute2, haproxy, openssh-client and e2fsprogs. Changes only its namespaces,
-# its folder and the cached Debian file system. On exit it removes all but the cache.
+# Needs root, systemd-nspawn, mmdebstrap, iproute2, haproxy, openssh-client, e2fsprogs, curl and openssl. Changes only its
+# namespaces, its folder and the cached Debian file system. On exit it removes all but the cache.
 #
 #   boot.sh PACKAGE.deb|BINARY      KEEP=1 leaves the folder behind
 #                                   BOOT_IF_POSSIBLE=1 passes with a notice if this host cannot boot machines
@@ -12,9 +12,9 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 given=${1:?usage: boot.sh PACKAGE.deb|BINARY|install}
 if [ "$given" = install ]; then
-  type systemd-nspawn mmdebstrap ip haproxy sftp mkfs.ext4 >/dev/null 2>&1 && exit
+  type systemd-nspawn mmdebstrap ip haproxy sftp mkfs.ext4 curl openssl >/dev/null 2>&1 && exit
   apt-get update -qq
-  exec apt-get install -y -qq --no-install-recommends systemd-container mmdebstrap iproute2 haproxy openssh-client e2fsprogs
+  exec apt-get install -y -qq --no-install-recommends systemd-container mmdebstrap iproute2 haproxy openssh-client e2fsprogs curl openssl
 fi
 given=$(realpath "$given")
 cache=${BOOT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla-boot}
@@ -184,6 +184,17 @@ for name in "${machines[@]}"; do
   on "$name" sed "s/10\.0\.0\.1:/10.0.0.${name#sftp}:/; s/sftp1/$name/" /usr/share/doc/flotilla/examples/flotilla.toml >"$work/$name/root/etc/flotilla/flotilla.toml"
 done
 
+say "ftp.md, steps 1 and 2, without the restart"
+ftp_example() { awk -v wanted="$1" '/^```/ { inside = /sh$/ && ++seen == wanted; next } inside' "$here/../docs/ftp.md"; }
+(cd "$work" && ftp_example 1 | sh -e 2>/dev/null) || fail "no certificate"
+for name in "${machines[@]}"; do
+  cp "$work"/ftp.{pem,key} "$work/$name/root/"
+  ftp_example 2 | sed "/restart flotilla/d; s/5000/500$((${name#sftp} - 1))/g" | on "$name" sh -e || fail "$name: FTP's settings"
+  # A container's /proc/sys is read-only, so the file is applied to its network namespace from here.
+  at "$name" /lib/systemd/systemd-sysctl "$work/$name/root/etc/sysctl.d/ftp-ports.conf"
+done
+[ "$(on sftp1 cat /proc/sys/net/ipv4/ip_local_reserved_ports)" = 50000-50029 ] || fail "the passive ports are not reserved"
+
 say "steps 3 and 4: a cluster"
 start() { # Starts the service and waits until it serves.
   on "$1" timeout 60 systemctl enable --quiet --now flotilla || fail "$1 does not start"
@@ -200,12 +211,22 @@ wait_for 30 "three voters" voters 3
 for name in "${machines[@]}"; do on "$name" flotilla config check --config /etc/flotilla/flotilla.toml >/dev/null || fail "$name: config check"; done
 
 say "steps 5 and 6: a balancer and a user"
-FLOTILLA_LB_SOCKET=$work/haproxy.sock ip netns exec "$tag-balancer" haproxy -db -f "$here/haproxy/haproxy.cfg" >"$work/balancer.log" 2>&1 &
+cat "$work"/sftp1/root/usr/share/doc/flotilla/examples/{haproxy,ftp}.cfg >"$work/haproxy.cfg"
+FLOTILLA_LB_SOCKET=$work/haproxy.sock ip netns exec "$tag-balancer" haproxy -db -f "$work/haproxy.cfg" >"$work/balancer.log" 2>&1 &
 balancer=$!
 ssh-keygen -q -t ed25519 -N '' -f "$work/alice"
 admin user add alice --key-file "$work/alice.pub" --no-password --quota-size 50M >/dev/null 2>&1
 head -c 3000000 /dev/urandom >"$work/one.bin"
 wait_for 20 "the balancer serves" sftp_batch "put $work/one.bin"
+
+say "ftp.md, step 4: FTPS on the ports 21 and 990"
+echo a-long-password | admin user add bob --password-file - >/dev/null 2>&1 || fail "no user with a password"
+cp "$work/one.bin" "$work/report.csv"
+for scheme in ftp ftps; do
+  upload=$(ftp_example 3 | sed "s/alice/bob:a-long-password/; s/ftp:/$scheme:/")
+  (cd "$work" && at operator sh -c "$upload -sS --noproxy '*' --max-time 60") || fail "an upload to $scheme://"
+  cmp "$work/report.csv" "$work/server/files/bob/report.csv" || fail "broken promise P5: the file has changed"
+done
 
 say "a reload, and one with a mistake"
 on sftp1 systemctl reload flotilla || fail "a reload"

@@ -4,10 +4,13 @@
 #   check.sh            all checks; with REQUIRE=1 a missing tool fails
 #   check.sh gate       checks that need no release binary; installs its linters (part of `make test`)
 #   check.sh install    installs all tools (Debian packages, and a Python environment under $DEPLOY_TOOLS)
+#
+# FLOTILLA names a release binary. PROGRAM names any build, which is enough to check the chart's configuration.
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 tools=${DEPLOY_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla-deploy-tools}
-PATH=$tools/venv/bin:$tools/bin:$PATH
+PATH=$tools/venv/bin:$tools/bin:$PATH:$tools/helm/bin
+program=${PROGRAM:-${FLOTILLA:-}}
 mode=${1:-all}
 failed=0 skipped=0
 scratch=$(mktemp -d)
@@ -32,6 +35,10 @@ promtool_alone() { # Installs promtool without the server that its package would
   command -v promtool >/dev/null && return
   mkdir -p "$tools/bin" && (cd "$scratch" && apt-get -qq download prometheus && dpkg-deb -x prometheus_*.deb .) &&
     install "$scratch/usr/bin/promtool" "$tools/bin/"
+}
+helm_prebuilt() { # Installs helm if micromamba is there. Compiling it would take minutes.
+  command -v helm >/dev/null || ! command -v micromamba >/dev/null ||
+    micromamba create --quiet --yes --prefix "$tools/helm" --channel conda-forge kubernetes-helm=4.2.0
 }
 install_tools() {
   local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
@@ -60,8 +67,16 @@ chart() {
   helm lint --strict helm/flotilla || return 1
   for values in helm/flotilla/ci/*.yaml; do
     helm template test helm/flotilla -f "$values" >"$scratch/$(basename "$values")" || return 1
-    kubernetes-validate --strict "$scratch/$(basename "$values")" || return 1
   done
+  kubernetes-validate --strict "$scratch"/*.yaml
+}
+chart_refusals() { # Checks that each wrong value fails with its name, and that the values of a chart without FTP still do.
+  local wrong out
+  for wrong in tlsSecret= proxyProtocol=required firstPassivePort=65530 advertise=ftp.example.com portsPerPod=0; do
+    if out=$(helm template test helm/flotilla --set "ftp.enabled=true,ftp.tlsSecret=tls,ftp.$wrong" 2>&1) ||
+      [[ $out != *"${wrong%=*}"* ]]; then echo "ftp.$wrong: $out"; return 1; fi
+  done
+  helm template test helm/flotilla --set ftp=null,networkPolicy=null | diff - "$scratch/default.yaml"
 }
 package() {
   FLOTILLA=${FLOTILLA:?} debian/build.sh "$FLOTILLA" "$scratch" >/dev/null || return 1
@@ -70,9 +85,10 @@ package() {
 
 [ "$mode" = install ] && { install_tools; exit; }
 
-[ "$mode" = gate ] && { { linters && promtool_alone; } >/dev/null 2>&1 || echo "linters could not be installed: see what is skipped"; }
+[ "$mode" = gate ] && { { linters && promtool_alone && helm_prebuilt; } >/dev/null 2>&1 || echo "linters could not be installed: see what is skipped"; }
 
 with haproxy "haproxy: configuration" haproxy -c -q -f haproxy/haproxy.cfg
+with haproxy "haproxy: configuration with FTP" haproxy -c -q -f haproxy/haproxy.cfg -f haproxy/ftp.cfg
 with systemd-analyze "systemd: unit" unit
 with systemd-analyze "systemd: exposure below 2.0" exposure
 for script in check.sh boot.sh debian/build.sh debian/postinst debian/prerm debian/postrm docker/entrypoint.sh; do
@@ -86,6 +102,9 @@ with docker-compose "docker: compose file (read only, no engine here)" docker-co
 with logrotate "logrotate: configuration" rotation
 if command -v kubernetes-validate >/dev/null; then
   with helm "helm: chart, against the API's schemas (no cluster here)" chart
+  with helm "helm: wrong values are refused" chart_refusals
+  if [ -n "$program" ]; then with helm "helm: each pod's configuration" python3 helm/check_pods.py "$program" "$scratch"/*.yaml
+  else skip "helm: each pod's configuration" "give PROGRAM=path of a binary"; fi
 else skip "helm: chart" "kubernetes-validate is not installed (deploy/check.sh install)"; fi
 if [ -n "${FLOTILLA:-}" ]; then with lintian "debian: package" package
 else skip "debian: package" "give FLOTILLA=path of a release binary"; fi

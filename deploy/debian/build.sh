@@ -20,6 +20,8 @@ install -D -m 644 "$here/../systemd/home.conf" "$root/usr/share/doc/flotilla/exa
 install -D -m 644 "$here/../logrotate/flotilla" "$root/etc/logrotate.d/flotilla"
 install -D -m 644 "$here/flotilla.toml" "$doc/examples/flotilla.toml"
 install -D -m 644 "$here/../haproxy/haproxy.cfg" "$doc/examples/haproxy.cfg"
+install -D -m 644 "$here/../haproxy/ftp.cfg" "$doc/examples/ftp.cfg"
+install -D -m 644 "$here/../systemd/ftp-ports.conf" "$doc/examples/ftp-ports.conf"
 install -D -m 644 "$here/../prometheus/flotilla.rules.yml" "$doc/examples/flotilla.rules.yml"
 install -D -m 644 "$here/../grafana/flotilla.json" "$doc/examples/grafana-flotilla.json"
 install -D -m 644 "$here/copyright" "$doc/copyright"

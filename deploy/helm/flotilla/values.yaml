@@ -19,6 +19,37 @@ sftp:
   proxyProtocol: "off"
   trustedProxies: []
 
+# FTP and FTPS. Turning it on admits every user who has a password, unless the user's denied_protocols has FTP.
+ftp:
+  enabled: false
+  service:
+    # LoadBalancer or ClusterIP. A NodePort would change the numbers of the passive ports.
+    type: LoadBalancer
+    port: 21
+    implicitPort: 990
+    annotations: {}
+  # Explicit TLS on service.port: required, optional or "off".
+  tls: required
+  # Also serves implicit TLS, on service.implicitPort.
+  implicit: false
+  # A TLS secret (tls.crt, tls.key) for the name that clients dial.
+  tlsSecret: ""
+  # Refuses data connections that do not resume the TLS session of their control connection.
+  requireReuse: false
+  # "required" if the load balancer sends PROXY headers on all ports; then list it in sftp.trustedProxies.
+  proxyProtocol: "off"
+  # The load balancer's IPv4 address, for the reply to PASV. EPSV needs none.
+  advertise: ""
+  # Pod N's passive ports begin at firstPassivePort + N * portsPerPod. The Service lists those of all pods.
+  firstPassivePort: 50000
+  portsPerPod: 10
+  # careful, or any for devices that do not end their uploads properly.
+  uploadEnd: careful
+
+# Closes the ports for consensus and for FTP's relay to all but the cluster's own pods.
+networkPolicy:
+  enabled: false
+
 # Raft log, snapshots, up to 5 GiB of history, and the node's identity. On a disk of its own, not on NFS.
 data:
   size: 10Gi

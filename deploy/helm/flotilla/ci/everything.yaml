@@ -13,4 +13,15 @@ extraConfig: |
   level = "debug"
 nodeSelector: {disk: ssd}
 tolerations: [{key: sftp, operator: Exists}]
-podAnnotations: {x: y}
+podAnnotations: {a: b}
+ftp:
+  enabled: true
+  service: {port: 2121, annotations: {a: b}}
+  implicit: true
+  tlsSecret: ftp-tls
+  requireReuse: true
+  proxyProtocol: required
+  advertise: 192.0.2.10
+  firstPassivePort: 61000
+  portsPerPod: 4
+networkPolicy: {enabled: true}

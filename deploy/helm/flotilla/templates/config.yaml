@@ -15,6 +15,9 @@ data:
     [sftp]
     listen = [{ address = "0.0.0.0:2022", proxy_protocol = {{ .Values.sftp.proxyProtocol | quote }} }]
     trusted_proxies = {{ .Values.sftp.trustedProxies | toJson }}
+    {{- if (.Values.ftp).enabled }}
+    {{- include "flotilla.ftp.config" . | nindent 4 }}
+    {{- end }}
 
     [admin]
     listen = "0.0.0.0:8080"

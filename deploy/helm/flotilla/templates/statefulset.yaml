@@ -39,6 +39,11 @@ spec:
         runAsNonRoot: true
         seccompProfile:
           type: RuntimeDefault
+        {{- if (.Values.ftp).enabled }}
+        # Outgoing connections must not take a passive port.
+        sysctls:
+          - {name: net.ipv4.ip_local_reserved_ports, value: {{ include "flotilla.ftp.clusterPorts" . | quote }}}
+        {{- end }}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -69,6 +74,10 @@ spec:
               export FLOTILLA_NODE__NAME=$HOSTNAME
               export FLOTILLA_NODE__DATA=/var/lib/flotilla/node
               export FLOTILLA_PEERS__ADVERTISE=$HOSTNAME.{{ include "flotilla.name" . }}-peers:8082
+              {{- if (.Values.ftp).enabled }}
+              first=$(({{ .Values.ftp.firstPassivePort }} + ordinal * {{ .Values.ftp.portsPerPod }}))
+              export FLOTILLA_FTP__PASSIVE_PORTS=$first-$((first + {{ .Values.ftp.portsPerPod }} - 1))
+              {{- end }}
               mkdir -p -m 0700 "$FLOTILLA_NODE__DATA"
               exec /usr/bin/flotilla-entrypoint serve
           env:
@@ -79,6 +88,13 @@ spec:
             - {name: admin, containerPort: 8080}
             - {name: health, containerPort: 8081}
             - {name: peers, containerPort: 8082}
+            {{- if (.Values.ftp).enabled }}
+            - {name: ftp, containerPort: 2121}
+            {{- if .Values.ftp.implicit }}
+            - {name: ftps, containerPort: 2990}
+            {{- end }}
+            - {name: ftp-relay, containerPort: 7022}
+            {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -115,6 +131,9 @@ spec:
             {{- if .Values.admin.tlsSecret }}
             - {name: tls, mountPath: /etc/flotilla-tls, readOnly: true}
             {{- end }}
+            {{- if and (.Values.ftp).enabled (.Values.ftp).tlsSecret }}
+            - {name: ftp-tls, mountPath: /etc/flotilla-ftp-tls, readOnly: true}
+            {{- end }}
       volumes:
         - name: config
           configMap:
@@ -133,6 +152,12 @@ spec:
         - name: tls
           secret:
             secretName: {{ .Values.admin.tlsSecret }}
+            defaultMode: 0440
+        {{- end }}
+        {{- if and (.Values.ftp).enabled (.Values.ftp).tlsSecret }}
+        - name: ftp-tls
+          secret:
+            secretName: {{ .Values.ftp.tlsSecret }}
             defaultMode: 0440
         {{- end }}
   volumeClaimTemplates:

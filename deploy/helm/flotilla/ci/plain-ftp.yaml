@@ -1,0 +1,1 @@
+ftp: {enabled: true, tls: "off", service: {type: ClusterIP}}

@@ -1,0 +1,43 @@
+{{/* The passive ports of all pods, as FIRST-LAST. */}}
+{{- define "flotilla.ftp.clusterPorts" -}}
+{{ int .Values.ftp.firstPassivePort }}-{{ include "flotilla.ftp.lastPort" . }}
+{{- end }}
+
+{{- define "flotilla.ftp.lastPort" -}}
+{{- $last := add .Values.ftp.firstPassivePort (mul .Values.replicas .Values.ftp.portsPerPod) -1 }}
+{{- if gt $last 65535 }}
+{{- fail "ftp.firstPassivePort: the last pod's ports end above 65535" }}
+{{- end }}
+{{- $last }}
+{{- end }}
+
+{{/* The keys that both listeners share. */}}
+{{- define "flotilla.ftp.listener" -}}
+proxy_protocol = {{ .proxyProtocol | quote }}{{ with .advertise }}, advertise = {{ quote . }}{{ end }}
+{{- end }}
+
+{{/* The [ftp] section. Each pod adds its own passive_ports when it starts. */}}
+{{- define "flotilla.ftp.config" -}}
+{{- $ftp := .Values.ftp }}
+{{- if and (eq $ftp.proxyProtocol "required") (not .Values.sftp.trustedProxies) }}
+{{- fail "ftp.proxyProtocol: list the load balancer in sftp.trustedProxies" }}
+{{- end -}}
+[ftp]
+listen = [
+  { address = "0.0.0.0:2121", tls = {{ quote $ftp.tls }}, {{ include "flotilla.ftp.listener" $ftp }} },
+  {{- if $ftp.implicit }}
+  { address = "0.0.0.0:2990", tls = "implicit", {{ include "flotilla.ftp.listener" $ftp }} },
+  {{- end }}
+]
+cluster_ports = {{ include "flotilla.ftp.clusterPorts" . | quote }}
+relay_port = 7022
+upload_end = {{ quote $ftp.uploadEnd }}
+{{- if $ftp.tlsSecret }}
+[ftp.tls]
+certificate_file = "/etc/flotilla-ftp-tls/tls.crt"
+key_file = "/etc/flotilla-ftp-tls/tls.key"
+require_reuse = {{ $ftp.requireReuse }}
+{{- else if or $ftp.implicit (ne $ftp.tls "off") }}
+{{- fail "ftp.tlsSecret: name a TLS secret with the certificate for FTPS" }}
+{{- end }}
+{{- end }}
