@@ -78,8 +78,8 @@ test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAF
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, after these tests' format and lints (a minute)
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp
-	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp jepsen/stores/test_ftp.py
+	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
@@ -88,9 +88,9 @@ ssh-audit:       ## ssh-audit against a node: fails on anything beyond the accep
 	$(CARGO) build --locked -p flotilla
 	jepsen/scripts/ssh-audit.sh
 
-suites:          ## the test suites of OpenSSH, paramiko and pkg/sftp against a node (root on Debian, with Go; some minutes)
+suites:          ## other projects' SFTP and FTP suites against a node (root on Debian, with Go and a JDK; some minutes; ARGS=ftp)
 	$(CARGO) build --release --locked -p flotilla
-	unshare --mount jepsen/scripts/suites.sh $(TARGET)/release/flotilla $(ARGS)
+	TOOLS=$(TARGET)/tmp unshare --mount jepsen/scripts/suites.sh $(TARGET)/release/flotilla $(ARGS)
 
 join-million:    ## how long a machine takes to join a cluster with 1,000,000 users (some minutes; 4 GiB of memory)
 	$(CARGO) build --release --locked -p flotilla

@@ -10,6 +10,7 @@ import pytest
 pytest.register_assert_rewrite("cluster")
 import servers
 from cluster import Cluster, User
+from ftp_cluster import FtpCluster
 
 REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).parents[2] / "target/test-reports"))
 
@@ -21,7 +22,7 @@ def pytest_terminal_summary(terminalreporter):
     for report in stats.get("rerun", []):
         if report.nodeid not in failed:
             REPORTS.mkdir(parents=True, exist_ok=True)
-            (REPORTS / f"stores {report.nodeid.replace('/', '-')}.flaky").write_text(report.longreprtext)
+            (REPORTS / f"{terminalreporter.config.rootpath.name} {report.nodeid.replace('/', '-')}.flaky").write_text(report.longreprtext)
             terminalreporter.line(f"FLAKY {report.nodeid}")
 
 
@@ -37,7 +38,7 @@ def shared(kind):
     return server
 
 
-s3, swift, tahoe, cluster = map(shared, [servers.Seaweed, servers.Swift, servers.Tahoe, Cluster])
+s3, swift, tahoe, cluster = map(shared, [servers.Seaweed, servers.Swift, servers.Tahoe, FtpCluster])
 
 
 @pytest.fixture(scope="session")
