@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
-# Runs the test suites of OpenSSH, paramiko and pkg/sftp against a node. `make suites` runs this script in a private
-# mount namespace.
-# usage: suites.sh FLOTILLA [openssh] [paramiko] [pkg_sftp]
+# Runs the test suites of OpenSSH, paramiko and pkg/sftp against a node, and then those for FTP. `make suites` runs this
+# script in a private mount namespace.
+# usage: suites.sh FLOTILLA [openssh] [paramiko] [pkg_sftp] [ftp]
 set -euo pipefail
 flotilla=$(realpath "$1") offset=${PORT_OFFSET:-9400} work=$(mktemp -d)
+jepsen=$(realpath "$(dirname "$0")/..")
+tools=$(realpath -m "${TOOLS:-$jepsen/../target/tmp}")
 shift
 cd "$work"
 mkdir -p dev/node2/conf.d
@@ -70,4 +72,9 @@ pkg_sftp() {
     -test.timeout 10m -test.v -integration -sftp "$work/server"
 }
 
-for suite in ${@:-openssh paramiko pkg_sftp}; do ("$suite"); done
+# tnftp, Commons Net and rclone use a node of their own.
+ftp() {
+  "$jepsen/ftp/run.sh" "$flotilla" "$tools" --capture no suites.py
+}
+
+for suite in ${@:-openssh paramiko pkg_sftp ftp}; do ("$suite"); done
