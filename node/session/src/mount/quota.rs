@@ -11,6 +11,10 @@ use crate::files::FileError;
 use crate::ledger::{Charge, LimitBalance};
 use crate::session::Work;
 
+/// How often an upload that lacks quota checks whether removing interrupted uploads would help. The free quota is
+/// misjudged while a grant is on its way to or from a node.
+const EVICTION_ROUNDS: usize = 3;
+
 impl Mount {
     /// Waits until every node that uses the account has answered the latest request to return unused quota.
     pub(crate) async fn await_answers(&self) -> bool {
@@ -53,7 +57,11 @@ impl Mount {
         {
             self.session.await_state(|state| state.account(self.account_id).is_none_or(|row| !row.asked)).await;
         }
-        if !self.kept_at_rest().is_empty() && !charge.raise_if_free(bytes, files, &work.guard).await {
+        for _ in 0..EVICTION_ROUNDS {
+            let kept = self.kept_at_rest().len();
+            if kept == 0 || charge.raise_if_free(bytes, files, &work.guard).await {
+                break;
+            }
             self.await_answers().await;
             self.session.check()?;
             let free = self.account()?.remaining_quota();
@@ -61,6 +69,9 @@ impl Mount {
             self.evict(Amount::of(bytes, files) - charge.held() - Amount::of(left(free.bytes), left(free.files)))
                 .await?;
             self.session.services.captures.wait_until_measured(self.account_id).await;
+            if self.kept_at_rest().len() < kept {
+                break;
+            }
         }
         charge.raise_to(bytes, files, &work.guard).await.map_err(|refused| self.quota_failure(refused))
     }
