@@ -29,7 +29,8 @@ impl Format {
         match self {
             Format::Long => {
                 let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
-                return flotilla_sftp::codec::long_name(out, name, stat, now);
+                let dated = FileStat { mtime: (modified(stat).unwrap_or(now), 0), ..*stat };
+                return flotilla_sftp::codec::long_name(out, name, &dated, now);
             }
             Format::Names => {}
             Format::Facts(facts) => out.extend(facts.of(stat).bytes().chain(*b" ")),
@@ -66,10 +67,16 @@ impl Facts {
             FileKind::Symlink => "OS.unix=symlink",
             FileKind::Other => "OS.unix=special",
         };
-        let values =
-            [kind.to_owned(), stat.size.to_string(), time(stat.mtime.0), format!("{:04o}", stat.mode & 0o7777)];
-        (0..FACTS.len()).filter(|at| self.0[*at]).flat_map(|at| [FACTS[at], "=", &values[at], ";"]).collect()
+        let mode = format!("{:04o}", stat.mode & 0o7777);
+        let values = [Some(kind.to_owned()), Some(stat.size.to_string()), modified(stat).map(time), Some(mode)];
+        let selected = (0..FACTS.len()).filter(|at| self.0[*at]);
+        selected.filter_map(|at| Some([FACTS[at], "=", values[at].as_ref()?, ";"])).flatten().collect()
     }
+}
+
+/// Returns the time of the last change in Unix seconds. S3 and Swift have none for a folder.
+pub(crate) fn modified(stat: &FileStat) -> Option<i64> {
+    Some(stat.mtime.0).filter(|time| *time != 0 || stat.kind != FileKind::Directory)
 }
 
 /// Formats Unix seconds as in RFC 3659.

@@ -85,6 +85,13 @@ pub enum Continuation {
     End(Option<u64>),
 }
 
+/// The state of an upload over a stored file that cannot be resumed now (protocol rule 11.9).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replacement {
+    Running,
+    Failed,
+}
+
 /// The result of `statvfs`, capped by the quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpaceLeft {

@@ -2,12 +2,13 @@
 
 use std::ops::Range;
 
-use flotilla_session::{Files, OpenFile, OpenFlags, SetStat};
+use flotilla_session::{FileError, Files, OpenFile, OpenFlags, SetStat};
+use flotilla_vfs::VfsError;
 
 use super::client::Client;
 use super::transfer::{AbortOn, end};
 use crate::data::Pending;
-use crate::reply::{Outcome, require};
+use crate::reply::{Outcome, Reply, require};
 use crate::stream::CHUNK;
 
 impl Client<'_, '_> {
@@ -25,17 +26,25 @@ impl Client<'_, '_> {
     }
 }
 
+/// Returns the reply to a failed read. A file that has changed during the transfer is worth another try.
+fn read_failed(error: FileError) -> Reply {
+    match error {
+        FileError::Storage(VfsError::Invalid(why)) => Reply::new(451, why),
+        other => other.into(),
+    }
+}
+
 async fn send(pending: Pending<'_>, file: &dyn OpenFile, mut range: Range<u64>) -> Outcome<()> {
     let (mut data, mut cached) = (pending.open().await?, Vec::new());
     while !range.is_empty() {
         let wanted = (range.end - range.start).min(CHUNK as u64) as usize;
         cached.clear();
-        let bytes = match file.read_now(range.start, wanted, &mut cached).transpose()? {
+        let bytes = match file.read_now(range.start, wanted, &mut cached).transpose().map_err(read_failed)? {
             Some(length) => {
                 file.note_read(range.start, length);
                 &cached[..]
             }
-            None => &file.read(range.start, wanted).await?[..],
+            None => &file.read(range.start, wanted).await.map_err(read_failed)?[..],
         };
         require(!bytes.is_empty(), 451, "the file has become shorter during the transfer")?;
         data.write(bytes).await?;

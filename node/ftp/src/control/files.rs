@@ -1,6 +1,6 @@
 //! The commands on files and folders that need no data connection.
 
-use flotilla_session::{FileError, FileKind, FileStat, Files, SetStat, VPath};
+use flotilla_session::{FileError, FileKind, FileStat, Files, Replacement, SetStat, VPath};
 
 use super::client::Client;
 use crate::command::argument;
@@ -61,10 +61,13 @@ impl Client<'_, '_> {
     pub async fn size(&mut self, name: &[u8]) -> Outcome {
         let path = self.path(name)?;
         let found = self.show_size(&path).await?;
-        let is_replaced = self.session.showed_replaced_file(path.as_bytes()).await?;
-        require(!is_replaced, 450, "another connection of this user is replacing the file: try again")?;
         require(found.kind == FileKind::File, 550, "is not a regular file")?;
-        Ok(Reply::new(213, found.size.to_string()))
+        // Clients take any refusal but 550 for an unknown size. They still download, and they upload from the start.
+        match self.session.hidden_replacement(path.as_bytes()).await? {
+            None => Ok(Reply::new(213, found.size.to_string())),
+            Some(Replacement::Running) => Err(Reply::new(450, "another connection of this user is replacing the file")),
+            Some(Replacement::Failed) => Err(FileError::CannotResume.into()),
+        }
     }
 
     pub async fn describe(&mut self, name: &[u8]) -> Outcome {
@@ -89,7 +92,8 @@ impl Client<'_, '_> {
 
     pub async fn modified(&self, name: &[u8]) -> Outcome {
         let found = self.session.stat_for_download(self.path(name)?.as_bytes()).await?;
-        Ok(Reply::new(213, listing::time(found.mtime.0)))
+        let time = listing::modified(&found).ok_or_else(|| Reply::new(550, "the storage has no time for a folder"))?;
+        Ok(Reply::new(213, listing::time(time)))
     }
 
     pub async fn set_modified(&self, text: &[u8]) -> Outcome {

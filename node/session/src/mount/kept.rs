@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::Mount;
 use crate::session::{Work, credited_inode};
-use crate::{Continuation, FileError, VPath};
+use crate::{Continuation, FileError, Replacement, VPath};
 
 /// How long the session remembers a file size that it reported to the client. A client requests the size just before it
 /// resumes an upload.
@@ -23,7 +23,7 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A size that was reported to the client, of either an interrupted upload or the stored file. A resuming client sends
 /// only the bytes after that size.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 enum ShownSize {
     OfPart(String, u64),
     OfStored(u64),
@@ -46,6 +46,10 @@ impl ShownSizes {
 
     pub fn forget(&self, at: impl Fn(&UploadTarget) -> bool) {
         self.all().retain(|(target, ..)| !at(target));
+    }
+
+    fn get(&self, target: &UploadTarget) -> Option<ShownSize> {
+        self.all().iter().find(|(other, ..)| other == target).map(|(_, size, _)| size.clone())
     }
 
     fn take(&self, target: &UploadTarget) -> Option<ShownSize> {
@@ -195,20 +199,19 @@ impl Mount {
         if self.own_notes(&self.session.state(), |noted| noted.target == target).is_empty() {
             return Ok(());
         }
-        match self.shown_sizes.all().iter().find(|(other, ..)| *other == target) {
-            Some((_, ShownSize::OfPart(_, length), _)) => Err(interrupted(*length)),
+        match self.shown_sizes.get(&target) {
+            Some(ShownSize::OfPart(_, length)) => Err(interrupted(length)),
             _ => Ok(()),
         }
     }
 
-    /// Returns whether the last stat of `path` showed a file that another session of this user was replacing.
-    pub(crate) async fn showed_replaced_file(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
-        let Some(target) = self.followed_target(work, path).await? else { return Ok(false) };
+    /// Returns the user's unfinished upload over the stored file that the last stat of `path` showed.
+    pub(crate) async fn hidden_replacement(&self, work: &Work, path: &VPath) -> Result<Option<Replacement>, FileError> {
+        let Some(target) = self.followed_target(work, path).await? else { return Ok(None) };
         let noted = self.own_notes(&self.session.state(), |noted| noted.target == target).pop();
-        let shown = self.shown_sizes.all();
-        let showed_stored =
-            shown.iter().any(|(other, size, _)| *other == target && matches!(size, ShownSize::OfStored(_)));
-        Ok(showed_stored && noted.is_none_or(|noted| !noted.has_failed()))
+        let has_failed = noted.is_some_and(|noted| noted.has_failed());
+        let showed_stored = matches!(self.shown_sizes.get(&target), Some(ShownSize::OfStored(_)));
+        Ok(showed_stored.then_some(if has_failed { Replacement::Failed } else { Replacement::Running }))
     }
 
     /// Returns the interrupted uploads of a folder, for its listing.
@@ -232,6 +235,13 @@ impl Mount {
         Ok(entries)
     }
 
+    /// Forgets the size that the client was given for `path`.
+    pub(crate) async fn forget_shown_size(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        let target = self.followed_target(work, path).await?;
+        self.shown_sizes.forget(|at| Some(at) == target.as_ref());
+        Ok(())
+    }
+
     /// Decides whether an OPEN without TRUNC resumes an interrupted upload at `path`. Fails if the file size last
     /// reported to the client is outdated, because the client would write at the wrong offset.
     pub(crate) async fn to_resume(
@@ -247,7 +257,9 @@ impl Mount {
         let otherwise = old_size
             .filter(|_| noted.is_some() && self.session.log_supports_replacements())
             .map_or(Resume::No, Resume::OnlyWhole);
-        match (self.shown_sizes.take(&target), noted.filter(|noted| self.is_offered(noted, stored.as_ref()))) {
+        // The size stays known after a refusal, because a client may repeat its request without asking again.
+        let shown = if continues.is_some() { self.shown_sizes.get(&target) } else { self.shown_sizes.take(&target) };
+        match (shown, noted.filter(|noted| self.is_offered(noted, stored.as_ref()))) {
             (Some(shown), Some(noted)) if shown == ShownSize::OfPart(noted.file.clone(), noted.length) => {
                 Ok(if noted.length == 0 { Resume::FromStart } else { Resume::Part(noted) })
             }

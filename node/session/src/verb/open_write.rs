@@ -44,6 +44,7 @@ pub(super) async fn run(
     let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags.continues).await? };
     if let Some(continues) = flags.continues {
         resume::check_start(mount, work, &path, continues, &resume).await?;
+        mount.forget_shown_size(work, &path).await?;
     }
     let is_resumed = !matches!(resume, Resume::No);
     let start = TargetState { resume, replaces: matches!(existing, Some(ExistingKind::File | ExistingKind::Link)) };

@@ -4,7 +4,7 @@
 use flotilla_model::Permission;
 use flotilla_vfs::FileStat;
 
-use crate::files::FileError;
+use crate::files::{FileError, Replacement};
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<FileStat, FileError> {
@@ -38,11 +38,11 @@ impl Session {
         }
     }
 
-    /// Returns whether the last stat of `path` showed a file that another session of this user was replacing. A client
-    /// that retries that upload would take the old size for its progress.
-    pub async fn showed_replaced_file(&self, path: &[u8]) -> Result<bool, FileError> {
+    /// Returns the user's unfinished upload over the stored file that the last stat of `path` showed. A client that
+    /// retries that upload would take the old size for its progress.
+    pub async fn hidden_replacement(&self, path: &[u8]) -> Result<Option<Replacement>, FileError> {
         let (mount, path) = self.resolve(path)?;
-        mount.showed_replaced_file(&mount.begin().await?, &path).await
+        mount.hidden_replacement(&mount.begin().await?, &path).await
     }
 
     /// Returns whether `path` is a folder that the user may write to or list. Unlike a stat, it does not require
