@@ -29,8 +29,8 @@ fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv, cargo-nextest
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
+test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv, cargo-nextest
+	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
@@ -79,6 +79,7 @@ test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAF
 
 test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, after these tests' format and lints (a minute)
 	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp jepsen/stores/test_ftp.py
+	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
 	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)

@@ -14,7 +14,7 @@ import org.apache.commons.net.util.TrustManagerUtils;
 
 /** Transfers, lists and removes files with Commons Net. suites.py sets the system properties. */
 class CommonsNet {
-  static final String NAME = "zo\u00eb \u6f22.bin";
+  static final String NAME = "zo\u00eb \u6f22.bin"; // The escapes work in any locale.
   static FTPClient ftp;
 
   public static void main(String[] arguments) throws Exception {
@@ -34,7 +34,8 @@ class CommonsNet {
     var trusted = KeyStore.getInstance(KeyStore.getDefaultType());
     trusted.load(null);
     try (var file = new FileInputStream(System.getProperty("certificate"))) {
-      trusted.setCertificateEntry("node", CertificateFactory.getInstance("X.509").generateCertificate(file));
+      trusted.setCertificateEntry(
+          "node", CertificateFactory.getInstance("X.509").generateCertificate(file));
     }
     var client = new FTPSClient(isImplicit);
     client.setTrustManager(TrustManagerUtils.getDefaultTrustManager(trusted));
