@@ -8,6 +8,8 @@ use flotilla_session::{FileKind, FileStat};
 use crate::command::argument::TIME_FORMAT;
 
 const FACTS: [&str; 4] = ["type", "size", "modify", "UNIX.mode"];
+/// How far ahead a file's time may be, and still show in LIST with its time of day. Stores have their own clocks.
+const CLOCK_SLACK_SECONDS: i64 = 60;
 /// The last second of the year 9999, which is the latest time that the format can hold.
 const LATEST_TIME: i64 = 253_402_300_799;
 /// The first second of the year 1000.
@@ -30,7 +32,7 @@ impl Format {
             Format::Long => {
                 let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs().cast_signed();
                 let dated = FileStat { mtime: (modified(stat).unwrap_or(now), 0), ..*stat };
-                return flotilla_sftp::codec::long_name(out, name, &dated, now);
+                return flotilla_sftp::codec::long_name(out, name, &dated, now + CLOCK_SLACK_SECONDS);
             }
             Format::Names => {}
             Format::Facts(facts) => out.extend(facts.of(stat).bytes().chain(*b" ")),
@@ -83,4 +85,21 @@ pub(crate) fn modified(stat: &FileStat) -> Option<i64> {
 pub(crate) fn time(seconds: i64) -> String {
     let time = DateTime::from_timestamp(seconds.clamp(EARLIEST_TIME, LATEST_TIME), 0);
     time.unwrap_or_default().format(TIME_FORMAT).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_from_a_clock_that_is_slightly_ahead_shows_its_time_of_day() {
+        for (ahead, shows_time) in [(30, true), (86_400, false)] {
+            let mtime = (UNIX_EPOCH.elapsed().unwrap().as_secs().cast_signed() + ahead, 0);
+            let (kind, atime, ctime, inode) = (FileKind::File, mtime, mtime, Default::default());
+            let stat = FileStat { kind, size: 1, mode: 0o644, uid: 0, gid: 0, atime, mtime, ctime, links: 1, inode };
+            let mut line = Vec::new();
+            Format::Long.write(&mut line, b"f", &stat);
+            assert_eq!(line.contains(&b':'), shows_time);
+        }
+    }
 }
