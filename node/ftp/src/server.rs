@@ -39,7 +39,6 @@ pub enum Error {
 pub struct FtpServer {
     shared: Arc<ServerState>,
     listeners: Vec<TcpListener>,
-    addresses: Vec<SocketAddr>,
     data_ports: DataPorts,
     shutdown: Shutdown,
 }
@@ -56,7 +55,7 @@ impl FtpServer {
             return Err(Error::NoListener);
         }
         let bound = config.listen.iter().map(|listen| bind(listen.address, "ftp.listen"));
-        let (listeners, addresses) = bound.collect::<Result<_, _>>()?;
+        let listeners = bound.map(|bound| bound.map(|(listener, _)| listener)).collect::<Result<_, _>>()?;
         let shutdown = Shutdown::default();
         let passive = Arc::new(Passive::new(&config, Arc::clone(&admission)));
         let data_ports = DataPorts::bind(&config, Arc::clone(&passive), cluster, shutdown.clone())?;
@@ -64,12 +63,7 @@ impl FtpServer {
         let tls = config.certificate.clone().map(Tls::new);
         let Shutdown { drain, stop, .. } = shutdown.clone();
         let shared = Arc::new(ServerState { config, core, admission, passive, tls, drain, stop });
-        Ok(FtpServer { shared, listeners, addresses, data_ports, shutdown })
-    }
-
-    /// Returns the bound addresses of the listeners, in the order of the configuration.
-    pub fn addresses(&self) -> &[SocketAddr] {
-        &self.addresses
+        Ok(FtpServer { shared, listeners, data_ports, shutdown })
     }
 
     /// Serves until `drain` is cancelled, and returns when all connections have ended, relayed ones included. They get

@@ -111,10 +111,6 @@ impl Admission {
         self.open.load(Ordering::Acquire)
     }
 
-    pub fn is_banned(&self, address: IpAddr) -> bool {
-        self.penalties.is_banned(address)
-    }
-
     pub fn is_trusted_proxy(&self, address: IpAddr) -> bool {
         self.settings.read().trusted_proxies.iter().any(|range| range.contains(address))
     }
@@ -184,7 +180,7 @@ impl OpenConnection {
             ProxyHeader::Local => self.is_proxy = proxy == ProxyProtocol::Required,
         }
         // A trusted proxy's own address is never banned, because all of its clients connect through it.
-        if !self.is_proxy && self.admission.is_banned(self.remote.ip()) {
+        if !self.is_proxy && self.admission.penalties.is_banned(self.remote.ip()) {
             return Err(DropReason::Penalised.into());
         }
         permit.set_source(self.remote.ip(), rand::random_range(0..100))?;

@@ -124,15 +124,7 @@ async fn a_size_set_by_path_on_a_file_that_another_node_removes_meanwhile_is_not
     eventually("a scan has found nothing", || house.used("demo") == Amount::ZERO).await;
 }
 
-const WRITE_IN_PLACE: OpenFlags = OpenFlags {
-    read: false,
-    write: true,
-    append: false,
-    create: false,
-    truncate: false,
-    exclusive: false,
-    continues: None,
-};
+const WRITE_IN_PLACE: OpenFlags = OpenFlags { create: false, truncate: false, ..WRITE };
 
 /// Returns whether an upload of 700 bytes is refused because a removed file is still open.
 async fn is_held(session: &Session) -> bool {

@@ -20,24 +20,16 @@ use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
 use tokio::time::Instant;
 
 use crate::fleet::{Dice, Fleet};
+use crate::house::WRITE;
 use crate::support::{PASSWORD, eventually, name, spec};
 use crate::troubled::{Troubled, Troubles};
 
 const QUOTA: u64 = 400_000;
 const NAMES: u64 = 8;
-const ANEW: OpenFlags = OpenFlags {
-    read: false,
-    write: true,
-    append: false,
-    create: true,
-    truncate: true,
-    exclusive: false,
-    continues: None,
-};
 
 /// Starts an upload and leaves it open.
 async fn begin(session: &Session, path: &str, content: &[u8]) -> Arc<dyn OpenFile> {
-    let file = session.open(path.as_bytes(), ANEW, SetStat::default()).await.unwrap();
+    let file = session.open(path.as_bytes(), WRITE, SetStat::default()).await.unwrap();
     file.write(0, content.to_vec().into()).await.unwrap();
     file
 }
@@ -239,15 +231,7 @@ async fn make_folders(session: &Session) {
     }
 }
 
-const IN_PLACE: OpenFlags = OpenFlags {
-    read: false,
-    write: true,
-    append: false,
-    create: false,
-    truncate: false,
-    exclusive: false,
-    continues: None,
-};
+const IN_PLACE: OpenFlags = OpenFlags { create: false, truncate: false, ..WRITE };
 
 /// Ends the sessions, and waits until the recorded usage equals the usage on disk. It requests no scan, so the nodes
 /// must correct any excess by themselves.

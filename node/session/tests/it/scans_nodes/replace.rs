@@ -136,7 +136,7 @@ async fn whatever_two_nodes_do_to_three_names_those_never_hold_more_than_the_quo
             (2..5, Some(file)) => file.abandon().await,
             (_, Some(file)) => _ = file.close().await,
             (_, None) => {
-                let Ok(file) = session.open(path, ANEW, SetStat::default()).await else { continue };
+                let Ok(file) = session.open(path, WRITE, SetStat::default()).await else { continue };
                 let _ = open[at].insert(file).write(0, vec![1; size as usize].into()).await;
             }
         }

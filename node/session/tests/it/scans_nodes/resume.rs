@@ -32,7 +32,7 @@ async fn cut(admitted: AdmittedSession) {
 }
 
 async fn append(session: &Session, content: &[u8]) -> Result<Arc<dyn OpenFile>, FileError> {
-    let file = session.open(b"/f", OpenFlags { append: true, truncate: false, ..ANEW }, SetStat::default()).await?;
+    let file = session.open(b"/f", OpenFlags { append: true, truncate: false, ..WRITE }, SetStat::default()).await?;
     file.write(0, content.to_vec().into()).await.map(|()| file)
 }
 
@@ -202,7 +202,7 @@ async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
     town.update(UserPatch { permissions: Some(upload_only), ..UserPatch::default() });
     town.interrupt("/f", b"one ").await;
     let second = town.session(1).await;
-    let to_read = second.session().open(b"/f", OpenFlags { read: true, truncate: false, ..ANEW }, SetStat::default());
+    let to_read = second.session().open(b"/f", OpenFlags { read: true, truncate: false, ..WRITE }, SetStat::default());
     assert!(matches!(to_read.await, Err(FileError::NotAllowed("download"))));
     append(second.session(), b"two").await.unwrap().close().await.unwrap();
     assert_eq!(town.on_disk("f").unwrap(), b"one two");
@@ -273,7 +273,7 @@ async fn a_client_that_was_shown_the_old_file_can_only_upload_all_of_it() {
         cut(first).await;
         for (offset, data, stored) in [(3, " one", "old"), (0, "", "old"), (0, "n", "old"), (0, "new one", "new one")] {
             let file =
-                second.session().open(b"/f", OpenFlags { truncate: false, ..ANEW }, SetStat::default()).await.unwrap();
+                second.session().open(b"/f", OpenFlags { truncate: false, ..WRITE }, SetStat::default()).await.unwrap();
             file.write(offset, data.into()).await.unwrap();
             assert_eq!((file.close().await.is_ok(), town.on_disk("f").unwrap()), (data == stored, stored.into()));
             assert_eq!(matches!(append(second.session(), b"").await, Err(FileError::CannotResume)), data != stored);
