@@ -3,12 +3,14 @@
 
 mod quota;
 mod record;
+mod rules;
 mod session;
 mod token;
 mod user;
 
-pub use quota::quota;
+pub use quota::{folder_scan, quota};
 pub use record::{admin, folder, group, role};
+pub use rules::{mount, mount_from, rules, rules_from, with_folder_quota};
 pub use session::session;
 pub use token::token;
 pub use user::{filters_from, user};

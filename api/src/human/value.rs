@@ -6,7 +6,10 @@ use serde_json::Value;
 use super::{date, size};
 
 /// The fields in which 0 means unlimited.
-const LIMITS: [&str; 7] = [
+const LIMITS: [&str; 10] = [
+    "upload_data_transfer",
+    "download_data_transfer",
+    "total_data_transfer",
     "max_sessions",
     "quota_size",
     "quota_files",
@@ -39,6 +42,7 @@ fn format_number(name: &str, number: u64) -> String {
         "expiration_date" | "expires_at" if number == 0 => "never".to_owned(),
         _ if LIMITS.contains(&name) && number == 0 => "unlimited".to_owned(),
         _ if name.ends_with("bandwidth") => format!("{number} KB/s"),
+        "upload_data_transfer" | "download_data_transfer" | "total_data_transfer" => format!("{number} MiB"),
         _ if name.ends_with("_size") => size::display(number),
         "upload_rate" | "download_rate" => format!("{}/s", size::display(number)),
         _ if is_time(name) => match number {

@@ -33,7 +33,7 @@ pub(super) async fn preview(
 ) -> Result<JsonResponse<UpdatePreview>, ErrorResponse> {
     let (username, WithSecret { record, sealed }, omitted) =
         super::users::replacement(&service, &username, body).await?;
-    let patch = WithSecret { record: omitted.patch(record), sealed };
+    let patch = WithSecret { record: omitted.patch(&service.local_state(), &username, record), sealed };
     let preview = service.preview_update(&caller, username, None, patch).await?;
     let shown = UpdatePreview {
         open_sessions: preview.open_sessions,

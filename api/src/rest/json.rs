@@ -1,11 +1,13 @@
 //! The JSON representation of a user, compatible with SFTPGo's clients.
 
+mod filters;
 pub(crate) mod known;
+mod rules;
 mod shown;
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Filters, Permission, Username};
+use flotilla_model::{Permission, Username};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -14,7 +16,11 @@ use super::extract::{self, FromJsonBody};
 use crate::error::ApiError;
 use crate::service::checks::PasswordKind;
 use crate::service::input::UserInput;
-pub(crate) use shown::{Filesystem, FiltersShown, Nothing, Totp, UserShown, permissions_shown};
+use crate::service::omitted::OmittedFields;
+pub use filters::rules_to_json;
+pub(crate) use filters::{FiltersBody, RulesShown, Totp, TransferLimits, is_unset};
+pub(crate) use rules::MountBody;
+pub(crate) use shown::{Filesystem, Nothing, UserShown, permissions_shown};
 
 /// The body of a user request. `known.rs` lists further accepted fields. Any other field is refused.
 #[derive(Default, Deserialize, JsonSchema)]
@@ -56,6 +62,11 @@ pub(crate) struct UserBody {
     upload_bandwidth: u64,
     /// The download rate limit in KB/s. 0 means unlimited.
     download_bandwidth: u64,
+    /// The MiB that the user may upload until the counters are reset. 0 means unlimited.
+    upload_data_transfer: u64,
+    download_data_transfer: u64,
+    /// The MiB for uploads and downloads together. It replaces the other two limits.
+    total_data_transfer: u64,
     description: String,
     /// Free text.
     additional_info: String,
@@ -64,6 +75,19 @@ pub(crate) struct UserBody {
     /// The user's role. Admins with a role see and change only that role's users.
     role: String,
     filters: FiltersBody,
+    /// The folders that the user mounts, at most 64.
+    virtual_folders: Vec<MountBody>,
+}
+
+impl UserBody {
+    /// Returns the omitted fields that a replacement keeps, apart from the password.
+    pub(crate) fn omitted(&self) -> OmittedFields {
+        OmittedFields { status: self.status.is_none(), ..self.filters.omitted(self.transfer(), &self.virtual_folders) }
+    }
+
+    fn transfer(&self) -> TransferLimits {
+        [self.upload_data_transfer, self.download_data_transfer, self.total_data_transfer]
+    }
 }
 
 fn user_fields(schema: &mut schemars::Schema) {
@@ -80,18 +104,6 @@ pub(crate) struct MembershipBody {
     /// The kind of membership: 1 for the primary group, 2 for a secondary group, 3 for plain membership.
     #[schemars(range(min = 1, max = 3))]
     r#type: u32,
-}
-
-/// The supported restrictions on a user's addresses, login methods, protocols and upload size.
-#[derive(Clone, Default, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-#[schemars(rename = "FiltersInput", description = "", transform = known::of_filters)]
-pub(crate) struct FiltersBody {
-    allowed_ip: Vec<String>,
-    denied_ip: Vec<String>,
-    denied_login_methods: Vec<String>,
-    denied_protocols: Vec<String>,
-    max_upload_file_size: u64,
 }
 
 /// A marker type that gives a user permission its OpenAPI schema. The schema is a string, not an enum, because few
@@ -120,26 +132,18 @@ impl FromJsonBody for UserBody {
 }
 
 /// Parses a user in the format of `POST /users`.
-pub(crate) fn user_of_json(text: &str) -> Result<(Username, UserInput), ApiError> {
+pub fn user_of_json(text: &str) -> Result<(Username, UserInput), ApiError> {
     let body = UserBody::from_json(serde_json::from_str(text).map_err(|error| ApiError::field("user_json", error))?)?;
-    Ok((flotilla_auth::name::username(&body.username)?, body.into()))
+    Ok((flotilla_auth::name::username(&body.username)?, body.try_into()?))
 }
 
-impl From<FiltersBody> for Filters {
-    fn from(body: FiltersBody) -> Filters {
-        Filters {
-            allowed_ip: body.allowed_ip,
-            denied_ip: body.denied_ip,
-            denied_login_methods: body.denied_login_methods,
-            denied_protocols: body.denied_protocols,
-            max_upload_file_size: body.max_upload_file_size,
-        }
-    }
-}
+impl TryFrom<UserBody> for UserInput {
+    type Error = ApiError;
 
-impl From<UserBody> for UserInput {
-    fn from(body: UserBody) -> UserInput {
-        UserInput {
+    fn try_from(body: UserBody) -> Result<UserInput, ApiError> {
+        let (transfer, claims_totp) = (body.transfer(), body.filters.claims_totp());
+        let (filters, rules) = body.filters.parse(transfer, body.virtual_folders)?;
+        Ok(UserInput {
             status: body.status,
             expiration_date: body.expiration_date,
             password: body.password,
@@ -155,12 +159,14 @@ impl From<UserBody> for UserInput {
             permissions: body.permissions,
             upload_bandwidth: body.upload_bandwidth,
             download_bandwidth: body.download_bandwidth,
-            filters: body.filters.into(),
+            filters,
+            rules,
+            claims_totp,
             groups: body.groups.into_iter().map(|one| (one.name, one.r#type)).collect(),
             role: body.role,
             email: body.email,
             description: body.description,
             additional_info: body.additional_info,
-        }
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! The REST handlers for `/quotas/users`, which report a user's storage usage and manage the scans that recount it.
+//! The REST handlers for `/quotas`, which report storage usage and manage the scans that recount it.
 
 use std::sync::Arc;
 
@@ -22,12 +22,18 @@ pub(super) async fn scan(
     Path(username): Path<String>,
     QueryParams(how): QueryParams<How>,
 ) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
-    let force = match how.force.as_deref() {
-        None | Some("0" | "false") => false,
-        Some("1" | "true") => true,
-        Some(_) => return Err(ApiError::field("force", "0 or 1 is expected").into()),
-    };
-    let changed = service.request_scan(&caller, id_header.request_id, &username, force).await?;
+    let changed = service.request_scan(&caller, id_header.request_id, &username, how.is_forced()?).await?;
+    Ok(done(&changed, "Scan started"))
+}
+
+pub(super) async fn scan_folder(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    Path(name): Path<String>,
+    QueryParams(how): QueryParams<How>,
+) -> Result<JsonResponse<Message, 202>, ErrorResponse> {
+    let changed = service.request_folder_scan(&caller, id_header.request_id, &name, how.is_forced()?).await?;
     Ok(done(&changed, "Scan started"))
 }
 
@@ -36,6 +42,16 @@ pub(super) struct How {
     /// 1 starts the scan even if a node that lost its lease may still be writing files.
     #[schemars(extend("enum" = ["0", "1", "false", "true"]))]
     force: Option<String>,
+}
+
+impl How {
+    fn is_forced(&self) -> Result<bool, ApiError> {
+        match self.force.as_deref() {
+            None | Some("0" | "false") => Ok(false),
+            Some("1" | "true") => Ok(true),
+            Some(_) => Err(ApiError::field("force", "0 or 1 is expected")),
+        }
+    }
 }
 
 /// Always refuses SFTPGo's request to overwrite a user's quota usage. The cluster counts usage itself, and a wrong
@@ -72,6 +88,32 @@ pub(super) async fn scans(
         ScanShown { username: quota.username, start_time, state, waits_for: quota.scan_waits_for }
     };
     Ok(JsonResponse::at(state.applied_index(), users.iter().map(row).collect()))
+}
+
+/// A scan of a folder's quota.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct FolderScan {
+    name: String,
+    /// When the scan was requested or, once running, when it started. Milliseconds since 1970.
+    start_time: u64,
+    #[schemars(extend("enum" = ["waiting", "running"]))]
+    state: &'static str,
+    /// The condition that the scan is waiting for, if any.
+    waits_for: String,
+}
+
+pub(super) async fn folder_scans(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+) -> Result<JsonResponse<Vec<FolderScan>>, ErrorResponse> {
+    let (log_index, scans) = service.folder_scans(&caller).await?;
+    let row = |v1::FolderScan { name, start_time, running, waits_for }| FolderScan {
+        name,
+        start_time,
+        state: if running { "running" } else { "waiting" },
+        waits_for,
+    };
+    Ok(JsonResponse::at(log_index, scans.into_iter().map(row).collect()))
 }
 
 /// A user's limits and usage. Sizes are in bytes, and a limit of 0 means unlimited.

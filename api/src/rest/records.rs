@@ -21,7 +21,10 @@ pub(super) async fn list<S: JsonRecord>(
     page: Page,
 ) -> Result<JsonResponse<Vec<S::Shown>>, ErrorResponse> {
     let (state, rows) = service.records::<S>(&caller, page.parts(), read_options.stale).await?;
-    Ok(JsonResponse::at(state.applied_index(), rows.iter().map(|row| S::show(&caller, &state, row)).collect()))
+    Ok(JsonResponse::at(
+        state.applied_index(),
+        rows.iter().map(|row| S::show(&service, &caller, &state, row)).collect(),
+    ))
 }
 
 pub(super) async fn get<S: JsonRecord>(
@@ -31,7 +34,7 @@ pub(super) async fn get<S: JsonRecord>(
     Path(name): Path<String>,
 ) -> Result<JsonResponse<S::Shown>, ErrorResponse> {
     let (state, row): (_, Arc<Record<S>>) = service.record(&caller, &name, read_options.stale).await?;
-    Ok(JsonResponse::at(state.applied_index(), S::show(&caller, &state, &row)).revision(row.revision))
+    Ok(JsonResponse::at(state.applied_index(), S::show(&service, &caller, &state, &row)).revision(row.revision))
 }
 
 pub(super) async fn create<S: JsonRecord>(
@@ -40,10 +43,10 @@ pub(super) async fn create<S: JsonRecord>(
     id_header: RequestIdHeader,
     JsonBody(body): JsonBody<S::Body>,
 ) -> Result<JsonResponse<S::Shown, 201>, ErrorResponse> {
-    let (name, spec) = S::spec(&service, body).await?;
-    let name = parse_name::<S>(&name)?;
+    let name = parse_name::<S>(S::name(&body))?;
+    let spec = S::spec(&service, &name, body).await?;
     let (created, state, row) = service.create_record::<S>(&caller, id_header.request_id, name.clone(), spec).await?;
-    let answer = JsonResponse::of(&created, S::show(&caller, &state, &row)).revision(row.revision);
+    let answer = JsonResponse::of(&created, S::show(&service, &caller, &state, &row)).revision(row.revision);
     Ok(answer.header("location", &super::reply::location(&path::<S>(), name.as_str())))
 }
 
@@ -55,13 +58,13 @@ pub(super) async fn replace<S: JsonRecord>(
     JsonBody(body): JsonBody<S::Body>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     let name = parse_name::<S>(&name)?;
-    let has_omissions = S::omits_fields(&body);
-    let (given, spec) = S::spec(&service, body).await?;
-    if !given.is_empty() && parse_name::<S>(&given).ok().as_ref() != Some(&name) {
+    let (given, omitted) = (S::name(&body), S::omitted(&body));
+    if !given.is_empty() && parse_name::<S>(given).ok().as_ref() != Some(&name) {
         return Err(ApiError::field(S::KEY, "it cannot be renamed").into());
     }
+    let spec = S::spec(&service, &name, body).await?;
     let (id, expected) = (change_headers.request_id, change_headers.expected_revision);
-    let changed = shape::replace(&service, &caller, id, name, expected, (spec, has_omissions)).await?;
+    let changed = shape::replace(&service, &caller, id, name, expected, (spec, omitted)).await?;
     Ok(done(&changed, format!("{} updated", titled::<S>())).revision(changed.index))
 }
 

@@ -16,13 +16,16 @@ use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
 use crate::service::filesystem::WithSecret;
 use crate::service::input::UserInput;
+use crate::service::omitted::OmittedFields;
 use crate::service::presets::Preset;
-use crate::service::users::{CreatedUser, OmittedFields, UserFilter};
+use crate::service::users::{CreatedUser, UserFilter};
 use crate::service::{Caller, Service};
 
 /// Builds a user's response body, including its quota usage and activity.
 pub(super) fn shown(service: &Service, state: &flotilla_model::State, user: &User) -> UserShown {
-    UserShown::of(service, state, user).with_activity(state.activity(&user.username))
+    UserShown::of(service, state, user)
+        .with_inheritance(service, state, user)
+        .with_activity(state.activity(&user.username))
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -76,7 +79,7 @@ pub(super) async fn create(
     JsonBody(body): JsonBody<UserBody>,
 ) -> Result<JsonResponse<UserShown, 201>, ErrorResponse> {
     let username = name::username(&body.username).map_err(ApiError::from)?;
-    let mut input = UserInput::from(body);
+    let mut input = UserInput::try_from(body)?;
     if let Some(name) = &query.preset {
         Preset::parse(name)?.add_to(&mut input.permissions);
     }
@@ -131,9 +134,9 @@ pub(super) async fn replacement(
     if !body.username.is_empty() && name::username(&body.username).as_ref() != Ok(&username) {
         return Err(ApiError::field("username", "a user cannot be renamed"));
     }
-    let status = body.status.is_none();
-    let spec = service.spec(&username, body.into()).await?;
-    let omitted = OmittedFields { status, password: spec.record.password_hash.is_none() };
+    let omitted = body.omitted();
+    let spec = service.spec(&username, body.try_into()?).await?;
+    let omitted = OmittedFields { password: spec.record.password_hash.is_none(), ..omitted };
     Ok((username, spec, omitted))
 }
 

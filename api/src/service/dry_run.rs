@@ -1,14 +1,17 @@
 //! Dry runs. They apply the real command to a clone of the state, so they have no rules of their own.
 
 mod access;
+mod mounts;
+mod rules;
 
 use flotilla_model::command::{UpdateUser, UserChange};
 use flotilla_model::{
-    Command, CommandId, Entry, Envelope, LogIndex, Refusal, SessionId, State, UserPatch, Username, WallTime,
+    Command, CommandId, Entry, Envelope, LogIndex, Referrer, Refusal, SessionId, State, UserPatch, Username, WallTime,
 };
 
 pub use self::access::{AccessAnswer, AccessQuestion, Finding, operations};
 use super::filesystem::WithSecret;
+use super::mounts::{mounts_of, take_quotas};
 use super::users::{MAX_PAGE, keep_role};
 use super::{Caller, Service, unsupported, wall_ms};
 use crate::access::Verb;
@@ -39,11 +42,13 @@ impl Service {
         caller.authorize(Verb::UpdateUser)?;
         patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
         let before = self.state(false).await?;
-        let change = UserChange::Update(UpdateUser { username: username.clone(), expected_revision, patch });
+        let mut change = UserChange::Update(UpdateUser { username: username.clone(), expected_revision, patch });
         unsupported::check_change(&before, &change)?;
+        let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));
         let command = self.user_command(caller, change, sealed).await?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
-        let after = apply_to_clone(&before, CommandId::Unnumbered, command)?;
+        let (_, prepared) = self.plan_folders(caller, &before, &owner, &mounts)?;
+        let after = apply_to_clone(&prepared, CommandId::Unnumbered, command)?;
 
         let is_open = |state: &State, id| state.session(id).is_some_and(|row| state.session_cut(row).is_none());
         let open = Vec::from_iter(before.user_sessions(&username).map(|row| row.id).filter(|id| is_open(&before, *id)));
@@ -58,7 +63,7 @@ impl Service {
 }
 
 /// Returns the state that `command` would lead to. A clone is cheap, because it shares the tables' rows.
-fn apply_to_clone(state: &State, id: CommandId, command: Command) -> Result<State, Refusal> {
+pub(super) fn apply_to_clone(state: &State, id: CommandId, command: Command) -> Result<State, Refusal> {
     command.check_bounds()?;
     let commands = vec![Envelope { id, actor: "dry run".into(), command }];
     let entry = Entry { time: state.time(), wall: WallTime(wall_ms()), commands };

@@ -1,6 +1,8 @@
 //! Exports and loads all records in SFTPGo's JSON format, with password hashes.
 
 mod export;
+mod folders;
+mod groups;
 mod input;
 mod load;
 mod validate;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::command::{ResealSecrets, UserChange};
-use flotilla_model::{Command, Root, SealedSecret, State, Username};
+use flotilla_model::{Command, Name, RecordKind, Root, SealedSecret, State, Username};
 use serde_json::Value;
 
 use super::{Caller, Service, request_context};
@@ -77,6 +77,16 @@ pub(super) fn is_local(filesystem: &Value) -> bool {
     filesystem["provider"].is_null() || filesystem["provider"] == 0
 }
 
+/// Refuses a passphrase for local files. They would be stored in the clear while the operator thinks otherwise.
+fn refuse_passphrase(filesystem: &Value) -> Result<(), ApiError> {
+    let passphrase = &filesystem["cryptconfig"]["passphrase"];
+    if passphrase.as_str().or(passphrase["payload"].as_str()).is_some_and(|text| !text.is_empty()) {
+        let why = "with provider 0, choose a home on a storage that has a passphrase_file";
+        return Err(ApiError::field("filesystem.cryptconfig.passphrase", why));
+    }
+    Ok(())
+}
+
 impl Service {
     pub fn with_filesystems(self, filesystems: Arc<dyn Filesystems>) -> Service {
         Service { filesystems: Some(filesystems), ..self }
@@ -95,12 +105,7 @@ impl Service {
         home_dir: &str,
     ) -> Result<WithSecret<Root>, ApiError> {
         if is_local(filesystem) {
-            // Ignoring the passphrase would store files in the clear while the operator thinks they are encrypted.
-            let passphrase = &filesystem["cryptconfig"]["passphrase"];
-            if passphrase.as_str().or(passphrase["payload"].as_str()).is_some_and(|text| !text.is_empty()) {
-                let why = "with provider 0, choose a home on a storage that has a passphrase_file";
-                return Err(ApiError::field("filesystem.cryptconfig.passphrase", why));
-            }
+            refuse_passphrase(filesystem)?;
             return self.local_home(username, home_dir).map(WithSecret::from);
         }
         request_context::with_password();
@@ -109,10 +114,35 @@ impl Service {
         Ok(self.filesystems()?.seal(&SealedSecret::name_for(username), filesystem, before)?)
     }
 
-    /// Tests access to a user's newly configured object store. A wrong encryption passphrase is an error. Other
+    /// Validates and seals the store of a group or a folder. Returns `None` if `filesystem` is local.
+    pub(super) fn store_of(
+        &self,
+        state: &State,
+        kind: RecordKind,
+        name: &Name,
+        filesystem: &Value,
+    ) -> Result<Option<WithSecret<Root>>, ApiError> {
+        let secret = SealedSecret::name_for_record(kind, name);
+        let before = state.secret(&secret).map(Arc::as_ref);
+        if !is_local(filesystem) {
+            request_context::with_password();
+            return Ok(Some(self.filesystems()?.seal(&secret, filesystem, before)?));
+        }
+        if before.is_some() {
+            warn_of_leaving(name.as_str());
+        }
+        refuse_passphrase(filesystem).map(|()| None)
+    }
+
+    /// Returns the settings of a group's or a folder's own store, without their secret values.
+    pub fn record_filesystem(&self, state: &State, kind: RecordKind, name: &Name) -> Option<Value> {
+        self.filesystems.as_ref()?.show(state.secret(&SealedSecret::name_for_record(kind, name))?).ok()
+    }
+
+    /// Tests access to a newly configured object store. A wrong encryption passphrase is an error. Other
     /// problems only add a warning to the response, because the store may be down or not yet created.
-    pub(super) async fn probe_store(&self, username: &Username, sealed: &[u8]) -> Result<(), ApiError> {
-        let secret = SealedSecret { name: SealedSecret::name_for(username), sealed: sealed.to_vec(), revision: 0 };
+    pub(super) async fn probe_store(&self, name: String, sealed: &[u8]) -> Result<(), ApiError> {
+        let secret = SealedSecret { name, sealed: sealed.to_vec(), revision: 0 };
         let tried = tokio::time::timeout(
             request_context::cap_timeout(2 * PROBE_TIMEOUT) / 2,
             self.filesystems()?.probe(&secret),
@@ -138,9 +168,7 @@ impl Service {
         let (state, username) = (self.local_state(), change.username());
         if state.filesystem(username).and(state.user(username)).zip(home).is_some_and(|(user, home)| user.home != *home)
         {
-            request_context::warn(format!(
-                "filesystem: {username} has left its store. The files stay there, and its keys and passphrase are dropped"
-            ));
+            warn_of_leaving(username.as_str());
         }
     }
 
@@ -148,8 +176,8 @@ impl Service {
         let state = self.local_state();
         // A user authenticated by Swift has no local path. Keep its home if the record is sent back unchanged.
         let present = state.user(username).filter(|_| state.filesystem(username).is_none());
-        match present.filter(|user| user.home.to_string() == home_dir) {
-            Some(user) => Ok(user.home.clone()),
+        match present.filter(|user| user.own_home().to_string() == home_dir) {
+            Some(user) => Ok(user.own_home().clone()),
             None if home_dir.is_empty() => self.default_root(username.as_str()),
             None => self.root_of(home_dir),
         }
@@ -174,4 +202,10 @@ impl Service {
         }
         Ok(())
     }
+}
+
+fn warn_of_leaving(name: &str) {
+    request_context::warn(format!(
+        "filesystem: {name} has left its store. The files stay there, and its keys and passphrase are dropped"
+    ));
 }

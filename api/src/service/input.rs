@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Filters, Status, UserPatch, UserSpec, Username};
+use flotilla_model::{Filters, Rules, Status, TotpOwner, UserPatch, UserSpec, Username};
 
 use super::Service;
 use super::checks::{self, PasswordKind};
 use super::filesystem::WithSecret;
+use super::omitted::is_worth_sending;
+use super::rule_input;
 use crate::error::ApiError;
 
 /// The input to create or replace a user. The state machine later checks the lengths of its strings and lists.
@@ -38,12 +40,19 @@ pub struct UserInput {
     pub groups: Vec<(String, u32)>,
     /// The name of the user's role, or empty for none.
     pub role: String,
+    /// The rules and mounts. An update mask names them as `rules.NAME` and `virtual_folders`.
+    pub rules: Rules,
+    /// Whether the request says that the user has one-time codes. It cannot turn them on.
+    pub claims_totp: bool,
 }
 
 impl Service {
     /// Validates a request's user fields and converts them to the settings to store. The password is hashed last,
     /// because hashing is expensive.
     pub async fn spec(&self, username: &Username, input: UserInput) -> Result<WithSecret<UserSpec>, ApiError> {
+        if input.claims_totp {
+            super::totp::check_enrolled(&self.local_state(), &TotpOwner::User(username.clone()))?;
+        }
         let WithSecret { record: home, sealed } = self.home_of(username, &input.filesystem, &input.home_dir).await?;
         let mut spec = UserSpec {
             status: input.status.map_or(Ok(Status::Enabled), checks::status)?,
@@ -59,12 +68,13 @@ impl Service {
             permissions: checks::permissions(input.permissions)?,
             upload_bandwidth: input.upload_bandwidth,
             download_bandwidth: input.download_bandwidth,
-            filters: checks::filters(input.filters)?,
+            filters: checks::filters(input.filters, self.local_state().feature_level())?,
             email: input.email,
             description: input.description,
             additional_info: input.additional_info,
             groups: checks::memberships(&input.groups)?,
             role: checks::optional_name("role", &input.role)?,
+            rules: rule_input::normalize_all(&input.rules)?,
         };
         if let Some(password) = input.password.filter(|password| !password.is_empty()) {
             spec.password_hash = Some(self.hash(password, input.password_kind).await?);
@@ -102,17 +112,18 @@ impl Service {
                 "permissions" => patch.permissions = Some(checks::permissions(permissions.clone())?),
                 "upload_bandwidth" => patch.upload_bandwidth = Some(input.upload_bandwidth),
                 "download_bandwidth" => patch.download_bandwidth = Some(input.download_bandwidth),
-                "filters" => patch.filters = Some(checks::filters(filters.clone())?),
+                "filters" => {
+                    patch.filters = Some(checks::filters(filters.clone(), self.local_state().feature_level())?)
+                }
                 "email" => patch.email = Some(input.email.clone()),
                 "description" => patch.description = Some(input.description.clone()),
                 "groups" => patch.groups = Some(checks::memberships(&input.groups)?),
                 "role" => patch.role = Some(checks::optional_name("role", &input.role)?),
                 "additional_info" => patch.additional_info = Some(input.additional_info.clone()),
-                other => {
-                    return Err(ApiError::field("update_mask", format_args!("{other:?} cannot be changed")));
-                }
+                other => patch.rules.push(rule_input::masked(&input.rules, other)?),
             }
         }
+        patch.rules.retain(|rule| is_worth_sending(&self.local_state(), rule));
         if let Some(password) = password {
             patch.password_hash = Some(match password {
                 Some(password) => Some(self.hash(password, input.password_kind).await?),

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_auth::name;
-use flotilla_model::{AdminSpec, Filters, FolderSpec, GroupSettings, GroupSpec, Mount, RoleSpec};
+use flotilla_model::{AdminSpec, Filters, RoleSpec, Rules};
 
 use super::Service;
 use super::checks::{self, PasswordKind};
@@ -31,6 +30,8 @@ pub struct AdminInput {
 pub struct GroupInput {
     pub description: String,
     pub home_dir: String,
+    /// The settings of the members' object store. If they name a non-local provider, `home_dir` is ignored.
+    pub filesystem: serde_json::Value,
     pub max_sessions: u32,
     pub quota_size: u64,
     pub quota_files: u64,
@@ -39,15 +40,18 @@ pub struct GroupInput {
     pub download_bandwidth: u64,
     pub expires_in: u32,
     pub filters: Filters,
-    pub mounts: Vec<MountInput>,
+    /// The rules and mounts.
+    pub rules: Rules,
 }
 
 #[derive(Clone, Debug, Default)]
-pub struct MountInput {
-    pub name: String,
-    pub virtual_path: String,
-    pub quota_size: i64,
-    pub quota_files: i64,
+pub struct FolderInput {
+    pub mapped_path: String,
+    /// The settings of the folder's own object store. If they name a non-local provider, `mapped_path` is ignored.
+    pub filesystem: serde_json::Value,
+    pub description: String,
+    pub quota_size: u64,
+    pub quota_files: u64,
 }
 
 impl Service {
@@ -110,45 +114,6 @@ pub fn set_admin_field(spec: &mut AdminSpec, input: &AdminInput, field: &str) ->
 
 pub(crate) fn cannot_change(field: &str) -> ApiError {
     ApiError::field("update_mask", format_args!("{field:?} cannot be changed"))
-}
-
-pub(crate) fn group_spec(input: GroupInput) -> Result<GroupSpec, ApiError> {
-    let permissions =
-        if input.permissions.is_empty() { BTreeMap::new() } else { checks::permissions(input.permissions)? };
-    let mount = |mount: MountInput| {
-        let named = |error: flotilla_model::InvalidName| ApiError::field("virtual_folders", error.reason);
-        Ok(Mount {
-            folder: name::record_name(&mount.name).map_err(named)?,
-            virtual_path: mount.virtual_path,
-            quota_size: mount.quota_size,
-            quota_files: mount.quota_files,
-        })
-    };
-    Ok(GroupSpec {
-        description: input.description,
-        settings: GroupSettings {
-            home_dir: input.home_dir,
-            max_sessions: input.max_sessions,
-            quota_size: input.quota_size,
-            quota_files: input.quota_files,
-            permissions,
-            upload_bandwidth: input.upload_bandwidth,
-            download_bandwidth: input.download_bandwidth,
-            expires_in: input.expires_in,
-            filters: checks::filters(input.filters)?,
-        },
-        virtual_folders: input.mounts.into_iter().map(mount).collect::<Result<_, ApiError>>()?,
-    })
-}
-
-pub(crate) fn folder_spec(mapped_path: String, description: String) -> Result<FolderSpec, ApiError> {
-    let path = std::path::Path::new(&mapped_path);
-    let plain =
-        path.components().all(|part| matches!(part, std::path::Component::RootDir | std::path::Component::Normal(_)));
-    if !(mapped_path.is_empty() || path.is_absolute() && plain) {
-        return Err(ApiError::field("mapped_path", format_args!("{mapped_path:?} is not an absolute path")));
-    }
-    Ok(FolderSpec { mapped_path, description })
 }
 
 pub(crate) fn role_spec(description: String) -> RoleSpec {

@@ -4,21 +4,21 @@
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_cluster::new_request_id;
+
 use flotilla_model::command::{Delete, Put, WriteCondition};
 use flotilla_model::{
-    AdminSpec, FolderSpec, GroupSpec, LogIndex, Name, Record, RecordKind, Referrer, RequestId, RoleSpec, Spec, State,
-    Status, TokenKind,
+    AdminSpec, Command, FolderSpec, GroupSpec, LogIndex, Mount, Name, Record, RecordKind, RequestId, RoleSpec,
+    SealedSecret, Spec, State, Status, TokenKind,
 };
 
 use super::checks::optional_name;
+use super::mounts::take_quotas;
+use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
+use super::visibility::sees_record;
 use super::{AppliedChange, Caller, Service, wall_ms};
 use crate::access::{RecordAction, Verb};
-use crate::error::{ApiError, Code};
-
-/// The number of attempts at a partial update when the record changes concurrently.
-const TRIES: u128 = 5;
+use crate::error::ApiError;
 
 /// The checks and warnings that the API applies to one type of record, in addition to the state machine's validation.
 pub trait RecordPolicy: Spec {
@@ -27,9 +27,14 @@ pub trait RecordPolicy: Spec {
         Ok(())
     }
 
-    /// Returns the name and value of each field that has a value but no effect in this version.
-    fn without_effect(&self) -> Vec<(&'static str, String)> {
-        Vec::new()
+    /// Returns the mounts that the record puts in force.
+    fn mounts(&mut self) -> &mut [Mount] {
+        &mut []
+    }
+
+    /// Returns the sealed settings of the record's own store, if they are new.
+    fn new_store(&self) -> Option<&[u8]> {
+        None
     }
 
     /// Logs a warning if an update of a record does less than an operator might expect. For example, changing an
@@ -38,19 +43,24 @@ pub trait RecordPolicy: Spec {
 }
 
 impl RecordPolicy for GroupSpec {
-    /// Returns every non-default field except the description. None of them has an effect, because users do not inherit
-    /// their groups' settings.
-    fn without_effect(&self) -> Vec<(&'static str, String)> {
-        let unset = GroupSpec::default().fields();
-        let set = self.fields().into_iter().filter(|field| field.0 != "description" && !unset.contains(field));
-        set.collect()
+    fn warn(_state: &State, name: &Name, before: &Self, after: &Self) {
+        if before.is_dormant() && after.is_active {
+            super::request_context::warn(format!("group {name} was dormant, and all its settings are in force now"));
+        }
+    }
+
+    fn mounts(&mut self) -> &mut [Mount] {
+        if self.is_active { &mut self.virtual_folders } else { &mut [] }
+    }
+
+    fn new_store(&self) -> Option<&[u8]> {
+        self.new_secret.as_deref()
     }
 }
 
 impl RecordPolicy for FolderSpec {
-    /// Returns `mapped_path` if it is set. It has no effect, because this version does not mount virtual folders.
-    fn without_effect(&self) -> Vec<(&'static str, String)> {
-        self.fields().into_iter().filter(|field| field.0 == "mapped_path" && !self.mapped_path.is_empty()).collect()
+    fn new_store(&self) -> Option<&[u8]> {
+        self.new_secret.as_deref()
     }
 }
 
@@ -83,17 +93,6 @@ impl RecordPolicy for AdminSpec {
     }
 }
 
-/// Refuses a record with settings that this version would store but not enforce. Records loaded from a dump are exempt.
-/// Settings that are unchanged from `before` are accepted too, so that a client can write back a record that it read.
-fn refuse_without_effect<S: RecordPolicy>(caller: &Caller, before: Option<&S>, after: &S) -> Result<(), ApiError> {
-    if caller.in_bulk {
-        return Ok(());
-    }
-    let stored = before.map(S::without_effect).unwrap_or_default();
-    let new = after.without_effect().into_iter().find(|set| !stored.contains(set));
-    new.map_or(Ok(()), |(field, _)| Err(ApiError::field(field, "not served in this version: it would change nothing")))
-}
-
 /// Returns the ids of the API keys bound to an admin.
 fn api_keys_of(state: &State, name: &Name) -> Vec<String> {
     let id = |kind: &TokenKind| match kind {
@@ -113,7 +112,7 @@ impl Service {
         caller.authorize(Verb::Record(RecordAction::Get, S::KIND))?;
         let name = name::record_name(name)?;
         let state = self.state(stale).await?;
-        let row = state.record::<S>(&name).cloned().ok_or_else(|| missing(S::KIND, &name).at_state(&state))?;
+        let row = visible_record(caller, &state, &name)?;
         Ok((state, row))
     }
 
@@ -129,7 +128,9 @@ impl Service {
         let rows = rows.take(
             after.as_ref(),
             |row: &Arc<Record<S>>| &row.name,
-            |after| state.records_after::<S>(after).cloned(),
+            |after| {
+                state.records_after::<S>(after).filter(|row| sees_record(caller, &state, S::KIND, &row.name)).cloned()
+            },
         );
         Ok((state, rows))
     }
@@ -144,7 +145,12 @@ impl Service {
     ) -> Result<(Arc<State>, Vec<Arc<Record<S>>>), ApiError> {
         caller.authorize(Verb::Record(RecordAction::List, S::KIND))?;
         let state = self.state(stale).await?;
-        let rows = state.records_after::<S>(after).take(limit).cloned().collect();
+        let rows = state
+            .records_after::<S>(after)
+            .filter(|row| sees_record(caller, &state, S::KIND, &row.name))
+            .take(limit)
+            .cloned()
+            .collect();
         Ok((state, rows))
     }
 
@@ -156,9 +162,10 @@ impl Service {
         spec: S,
     ) -> Result<(AppliedChange, Arc<State>, Arc<Record<S>>), ApiError> {
         caller.authorize(Verb::Record(RecordAction::Create, S::KIND))?;
-        refuse_without_effect(caller, None, &spec)?;
+
         let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
-        let changed = self.change(caller, id, S::put(put)).await?;
+        self.prepare(caller, id, put.clone()).await?;
+        let changed = self.change(caller, id, put_command(put)).await?;
         let state = self.local_state();
         let there = state.record::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
         let called = format!("{} {name}", S::KIND.word());
@@ -181,14 +188,42 @@ impl Service {
         let put = |state: &State| {
             if let Some(row) = state.record::<S>(&name) {
                 S::guard(caller, &name, &row.spec, Some(&spec))?;
-                refuse_without_effect(caller, Some(&row.spec), &spec)?;
             }
-            Ok(S::put(Put { name: name.clone(), expected: WriteCondition::of(expected), spec }))
+            Ok(Put { name: name.clone(), expected: WriteCondition::of(expected), spec: spec.clone() })
         };
+        self.put_record(caller, id, &name, put).await
+    }
+
+    /// Writes the record that `put` derives from the current state.
+    async fn put_record<S: RecordPolicy>(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        name: &Name,
+        put: impl Fn(&State) -> Result<Put<S>, ApiError>,
+    ) -> Result<AppliedChange, ApiError> {
         let before = self.local_state();
-        let changed = self.change_on(caller, id, put).await?;
-        self.warn::<S>(&before, &name);
+        // `change_on` reports a failure, unless the request is a retry that has its answer already.
+        if let Ok(put) = put(&before) {
+            self.prepare(caller, id, put).await?;
+        }
+        let changed = self.change_on(caller, id, |state| put(state).map(put_command)).await?;
+        self.warn::<S>(&before, name);
         Ok(changed)
+    }
+
+    /// Tests a record's new store, and prepares the folders that it mounts.
+    async fn prepare<S: RecordPolicy>(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        mut put: Put<S>,
+    ) -> Result<(), ApiError> {
+        if let Some(sealed) = put.spec.new_store().filter(|_| !caller.in_bulk) {
+            self.probe_store(SealedSecret::name_for_record(S::KIND, &put.name), sealed).await?;
+        }
+        let (owner, mounts) = (S::referrer(&put.name), take_quotas(put.spec.mounts()));
+        self.prepare_folders(caller, id, &owner, &mounts, &S::put(put)).await
     }
 
     pub(super) fn warn<S: RecordPolicy>(&self, before: &State, name: &Name) {
@@ -213,24 +248,10 @@ impl Service {
             let mut spec = row.spec.clone();
             edit(&mut spec)?;
             S::guard(caller, name, &row.spec, Some(&spec))?;
-            refuse_without_effect(caller, Some(&row.spec), &spec)?;
-            Ok(S::put(Put { name: name.clone(), expected: WriteCondition::of(expected.or(Some(row.revision))), spec }))
+
+            Ok(Put { name: name.clone(), expected: WriteCondition::of(expected.or(Some(row.revision))), spec })
         };
-        let id = id.unwrap_or_else(new_request_id);
-        let before = self.local_state();
-        let mut tries = 1;
-        let mut done = self.change_on(caller, Some(id), put).await;
-        while expected.is_none() && tries < TRIES && is_mismatch(&done) {
-            // Use a new id, because the previous one would replay the refusal.
-            done = self.change_on(caller, Some(attempt_id(id, tries)), put).await;
-            tries += 1;
-        }
-        if done.is_ok() {
-            self.warn::<S>(&before, name);
-        }
-        // Report the caller's id, not a derived one.
-        done.map(|done| AppliedChange { request_id: id, ..done })
-            .map_err(|error| ApiError { request_id: error.request_id.and(Some(id)), ..error })
+        retry_on_mismatch(id, expected, |id| self.put_record(caller, id, name, put)).await
     }
 
     pub async fn delete_record<S: RecordPolicy>(
@@ -251,48 +272,16 @@ impl Service {
     }
 }
 
-fn is_mismatch(done: &Result<AppliedChange, ApiError>) -> bool {
-    done.as_ref().is_err_and(|error| error.code == Code::RevisionMismatch)
+fn put_command<S: RecordPolicy>(mut put: Put<S>) -> Command {
+    take_quotas(put.spec.mounts());
+    S::put(put)
 }
 
-/// Derives the request id for attempt number `at` of a record update. The server repeats an update when the record
-/// changes concurrently. The ids are deterministic, so if the client retries its request, each attempt gets its
-/// original reply.
-///
-/// The low bits of `request` are preserved, because ids that a client generates within one millisecond may differ only
-/// in those bits.
-fn attempt_id(request: RequestId, at: u128) -> RequestId {
-    RequestId(request.0 ^ at << 40)
+pub(super) fn visible_record<S: Spec>(caller: &Caller, state: &State, name: &Name) -> Result<Arc<Record<S>>, ApiError> {
+    let row = state.record::<S>(name).filter(|_| sees_record(caller, state, S::KIND, name));
+    row.cloned().ok_or_else(|| missing(S::KIND, name).at_state(state))
 }
 
 pub(crate) fn missing(kind: RecordKind, name: &Name) -> ApiError {
     ApiError::not_found(format!("{} {name} does not exist", kind.word().replace('_', " ")))
-}
-
-/// Lists the users, admins and groups that refer to a record, up to [`MAX_NAMED`] in total. Users that the caller may
-/// not see are omitted.
-pub(crate) fn visible_referrers(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> ReferrerNames {
-    let mut by = ReferrerNames::default();
-    let seen = |referrer: &&Referrer| match referrer {
-        Referrer::User(name) => state.user(name).is_some_and(|user| caller.sees(user)),
-        _ => true,
-    };
-    for referrer in state.referrers(kind, name).filter(seen).take(MAX_NAMED) {
-        match referrer {
-            Referrer::User(name) => by.users.push(name.to_string()),
-            Referrer::Admin(name) => by.admins.push(name.to_string()),
-            Referrer::Group(name) => by.groups.push(name.to_string()),
-            Referrer::Folder(_) | Referrer::Role(_) => {}
-        }
-    }
-    by
-}
-
-const MAX_NAMED: usize = 1000;
-
-#[derive(Default)]
-pub(crate) struct ReferrerNames {
-    pub users: Vec<String>,
-    pub admins: Vec<String>,
-    pub groups: Vec<String>,
 }

@@ -4,9 +4,15 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::{CreateUser, DeleteUser, ReplaceUser, UpdateUser, UserChange};
-use flotilla_model::{AccountId, LogIndex, Name, RequestId, State, User, UserPatch, UserSpec, Username, WallTime};
+use flotilla_model::level::ACCOUNTS;
+use flotilla_model::{
+    AccountId, LogIndex, Name, Referrer, RequestId, SealedSecret, State, User, UserPatch, UserSpec, Username, WallTime,
+};
 
 use super::filesystem::WithSecret;
+use super::mounts::{mounts_of, take_quotas};
+use super::omitted::OmittedFields;
+use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::{AppliedChange, Caller, Service, wall_ms};
 use crate::access::Verb;
@@ -20,13 +26,6 @@ pub const MAX_PAGE: usize = 500;
 pub struct UserFilter {
     pub role: Option<Name>,
     pub username: Option<Username>,
-}
-
-/// The fields that a request to replace a user left out. They keep their stored values.
-#[derive(Clone, Copy, Debug)]
-pub struct OmittedFields {
-    pub status: bool,
-    pub password: bool,
 }
 
 /// A user that was created.
@@ -119,14 +118,11 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::UpdateUser)?;
         keep_role(caller, &mut spec.role)?;
-        let keep_password = omitted.password;
-        let change = if omitted.status {
-            let patch = omitted.patch(spec);
-            UserChange::Update(UpdateUser { username, expected_revision, patch })
-        } else {
-            UserChange::Replace(ReplaceUser { username, expected_revision, spec, keep_password })
+        let attempt = |id| {
+            let change = replacement(&self.local_state(), username.clone(), expected_revision, spec.clone(), &omitted);
+            self.change_user(caller, id, change, sealed.clone())
         };
-        self.change_user(caller, id, change, sealed).await
+        retry_on_mismatch(id, expected_revision, attempt).await
     }
 
     pub async fn update_user(
@@ -160,7 +156,7 @@ impl Service {
         &self,
         caller: &Caller,
         id: Option<RequestId>,
-        change: UserChange,
+        mut change: UserChange,
         sealed: Option<Vec<u8>>,
     ) -> Result<AppliedChange, ApiError> {
         // A dump was checked as a whole.
@@ -169,12 +165,15 @@ impl Service {
         }
         match &sealed {
             Some(sealed) if caller.role.is_none() && !caller.in_bulk => {
-                self.probe_store(change.username(), sealed).await?
+                self.probe_store(SealedSecret::name_for(change.username()), sealed).await?
             }
             Some(_) => {}
             None => self.warn_of_dropped_store(&change),
         }
-        self.change(caller, id, self.user_command(caller, change, sealed).await?).await
+        let (owner, mounts) = (Referrer::User(change.username().clone()), take_quotas(mounts_of(&mut change)));
+        let command = self.user_command(caller, change, sealed).await?;
+        self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
+        self.change(caller, id, command).await
     }
 }
 
@@ -190,11 +189,19 @@ pub(super) fn keep_role(caller: &Caller, role: &mut Option<Name>) -> Result<(), 
     }
 }
 
-impl OmittedFields {
-    /// Converts full user settings into a patch that overwrites every field except the omitted ones.
-    pub(crate) fn patch(self, spec: UserSpec) -> UserPatch {
-        let all = UserPatch::from(spec);
-        let status = all.status.filter(|_| !self.status);
-        UserPatch { status, password_hash: all.password_hash.filter(|_| !self.password), ..all }
+/// Returns the change that replaces a user. If it copies anything from `state`, it is conditional on that revision.
+fn replacement(
+    state: &State,
+    username: Username,
+    expected_revision: Option<LogIndex>,
+    spec: UserSpec,
+    omitted: &OmittedFields,
+) -> UserChange {
+    let omits_rules = state.feature_level() >= ACCOUNTS && (omitted.has_parts() || !omitted.names.is_empty());
+    if !omitted.status && !omits_rules {
+        return UserChange::Replace(ReplaceUser { username, expected_revision, spec, keep_password: omitted.password });
     }
+    let copied = state.user(&username).filter(|_| omitted.has_parts()).map(|user| user.revision);
+    let patch = omitted.patch(state, &username, spec);
+    UserChange::Update(UpdateUser { username, expected_revision: expected_revision.or(copied), patch })
 }

@@ -4,6 +4,7 @@
 //! The operations come from the permission tables. Adding a `Verb` without a case in `rest::of` and `grpc::say` is a
 //! compile error.
 
+mod credentials;
 mod grpc;
 mod rest;
 
@@ -13,7 +14,7 @@ use base64::Engine;
 use flotilla_api::access::{CALLS, RecordAction, Verb};
 use flotilla_api::rest::ROUTES;
 use flotilla_cluster::Cluster;
-use flotilla_model::command::{IssueToken, Put, PutApiKey, PutNode, PutToken, WriteCondition};
+use flotilla_model::command::{IssueToken, LoginCommand, Put, PutApiKey, PutNode, PutToken, WriteCondition};
 use flotilla_model::{AdminSpec, Command, FolderSpec, GroupSpec, Name, NodeId, RecordKind, RoleSpec, Spec, Status};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -54,6 +55,10 @@ fn changes(verb: Verb) -> bool {
     use Verb::*;
     match verb {
         Record(act, _) => !matches!(act, RecordAction::Get | RecordAction::List),
+        PutBan | DeleteBan => true,
+        ListBans => false,
+        SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
+        ListAuthorities => false,
         ResendActions | DismissActions | RemoveUpload | ChangePassword => true,
         ListActions | ListUploads => false,
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
@@ -88,7 +93,7 @@ async fn alike() -> (Server, String) {
     }
     let description = || BEFORE.to_owned();
     put(&server, RoleSpec { description: description() });
-    put(&server, FolderSpec { mapped_path: String::new(), description: description() });
+    put(&server, FolderSpec { description: description(), ..FolderSpec::default() });
     put(&server, GroupSpec { description: description(), ..GroupSpec::default() });
     let admin = AdminSpec {
         status: Status::Enabled,
@@ -126,6 +131,7 @@ async fn alike() -> (Server, String) {
         expires_at: 0,
         replace: false,
     }));
+    apply(Command::Login(LoginCommand::AddAuthority { name: name(), public_key: "ssh-ed25519 AAAA".into() }));
     apply(Command::PutNode(PutNode {
         public_key: Vec::new(),
         node: NodeId(2),
@@ -134,6 +140,8 @@ async fn alike() -> (Server, String) {
         admin_address: String::new(),
         sftp_address: String::new(),
     }));
+    let ban = v1::Ban { address: listed(THERE).into(), description: description(), ..Default::default() };
+    server.logins().put_ban(v1::PutBanRequest { ban: Some(ban), ..Default::default() }).await.expect("listed");
     let there = v1::User { description: BEFORE.into(), ..user(THERE) };
     let request = v1::CreateUserRequest { user: Some(there), ..Default::default() };
     server.users().create_user(request).await.expect("made");
@@ -153,6 +161,11 @@ async fn alike() -> (Server, String) {
 /// record, so it maps to a user whose files are being moved. Other names are returned unchanged.
 fn moving(name: &str) -> &str {
     if name == THERE { MOVING } else { name }
+}
+
+/// Maps a test case's record name to an address that is on the block list, or to one that is not.
+fn listed(name: &str) -> &'static str {
+    if name == THERE { "198.51.100.1" } else { "198.51.100.2" }
 }
 
 fn new_home(name: &str) -> String {
@@ -324,7 +337,7 @@ async fn every_change_is_told_with_who_and_from_where_and_what_was_before_and_af
         let request = v1::ListEventsRequest { since: before, ..Default::default() };
         let events = server.events().list_events(request).await.expect("a page").into_inner().events;
         assert!(!events.is_empty(), "{verb:?} left no trace");
-        let by = if matches!(verb, Verb::Login | Verb::Logout | Verb::ChangePassword) {
+        let by = if matches!(verb, Verb::Login | Verb::Logout | Verb::ChangePassword | Verb::SetOwnTotp) {
             "admin there"
         } else {
             "admin token root"
@@ -407,7 +420,10 @@ async fn every_change_repeated_under_its_id_answers_the_same_and_does_nothing_tw
 /// includes creating tokens and keys, because the client generates their secrets.
 #[tokio::test]
 async fn every_change_repeated_over_grpc_answers_the_same_and_does_nothing_twice() {
-    for verb in verbs().into_iter().filter(|verb| is_repeatable(*verb) && *verb != Verb::Load) {
+    // The code in `SetOwnTotp` can change between the two calls.
+    for verb in
+        verbs().into_iter().filter(|verb| is_repeatable(*verb) && !matches!(verb, Verb::Load | Verb::SetOwnTotp))
+    {
         let creates = matches!(verb, Verb::CreateUser | Verb::CreateToken | Verb::Record(RecordAction::Create, _));
         let name = if creates { NOWHERE } else { THERE };
         let (server, session) = alike().await;

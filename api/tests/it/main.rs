@@ -26,6 +26,7 @@ mod logged;
 mod logins;
 mod membership;
 mod monitor;
+mod older_clients;
 mod openapi;
 mod operations;
 mod own_password;

@@ -16,59 +16,13 @@ impl Server {
         made.json()
     }
 
-    /// Creates a record through `/loaddata` and returns it. Unlike the other routes, that one accepts settings that
-    /// this version does not enforce.
+    /// Creates a record through `/loaddata` and returns it. A group stays dormant if its folders are on no storage.
     async fn load(&self, section: &str, body: Value) -> Value {
         let name = body["name"].as_str().expect("a name").to_owned();
         let loaded = self.send(Method::POST, "/loaddata", &json!({section: [body]})).await;
         assert_eq!(loaded.status, StatusCode::OK, "{}", loaded.text);
         self.get(&format!("/{section}/{name}")).await.json()
     }
-}
-
-#[tokio::test]
-async fn a_group_s_setting_without_effect_is_refused_by_name_and_one_that_is_stored_may_be_sent_back() {
-    let server = Server::start().await;
-    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
-    let settings = [
-        (json!({"user_settings": {"max_sessions": 2}}), "user_settings.max_sessions"),
-        (json!({"user_settings": {"permissions": {"/": ["list"]}}}), "user_settings.permissions"),
-        (json!({"user_settings": {"filters": {"denied_ip": ["10.0.0.0/8"]}}}), "user_settings.filters"),
-        (json!({"virtual_folders": [{"name": "f", "virtual_path": "/f"}]}), "virtual_folders"),
-    ];
-    server.make("/groups", json!({"name": "g", "description": "a word for people"})).await;
-    for (setting, field) in settings {
-        for (method, path) in [(Method::POST, "/groups"), (Method::PUT, "/groups/g")] {
-            let mut body = setting.clone();
-            body["name"] = json!(if method == Method::POST { "new" } else { "g" });
-            let refused = server.send(method, path, &body).await;
-            assert_eq!(refused.status, StatusCode::BAD_REQUEST, "{path} {field}: {}", refused.text);
-            assert!(refused.json()["message"].as_str().expect("a text").starts_with(field), "{}", refused.text);
-        }
-    }
-    let group = json!({"name": "old", "user_settings": {"max_sessions": 2}});
-    let loaded = server.send(Method::POST, "/loaddata", &json!({"groups": [group]})).await.json();
-    assert_eq!(loaded["without_effect"], json!(["group old: user_settings.max_sessions"]));
-    let mut read = server.get("/groups/old").await.json();
-    read["description"] = json!("changed");
-    assert_eq!(server.send(Method::PUT, "/groups/old", &read).await.status, StatusCode::OK);
-    assert_eq!(server.get("/groups/old").await.json()["user_settings"]["max_sessions"], 2);
-    read["user_settings"]["max_sessions"] = json!(3);
-    assert_eq!(server.send(Method::PUT, "/groups/old", &read).await.status, StatusCode::BAD_REQUEST, "another value");
-    read["user_settings"]["max_sessions"] = json!(0);
-    assert_eq!(server.send(Method::PUT, "/groups/old", &read).await.status, StatusCode::OK, "taken away");
-}
-
-#[tokio::test]
-async fn a_folder_s_path_is_refused_by_name_and_a_load_says_that_it_has_no_effect() {
-    let server = Server::start().await;
-    let folder = json!({"name": "f", "mapped_path": "/srv/f"});
-    let refused = server.send(Method::POST, "/folders", &folder).await;
-    assert_eq!((refused.status, &refused.json()["field"]), (StatusCode::BAD_REQUEST, &json!("mapped_path")));
-    let loaded = server.send(Method::POST, "/loaddata", &json!({"folders": [folder]})).await.json();
-    assert_eq!(loaded["without_effect"], json!(["folder f: mapped_path"]));
-    let moved = server.send(Method::PUT, "/folders/f", &json!({"mapped_path": "/srv/g"})).await;
-    assert_eq!((moved.status, &moved.json()["field"]), (StatusCode::BAD_REQUEST, &json!("mapped_path")));
 }
 
 #[tokio::test]
@@ -114,8 +68,8 @@ async fn a_folder_a_group_and_a_role_made_over_rest_read_the_same_over_grpc() {
 #[tokio::test]
 async fn what_was_read_can_be_sent_back_and_changes_nothing() {
     let server = Server::start().await;
-    server.load("folders", json!({"name": "f", "mapped_path": "/srv/f"})).await;
-    let mount = json!([{"name": "f", "virtual_path": "/f"}]);
+    server.load("folders", json!({"name": "f", "mapped_path": "/srv/files/f", "quota_size": 9})).await;
+    let mount = json!([{"name": "f", "virtual_path": "/f", "subpath": "a", "read_only": true}]);
     server.load("groups", json!({"name": "g", "virtual_folders": mount})).await;
     server.make("/roles", json!({"name": "r"})).await;
     server.make("/admins", json!({"username": "a", "permissions": ["*"]})).await;

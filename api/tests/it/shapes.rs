@@ -56,10 +56,7 @@ async fn what_sftpgos_clients_send_for_things_not_set_is_taken() {
 async fn a_setting_without_effect_is_refused_by_name() {
     let server = Server::start().await;
     let cases = [
-        (json!({"filters": {"file_patterns": [{"path": "/"}]}}), "filters.file_patterns"),
         (json!({"filters": {"is_anonymous": true}}), "filters.is_anonymous"),
-        (json!({"virtual_folders": [{"name": "x"}]}), "virtual_folders"),
-        (json!({"total_data_transfer": 5}), "total_data_transfer"),
         (json!({"filesystem": {"provider": 1}}), "filesystem.provider"),
         (json!({"filesystem": {"provider": "0"}}), "filesystem.provider"),
     ];

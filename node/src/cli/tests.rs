@@ -252,12 +252,8 @@ async fn an_admin_is_added_shown_changed_and_removed() {
 #[tokio::test]
 async fn groups_folders_and_roles_are_kept_by_name() {
     let node = Node::start().await;
-    assert_eq!(node.code(&["folder", "add", "f", "--mapped-path", "/srv/f"]).await, failure::USAGE);
+    assert_eq!(node.code(&["folder", "add", "f", "--mapped-path", "srv/f"]).await, failure::USAGE);
     node.run(&["folder", "add", "f"]).await.expect("made");
-    for without_effect in [["--mount", "f=/shared"], ["--max-sessions", "2"]] {
-        let add = [&["group", "add", "g"], &without_effect[..]].concat();
-        assert_eq!(node.code(&add).await, failure::USAGE, "{add:?}");
-    }
     node.run(&["group", "add", "g"]).await.expect("made");
     node.run(&["group", "update", "g", "--description", "all"]).await.expect("changed");
     let group = value(&node.run(&["group", "show", "g"]).await.expect("shown"));

@@ -19,6 +19,17 @@ pub fn quota(state: &model::State, user: &model::User, home_dir: String) -> v1::
     }
 }
 
+/// Returns the waiting or running scan of a folder, if it has one.
+pub fn folder_scan(state: &model::State, folder: &model::Folder) -> Option<v1::FolderScan> {
+    let quota = with_ledger(state, state.account_by_root(folder.spec.root.as_ref()?)?, v1::Quota::default());
+    (quota.scanning || quota.scan_wanted).then(|| v1::FolderScan {
+        name: folder.name.to_string(),
+        start_time: if quota.scanning { quota.scan_started_at } else { quota.scan_wanted_at },
+        running: quota.scanning,
+        waits_for: quota.scan_waits_for,
+    })
+}
+
 fn with_ledger(state: &model::State, account: &model::Account, limits: v1::Quota) -> v1::Quota {
     let used = account.used.at_least_zero();
     let granted = account.outstanding().at_least_zero();

@@ -2,6 +2,7 @@
 
 use flotilla_model as model;
 
+use super::rules::{mounts, rules};
 use super::user::{filters, permissions, status};
 use crate::admin::v1;
 
@@ -27,7 +28,8 @@ pub fn admin(row: &model::Admin) -> v1::Admin {
     }
 }
 
-pub fn folder(row: &model::Folder, groups: Vec<String>) -> v1::Folder {
+/// Converts a folder. The caller adds what is not part of the record, such as the usage.
+pub fn folder(row: &model::Folder) -> v1::Folder {
     v1::Folder {
         name: row.name.to_string(),
         mapped_path: row.spec.mapped_path.clone(),
@@ -36,7 +38,9 @@ pub fn folder(row: &model::Folder, groups: Vec<String>) -> v1::Folder {
         revision: row.revision,
         created_at: row.created_at,
         updated_at: row.updated_at,
-        groups,
+        quota_size: row.spec.quota_size,
+        quota_files: row.spec.quota_files,
+        ..Default::default()
     }
 }
 
@@ -53,14 +57,9 @@ pub fn role(row: &model::Role, admins: Vec<String>, users: Vec<String>) -> v1::R
     }
 }
 
-pub fn group(row: &model::Group, users: Vec<String>) -> v1::Group {
+pub fn group(state: &model::State, row: &model::Group, users: Vec<String>, filesystem: String) -> v1::Group {
     let settings = &row.spec.settings;
-    let mount = |mount: &model::Mount| v1::Mount {
-        name: mount.folder.to_string(),
-        virtual_path: mount.virtual_path.clone(),
-        quota_size: mount.quota_size,
-        quota_files: mount.quota_files,
-    };
+
     v1::Group {
         name: row.name.to_string(),
         description: row.spec.description.clone(),
@@ -75,7 +74,11 @@ pub fn group(row: &model::Group, users: Vec<String>) -> v1::Group {
             expires_in: settings.expires_in,
             filters: Some(filters(&settings.filters)),
         }),
-        virtual_folders: row.spec.virtual_folders.iter().map(mount).collect(),
+        virtual_folders: mounts(state, &row.spec.virtual_folders),
+        rules: Some(rules(&row.spec.rules)),
+        filesystem,
+        active: row.spec.is_active,
+        dormant: row.spec.is_dormant(),
         incarnation: row.incarnation,
         revision: row.revision,
         created_at: row.created_at,

@@ -2,35 +2,35 @@
 
 use flotilla_model as model;
 
+use super::rules::{mounts, rules};
 use crate::admin::v1;
 
-/// Converts a user to its gRPC message. `account` holds the usage of the user's home folder, and `home_dir` is that
-/// folder's absolute path on this node.
-pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: String) -> v1::User {
-    let used = account.map(|account| account.used.at_least_zero()).unwrap_or_default();
+/// Converts a user with the values of `spec`, which are its own or those in force. `home_dir` is the absolute path of
+/// that home on this node. The caller adds what is not part of the record, such as the activity.
+pub fn user(state: &model::State, user: &model::User, spec: model::UserSpec, home_dir: String) -> v1::User {
+    let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
     v1::User {
         username: user.username.to_string(),
-        status: status(user.status) as i32,
-        expiration_date: user.expiration_date,
-        public_keys: user.public_keys.clone(),
+        status: status(spec.status) as i32,
+        expiration_date: spec.expiration_date,
+        public_keys: spec.public_keys,
         home_dir,
-        filesystem: String::new(),
-        uid: user.uid,
-        gid: user.gid,
-        max_sessions: user.max_sessions,
-        quota_size: user.quota_size,
-        quota_files: user.quota_files,
-        permissions: user.permissions.iter().map(|(path, held)| (path.clone(), permissions(held))).collect(),
-        upload_bandwidth: user.upload_bandwidth,
-        download_bandwidth: user.download_bandwidth,
-        filters: Some(filters(&user.filters)),
-        email: user.email.clone(),
-        description: user.description.clone(),
-        additional_info: user.additional_info.clone(),
-        groups: user.groups.iter().map(membership).collect(),
-        role: user.role.as_ref().map(model::Name::to_string).unwrap_or_default(),
-        // Only used in requests.
-        password_kind: 0,
+        uid: spec.uid,
+        gid: spec.gid,
+        max_sessions: spec.max_sessions,
+        quota_size: spec.quota_size,
+        quota_files: spec.quota_files,
+        permissions: spec.permissions.iter().map(|(path, held)| (path.clone(), permissions(held))).collect(),
+        upload_bandwidth: spec.upload_bandwidth,
+        download_bandwidth: spec.download_bandwidth,
+        filters: Some(filters(&spec.filters)),
+        email: spec.email,
+        description: spec.description,
+        additional_info: spec.additional_info,
+        groups: spec.groups.iter().map(membership).collect(),
+        role: spec.role.as_ref().map(model::Name::to_string).unwrap_or_default(),
+        rules: Some(rules(&spec.rules)),
+        virtual_folders: mounts(state, &spec.rules.mounts),
         has_password: user.password_hash.is_some(),
         incarnation: user.incarnation,
         revision: user.revision,
@@ -38,10 +38,7 @@ pub fn user(user: &model::User, account: Option<&model::Account>, home_dir: Stri
         used_quota_files: used.files.unsigned_abs(),
         created_at: user.created_at,
         updated_at: user.updated_at,
-        // The activity is not part of the record.
-        last_login: 0,
-        last_upload: 0,
-        keys_last_used: Default::default(),
+        ..Default::default()
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// The user fields that the server sets. They are ignored in requests.
-pub(crate) const OUTPUT_ONLY: [&str; 19] = [
+pub(crate) const OUTPUT_ONLY: [&str; 22] = [
     "id",
     "has_password",
     "used_quota_size",
@@ -28,18 +28,17 @@ pub(crate) const OUTPUT_ONLY: [&str; 19] = [
     "oidc_custom_fields",
     "revision",
     "warnings",
+    "effective",
+    "inherited",
+    "lockout",
     // Added to the response of a change that ended sessions.
     "unconfirmed_nodes",
 ];
 
-/// SFTPGo's user fields that this server does not implement. They must be empty, because accepting a value would
-/// suggest that it is enforced.
-const UNSUPPORTED: [&str; 4] =
-    ["virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"];
-
-const UNSUPPORTED_FILTERS: [&str; 26] = [
+/// SFTPGo's filters that this server does not implement. They must be empty, because accepting a value would suggest
+/// that it is enforced. docs/sftpgo-fields.md gives the reasons.
+const UNSUPPORTED_FILTERS: [&str; 19] = [
     "file_extensions",
-    "file_patterns",
     "tls_username",
     "tls_certs",
     "hooks",
@@ -48,32 +47,29 @@ const UNSUPPORTED_FILTERS: [&str; 26] = [
     "allow_api_key_auth",
     "user_type",
     "bandwidth_limits",
-    "external_auth_cache_time",
-    "start_directory",
-    "two_factor_protocols",
     // Names of earlier versions, which the client on PyPI still sends.
     "2fa_protocols",
     "data_transfer_limits",
-    "ftp_security",
     "is_anonymous",
     "default_shares_expiration",
     "max_shares_expiration",
     "password_expiration",
     "password_strength",
-    "access_time",
     "require_password_change",
     "additional_emails",
-    "totp_config",
     "recovery_codes",
 ];
 
+/// The user fields that a group's `user_settings` may have only if they are empty.
+const NOT_IN_SETTINGS: [&str; 1] = ["virtual_folders"];
+
 pub(crate) fn of_settings(schema: &mut Schema) {
-    add_ignored_fields(schema, &[&OUTPUT_ONLY[..], &["filesystem"]].concat(), &UNSUPPORTED);
+    add_ignored_fields(schema, &OUTPUT_ONLY, &NOT_IN_SETTINGS);
 }
 
-/// Adds the output-only and unsupported fields to the schema of user requests, because requests may contain them.
+/// Adds the output-only fields to the schema of user requests, because requests may contain them.
 pub(crate) fn of_users(schema: &mut Schema) {
-    add_ignored_fields(schema, &OUTPUT_ONLY, &UNSUPPORTED);
+    add_ignored_fields(schema, &OUTPUT_ONLY, &[]);
 }
 
 pub(crate) fn of_filters(schema: &mut Schema) {
@@ -107,13 +103,12 @@ pub(crate) fn set_required(schema: &mut Schema, names: &[&str]) {
 
 /// Removes a user's output-only and empty unsupported fields. Supported and unknown fields remain.
 pub(crate) fn strip(body: Value) -> Result<Value, ApiError> {
-    strip_of(body, &OUTPUT_ONLY, &UNSUPPORTED, &UNSUPPORTED_FILTERS)
+    strip_of(body, &OUTPUT_ONLY, &[], &UNSUPPORTED_FILTERS)
 }
 
-/// Removes the output-only and empty unsupported fields from a group's settings. Refuses a non-local `filesystem`.
-pub(crate) fn strip_settings(mut body: Value) -> Result<Value, ApiError> {
-    local_only(body.get_mut("filesystem").map(Value::take).as_ref(), "filesystem.provider")?;
-    strip(body)
+/// Removes the output-only and empty unsupported fields from a group's settings.
+pub(crate) fn strip_settings(body: Value) -> Result<Value, ApiError> {
+    strip_of(body, &OUTPUT_ONLY, &NOT_IN_SETTINGS, &UNSUPPORTED_FILTERS)
 }
 
 /// Removes the output-only fields (`made`) and the unsupported fields and filters from a request body. Fails if an
@@ -131,23 +126,14 @@ pub(crate) fn strip_of(
         None => {}
         Some(Value::Object(filters)) => {
             filters.retain(|_, value| !value.is_null());
+            let entries = filters.values_mut().filter_map(Value::as_array_mut).flatten();
+            entries.filter_map(Value::as_object_mut).for_each(|entry| entry.retain(|_, value| !value.is_null()));
             drop_empty(filters, "filters.", unserved_filters)?;
         }
         // serde would accept an array as the fields in order.
         Some(_) => return Err(ApiError::field("filters", "not a JSON object")),
     }
     Ok(Value::Object(fields))
-}
-
-/// Refuses a `filesystem` whose storage provider is not 0 (local). Silently ignoring the provider would store files in
-/// the wrong place.
-pub(crate) fn local_only(filesystem: Option<&Value>, field: &str) -> Result<(), ApiError> {
-    let provider = filesystem.and_then(|filesystem| filesystem.get("provider"));
-    match provider {
-        None | Some(Value::Null) => Ok(()),
-        Some(provider) if provider.as_u64() == Some(0) => Ok(()),
-        Some(_) => Err(ApiError::field(field, "only 0 (local) is served in this version")),
-    }
 }
 
 fn drop_empty(object: &mut Map<String, Value>, prefix: &str, names: &[&str]) -> Result<(), ApiError> {
@@ -163,7 +149,7 @@ fn drop_empty(object: &mut Map<String, Value>, prefix: &str, names: &[&str]) -> 
 
 /// Returns whether `value` is how SFTPGo encodes an unset field: a Go zero value, or the string `None`, which it uses
 /// for `tls_username`.
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(set) => !set,

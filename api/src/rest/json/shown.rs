@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Activity, Filters, MemberOf, Membership, Permission, State, Status, User};
+use flotilla_model::{Activity, MemberOf, Membership, Permission, State, Status, TotpOwner, User, UserSpec, WallTime};
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::Value;
 
-use super::{MembershipBody, PermissionName};
-use crate::service::{Service, request_context};
+use super::{MembershipBody, PermissionName, RulesShown, Totp, is_unset};
+use crate::rest::shape::MountShown;
+use crate::service::{Service, request_context, wall_ms};
 
-/// A user.
+/// A user, with its own values. A member also has `effective`, which includes the values of its groups.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "User")]
 pub(crate) struct UserShown {
@@ -17,39 +19,31 @@ pub(crate) struct UserShown {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
     id: u64,
-    /// 0: disabled, 1: enabled.
-    status: u8,
     username: String,
+    #[serde(flatten)]
+    own: MergeableFields,
     #[serde(skip_serializing_if = "String::is_empty")]
     email: String,
-    /// When the user expires, in milliseconds since 1970. 0 means never.
-    expiration_date: u64,
     has_password: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     public_keys: Vec<String>,
-    home_dir: String,
     uid: u32,
     gid: u32,
-    max_sessions: u32,
-    quota_size: u64,
-    quota_files: u64,
-    #[schemars(with = "BTreeMap<String, Vec<PermissionName>>")]
-    permissions: BTreeMap<String, Vec<&'static str>>,
     /// The bytes currently counted against the user's quota.
     used_quota_size: i64,
     used_quota_files: i64,
-    upload_bandwidth: u64,
-    download_bandwidth: u64,
-    upload_data_transfer: u64,
-    download_data_transfer: u64,
-    total_data_transfer: u64,
+    /// The bytes counted against the user's transfer limits.
+    #[serde(skip_serializing_if = "is_unset")]
+    used_upload_data_transfer: u64,
+    #[serde(skip_serializing_if = "is_unset")]
+    used_download_data_transfer: u64,
     created_at: u64,
     updated_at: u64,
     /// The last login, in milliseconds since 1970. Absent if none is recorded.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_unset")]
     last_login: u64,
     /// The last successful upload, in milliseconds since 1970. Absent if none is recorded.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_unset")]
     last_upload: u64,
     /// The last login with each key, by its SHA-256 fingerprint. Keys without a recorded use are absent.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -62,39 +56,98 @@ pub(crate) struct UserShown {
     groups: Vec<MembershipBody>,
     #[serde(skip_serializing_if = "String::is_empty")]
     role: String,
-    filters: FiltersShown,
     filesystem: Filesystem,
+    #[serde(flatten)]
+    inheritance: Option<Inheritance>,
     /// The log index of the last change. It is also the ETag.
     revision: u64,
 }
 
+/// The fields of a user that groups can change.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "EffectiveSettings")]
+struct MergeableFields {
+    /// 0: disabled, 1: enabled.
+    status: u8,
+    /// When the user expires, in milliseconds since 1970. 0 means never.
+    expiration_date: u64,
+    home_dir: String,
+    max_sessions: u32,
+    quota_size: u64,
+    quota_files: u64,
+    #[schemars(with = "BTreeMap<String, Vec<PermissionName>>")]
+    permissions: BTreeMap<String, Vec<&'static str>>,
+    upload_bandwidth: u64,
+    download_bandwidth: u64,
+    #[serde(flatten)]
+    rules: RulesShown,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    virtual_folders: Vec<MountShown>,
+}
+
+impl MergeableFields {
+    fn of(service: &Service, state: &State, user: &User, spec: &UserSpec) -> MergeableFields {
+        let totp = Totp::of(state, &TotpOwner::User(user.username.clone()));
+        MergeableFields {
+            status: u8::from(spec.status == Status::Enabled),
+            expiration_date: spec.expiration_date,
+            home_dir: service.home_dir(&spec.home),
+            max_sessions: spec.max_sessions,
+            quota_size: spec.quota_size,
+            quota_files: spec.quota_files,
+            permissions: permissions_shown(&spec.permissions),
+            upload_bandwidth: spec.upload_bandwidth,
+            download_bandwidth: spec.download_bandwidth,
+            rules: RulesShown::of(&spec.filters, &spec.rules, totp),
+            virtual_folders: spec
+                .rules
+                .mounts
+                .iter()
+                .map(|mount| MountShown::of(service, None, state, mount))
+                .collect(),
+        }
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Inheritance {
+    effective: MergeableFields,
+    inherited: Vec<InheritedValue>,
+    /// Why the user is disabled although no admin disabled it: it cannot follow a change of its groups.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    lockout: String,
+}
+
+/// A value in force, or one entry of a list, that comes from a group.
+#[derive(Serialize, JsonSchema)]
+struct InheritedValue {
+    field: String,
+    /// The value as the history shows it.
+    value: Value,
+    group: String,
+}
+
 impl UserShown {
     pub(crate) fn of(service: &Service, state: &State, user: &User) -> UserShown {
-        let own = service.filesystem_shown(state, &user.username).and_then(|shown| serde_json::from_value(shown).ok());
+        let transferred = state.transferred(user, WallTime(wall_ms()));
         let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
         UserShown {
             warnings: request_context::warnings(),
             id: user.incarnation,
-            status: u8::from(user.status == Status::Enabled),
+            own: MergeableFields::of(service, state, user, &user.spec()),
             username: user.username.to_string(),
             email: user.email.clone(),
-            expiration_date: user.expiration_date,
+
             has_password: user.password_hash.is_some(),
             public_keys: user.public_keys.clone(),
-            home_dir: service.home_dir(&user.home),
+
             uid: user.uid,
             gid: user.gid,
-            max_sessions: user.max_sessions,
-            quota_size: user.quota_size,
-            quota_files: user.quota_files,
-            permissions: permissions_shown(&user.permissions),
+
             used_quota_size: used.bytes,
             used_quota_files: used.files,
-            upload_bandwidth: user.upload_bandwidth,
-            download_bandwidth: user.download_bandwidth,
-            upload_data_transfer: 0,
-            download_data_transfer: 0,
-            total_data_transfer: 0,
+            used_upload_data_transfer: transferred.upload,
+            used_download_data_transfer: transferred.download,
             created_at: user.created_at,
             updated_at: user.updated_at,
             last_login: 0,
@@ -104,10 +157,25 @@ impl UserShown {
             additional_info: user.additional_info.clone(),
             groups: user.groups.iter().map(membership_shown).collect(),
             role: user.role.as_ref().map(ToString::to_string).unwrap_or_default(),
-            filters: FiltersShown::of(&user.filters),
-            filesystem: own.unwrap_or_default(),
+            filesystem: Filesystem::of(service.filesystem_shown(state, &user.username)),
+            inheritance: None,
             revision: user.revision,
         }
+    }
+
+    /// Adds what a member has from its groups. Dumps omit it, because they hold the groups.
+    pub(crate) fn with_inheritance(self, service: &Service, state: &State, user: &User) -> UserShown {
+        let inherited = state.inherited(user).into_iter().map(|one| InheritedValue {
+            field: one.field,
+            value: serde_json::from_str(&one.value).unwrap_or(Value::String(one.value)),
+            group: one.group.to_string(),
+        });
+        let inheritance = user.own.is_some().then(|| Inheritance {
+            effective: MergeableFields::of(service, state, user, &user.effective()),
+            inherited: inherited.collect(),
+            lockout: user.lockout().unwrap_or_default().to_owned(),
+        });
+        UserShown { inheritance, ..self }
     }
 
     /// Adds the user's activity. Dumps omit it, because earlier versions refuse to load fields that they do not know.
@@ -133,56 +201,6 @@ pub(crate) fn permissions_shown(
     permissions.iter().map(|(path, held)| (path.clone(), names(held))).collect()
 }
 
-/// Access filters. `hooks` and `totp_config` are always present, and the others only if set.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Filters")]
-pub(crate) struct FiltersShown {
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    allowed_ip: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    denied_ip: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    denied_login_methods: Vec<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    denied_protocols: Vec<String>,
-    #[serde(skip_serializing_if = "is_zero")]
-    max_upload_file_size: u64,
-    hooks: Hooks,
-    totp_config: Totp,
-}
-
-/// Not supported. All values are false.
-#[derive(Default, Serialize, JsonSchema)]
-struct Hooks {
-    external_auth_disabled: bool,
-    pre_login_disabled: bool,
-    check_password_disabled: bool,
-}
-
-/// Not supported. Always disabled.
-#[derive(Default, Serialize, JsonSchema)]
-pub(crate) struct Totp {
-    enabled: bool,
-}
-
-impl FiltersShown {
-    pub(crate) fn of(filters: &Filters) -> FiltersShown {
-        FiltersShown {
-            allowed_ip: filters.allowed_ip.clone(),
-            denied_ip: filters.denied_ip.clone(),
-            denied_login_methods: filters.denied_login_methods.clone(),
-            denied_protocols: filters.denied_protocols.clone(),
-            max_upload_file_size: filters.max_upload_file_size,
-            hooks: Hooks::default(),
-            totp_config: Totp::default(),
-        }
-    }
-}
-
-fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
-
 /// The storage that holds the files. For compatibility, the configuration objects of SFTPGo's seven providers are
 /// always present, even if empty.
 #[derive(Clone, Default, Serialize, serde::Deserialize, JsonSchema)]
@@ -203,7 +221,14 @@ pub(crate) struct Filesystem {
     tahoeconfig: Settings,
 }
 
-type Settings = serde_json::Map<String, serde_json::Value>;
+impl Filesystem {
+    /// Converts the redacted settings of a record's own store. `None` gives a configured storage.
+    pub(crate) fn of(store: Option<Value>) -> Filesystem {
+        store.and_then(|shown| serde_json::from_value(shown).ok()).unwrap_or_default()
+    }
+}
+
+type Settings = serde_json::Map<String, Value>;
 
 /// An empty object.
 #[derive(Clone, Default, Serialize, serde::Deserialize, JsonSchema)]

@@ -1,6 +1,6 @@
 //! The JSON representation of an admin.
 
-use flotilla_model::{AdminSpec, Record, State, Status};
+use flotilla_model::{AdminSpec, Name, Record, State, Status, TotpOwner};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -12,11 +12,13 @@ use super::{Base, JsonRecord, OUTPUT_ONLY};
 use crate::access::PERMISSIONS;
 use crate::error::ApiError;
 use crate::service::checks::{PasswordKind, is_lock};
+use crate::service::omitted::OmittedFields;
 use crate::service::record_input::AdminInput;
+use crate::service::totp::check_enrolled;
 use crate::service::{Caller, Service};
 
-const UNSUPPORTED_FILTERS: [&str; 5] =
-    ["totp_config", "recovery_codes", "preferences", "require_two_factor", "require_password_change"];
+const UNSUPPORTED_FILTERS: [&str; 4] =
+    ["recovery_codes", "preferences", "require_two_factor", "require_password_change"];
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -49,6 +51,8 @@ fn fields(schema: &mut Schema) {
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "AdminFiltersInput", transform = filter_fields)]
 struct AdminFiltersBody {
+    /// Changes nothing. `enabled` is refused for an admin who has no one-time codes.
+    totp_config: Value,
     /// The addresses and networks that the admin may connect from. Empty means all.
     allow_list: Vec<String>,
     /// Whether API keys that are not bound to a particular admin may act as this admin.
@@ -121,7 +125,14 @@ impl JsonRecord for AdminSpec {
     type Body = AdminBody;
     type Shown = AdminShown;
 
-    async fn spec(service: &Service, body: AdminBody) -> Result<(String, Self), ApiError> {
+    fn name(body: &AdminBody) -> &str {
+        &body.username
+    }
+
+    async fn spec(service: &Service, name: &Name, body: AdminBody) -> Result<Self, ApiError> {
+        if Totp::is_claimed(&body.filters.totp_config) {
+            check_enrolled(&service.local_state(), &TotpOwner::Admin(name.clone()))?;
+        }
         let input = AdminInput {
             status: body.status,
             password: body.password,
@@ -134,22 +145,22 @@ impl JsonRecord for AdminSpec {
             allow_list: body.filters.allow_list,
             allow_api_key_auth: body.filters.allow_api_key_auth,
         };
-        Ok((body.username, service.admin_spec(input).await?))
+        service.admin_spec(input).await
     }
 
     fn validate_dump_row(body: &AdminBody) -> Result<(), ApiError> {
         is_lock(body.password.as_deref(), body.password_kind).map(drop)
     }
 
-    fn omits_fields(body: &AdminBody) -> bool {
-        body.status.is_none()
+    fn omitted(body: &AdminBody) -> OmittedFields {
+        OmittedFields { status: body.status.is_none(), ..OmittedFields::default() }
     }
 
-    fn fill_omitted(&mut self, stored: &Self) {
+    fn fill_omitted(&mut self, stored: &Self, _omitted: &OmittedFields) {
         self.status = stored.status;
     }
 
-    fn show(_caller: &Caller, _state: &State, row: &Record<Self>) -> AdminShown {
+    fn show(_service: &Service, _caller: &Caller, state: &State, row: &Record<Self>) -> AdminShown {
         let spec = &row.spec;
         AdminShown {
             base: Base::of(row),
@@ -161,7 +172,7 @@ impl JsonRecord for AdminSpec {
             filters: AdminFiltersShown {
                 allow_list: spec.allow_list.clone(),
                 allow_api_key_auth: spec.allow_api_key_auth,
-                totp_config: Totp::default(),
+                totp_config: Totp::of(state, &TotpOwner::Admin(row.name.clone())),
                 preferences: Nothing::default(),
             },
             description: spec.description.clone(),

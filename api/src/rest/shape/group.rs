@@ -2,17 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{FolderSpec, GroupSpec, Mount, Record, RecordKind, State};
+use flotilla_model::level::ACCOUNTS;
+use flotilla_model::{GroupSpec, Name, Record, RecordKind, State};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::super::extract::{FromJsonBody, deserialize_body};
-use super::super::json::{Filesystem, FiltersBody, FiltersShown, PermissionName, known, permissions_shown};
-use super::{FolderShown, JsonRecord, OUTPUT_ONLY};
+use super::super::json::{
+    Filesystem, FiltersBody, MountBody, PermissionName, RulesShown, Totp, TransferLimits, known, permissions_shown,
+};
+use super::{JsonRecord, MountShown, OUTPUT_ONLY, named_body};
 use crate::error::ApiError;
-use crate::service::record_input::{GroupInput, MountInput, group_spec};
-use crate::service::records::visible_referrers;
+use crate::service::groups::in_settings;
+use crate::service::omitted::OmittedFields;
+use crate::service::record_input::GroupInput;
+use crate::service::visibility::visible_referrers;
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -21,9 +26,11 @@ use crate::service::{Caller, Service};
 pub(crate) struct GroupBody {
     name: String,
     description: String,
-    #[schemars(with = "SettingsBody")]
-    user_settings: Value,
-    virtual_folders: Option<Vec<MountBody>>,
+    user_settings: SettingsBody,
+    /// The folders that the members mount, at most 64.
+    virtual_folders: Vec<MountBody>,
+    /// Read only from Flotilla's own dumps. Any other request activates the group.
+    pub active: bool,
 }
 
 fn fields(schema: &mut Schema) {
@@ -35,7 +42,10 @@ fn fields(schema: &mut Schema) {
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "GroupSettingsInput", transform = known::of_settings)]
 struct SettingsBody {
+    /// The members' home, as an absolute path in a configured storage. It may contain `%username%` and `%role%`.
     home_dir: String,
+    /// The settings of the members' object store, used instead of `home_dir`. See docs/object-storage.md.
+    filesystem: Value,
     max_sessions: u32,
     quota_size: u64,
     quota_files: u64,
@@ -43,42 +53,61 @@ struct SettingsBody {
     permissions: BTreeMap<String, Vec<String>>,
     upload_bandwidth: u64,
     download_bandwidth: u64,
+    /// MiB, as for a user.
+    upload_data_transfer: u64,
+    download_data_transfer: u64,
+    total_data_transfer: u64,
     /// The number of days from a member's creation to its expiry.
     expires_in: u32,
     filters: FiltersBody,
 }
 
-/// A folder that the group mounts, identified by name. The folder's own fields, such as `mapped_path`, are ignored.
-#[derive(Default, Deserialize, JsonSchema)]
-#[serde(default)]
-#[schemars(rename = "MountInput", extend("additionalProperties" = true))]
-struct MountBody {
-    name: String,
-    virtual_path: String,
-    quota_size: i64,
-    quota_files: i64,
+impl SettingsBody {
+    fn transfer(&self) -> TransferLimits {
+        [self.upload_data_transfer, self.download_data_transfer, self.total_data_transfer]
+    }
 }
 
 impl FromJsonBody for GroupBody {
     fn from_json(body: Value) -> Result<Self, ApiError> {
-        deserialize_body(known::strip_of(body, &OUTPUT_ONLY, &[], &[])?)
+        let mut body = known::strip_of(body, &OUTPUT_ONLY, &[], &[])?;
+        if let Some(settings) = body.get_mut("user_settings") {
+            *settings = known::strip_settings(settings.take()).map_err(in_settings)?;
+        }
+        deserialize_body(body)
     }
 }
 
-/// Parses a group's settings by the same rules as a user's fields. Errors are prefixed with `user_settings`.
-fn settings(body: Value) -> Result<SettingsBody, ApiError> {
-    if body.is_null() {
-        return Ok(SettingsBody::default());
+impl TryFrom<GroupBody> for GroupInput {
+    type Error = ApiError;
+
+    fn try_from(body: GroupBody) -> Result<GroupInput, ApiError> {
+        let (transfer, settings) = (body.user_settings.transfer(), body.user_settings);
+        if settings.filters.claims_totp() {
+            return Err(ApiError::field("user_settings.filters.totp_config", "a group sets two_factor_protocols"));
+        }
+        let (filters, rules) = settings.filters.parse(transfer, body.virtual_folders)?;
+        Ok(GroupInput {
+            description: body.description,
+            home_dir: settings.home_dir,
+            filesystem: settings.filesystem,
+            max_sessions: settings.max_sessions,
+            quota_size: settings.quota_size,
+            quota_files: settings.quota_files,
+            permissions: settings.permissions,
+            upload_bandwidth: settings.upload_bandwidth,
+            download_bandwidth: settings.download_bandwidth,
+            expires_in: settings.expires_in,
+            filters,
+            rules,
+        })
     }
-    let within = |error: ApiError| match &error.field {
-        Some(field) => ApiError {
-            field: Some(format!("user_settings.{field}")),
-            message: format!("user_settings.{}", error.message),
-            ..error
-        },
-        None => ApiError::field("user_settings", error.message),
-    };
-    known::strip_settings(body).and_then(deserialize_body).map_err(within)
+}
+
+/// Parses a group in the format of `POST /groups`.
+pub fn group_of_json(text: &str) -> Result<(Name, GroupInput), ApiError> {
+    let (name, body) = named_body::<GroupSpec>(text)?;
+    Ok((name, body.try_into()?))
 }
 
 /// A group.
@@ -90,6 +119,10 @@ pub(crate) struct GroupShown {
     name: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     description: String,
+    /// Whether members inherit the settings. It is false for a dormant group, and absent without settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "bool")]
+    active: Option<bool>,
     user_settings: SettingsShown,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     virtual_folders: Vec<MountShown>,
@@ -111,34 +144,10 @@ struct SettingsShown {
     permissions: BTreeMap<String, Vec<&'static str>>,
     upload_bandwidth: u64,
     download_bandwidth: u64,
-    upload_data_transfer: u64,
-    download_data_transfer: u64,
-    total_data_transfer: u64,
     expires_in: u32,
-    filters: FiltersShown,
-    filesystem: Filesystem,
-}
-
-/// A folder mounted by a group.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Mount")]
-struct MountShown {
     #[serde(flatten)]
-    folder: Mounted,
-    virtual_path: String,
-    /// The limit in bytes. If this and `quota_files` are -1, the folder counts toward the user's quota.
-    quota_size: i64,
-    quota_files: i64,
-}
-
-#[derive(Serialize, JsonSchema)]
-#[serde(untagged)]
-enum Mounted {
-    Folder(Box<FolderShown>),
-    /// A folder that is known only by name.
-    Name {
-        name: String,
-    },
+    rules: RulesShown,
+    filesystem: Filesystem,
 }
 
 impl JsonRecord for GroupSpec {
@@ -147,36 +156,34 @@ impl JsonRecord for GroupSpec {
     type Body = GroupBody;
     type Shown = GroupShown;
 
-    async fn spec(_service: &Service, body: GroupBody) -> Result<(String, Self), ApiError> {
-        let settings = settings(body.user_settings)?;
-        let mount = |mount: MountBody| MountInput {
-            name: mount.name,
-            virtual_path: mount.virtual_path,
-            quota_size: mount.quota_size,
-            quota_files: mount.quota_files,
-        };
-        let input = GroupInput {
-            description: body.description,
-            home_dir: settings.home_dir,
-            max_sessions: settings.max_sessions,
-            quota_size: settings.quota_size,
-            quota_files: settings.quota_files,
-            permissions: settings.permissions,
-            upload_bandwidth: settings.upload_bandwidth,
-            download_bandwidth: settings.download_bandwidth,
-            expires_in: settings.expires_in,
-            filters: settings.filters.into(),
-            mounts: body.virtual_folders.unwrap_or_default().into_iter().map(mount).collect(),
-        };
-        Ok((body.name, group_spec(input)?))
+    fn name(body: &GroupBody) -> &str {
+        &body.name
     }
 
-    fn show(caller: &Caller, state: &State, row: &Record<Self>) -> GroupShown {
+    async fn spec(service: &Service, name: &Name, body: GroupBody) -> Result<Self, ApiError> {
+        service.group_spec(&service.local_state(), name, body.try_into()?)
+    }
+
+    fn omitted(body: &GroupBody) -> OmittedFields {
+        body.user_settings.filters.omitted(body.user_settings.transfer(), &body.virtual_folders)
+    }
+
+    fn fill_omitted(&mut self, stored: &Self, omitted: &OmittedFields) {
+        let is_dormant = self.is_dormant();
+        omitted.fill_rules(&mut self.rules, &stored.rules);
+        omitted.fill_mounts(&mut self.virtual_folders, &stored.virtual_folders);
+        self.is_active = !is_dormant && self.has_settings();
+    }
+
+    fn show(service: &Service, caller: &Caller, state: &State, row: &Record<Self>) -> GroupShown {
         let settings = &row.spec.settings;
+        let mounted = |mount| MountShown::of(service, Some(caller), state, mount);
         GroupShown {
             base: super::Base::of(row),
             name: row.name.to_string(),
             description: row.spec.description.clone(),
+            // An older node would refuse the field if a client sent it back.
+            active: (row.spec.has_settings() && state.feature_level() >= ACCOUNTS).then_some(row.spec.is_active),
             user_settings: SettingsShown {
                 home_dir: settings.home_dir.clone(),
                 max_sessions: settings.max_sessions,
@@ -185,28 +192,12 @@ impl JsonRecord for GroupSpec {
                 permissions: permissions_shown(&settings.permissions),
                 upload_bandwidth: settings.upload_bandwidth,
                 download_bandwidth: settings.download_bandwidth,
-                upload_data_transfer: 0,
-                download_data_transfer: 0,
-                total_data_transfer: 0,
                 expires_in: settings.expires_in,
-                filters: FiltersShown::of(&settings.filters),
-                filesystem: Filesystem::default(),
+                rules: RulesShown::of(&settings.filters, &row.spec.rules, Totp::default()),
+                filesystem: Filesystem::of(service.record_filesystem(state, RecordKind::Group, &row.name)),
             },
-            virtual_folders: row.spec.virtual_folders.iter().map(|mount| mounted(caller, state, mount)).collect(),
+            virtual_folders: row.spec.virtual_folders.iter().map(mounted).collect(),
             users: visible_referrers(caller, state, RecordKind::Group, &row.name).users,
         }
-    }
-}
-
-fn mounted(caller: &Caller, state: &State, mount: &Mount) -> MountShown {
-    let folder = match state.record::<FolderSpec>(&mount.folder) {
-        Some(folder) => Mounted::Folder(Box::new(FolderSpec::show(caller, state, folder))),
-        None => Mounted::Name { name: mount.folder.to_string() },
-    };
-    MountShown {
-        folder,
-        virtual_path: mount.virtual_path.clone(),
-        quota_size: mount.quota_size,
-        quota_files: mount.quota_files,
     }
 }

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::VERSION;
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+use crate::rest::ip_lists::IpListEntry;
 use crate::rest::json::{Nothing, UserShown};
 use crate::rest::shape::JsonRecord;
 use crate::service::download::Download;
@@ -42,7 +43,7 @@ struct Rest {
     shares: [Nothing; 0],
     event_actions: [Nothing; 0],
     event_rules: [Nothing; 0],
-    ip_lists: [Nothing; 0],
+    ip_lists: Vec<IpListEntry>,
     configs: Nothing,
     version: u64,
     /// The cluster data that the dump omits.
@@ -71,15 +72,15 @@ impl Service {
         let (service, log_index) = (Arc::clone(self), state.applied_index());
         let wanted = |scope: &str| scopes.is_empty() || scopes.split(',').any(|asked| asked == scope);
         let rest = Rest {
-            groups: dump_records::<GroupSpec>(wanted("groups"), caller, &state),
-            folders: dump_records::<FolderSpec>(wanted("folders"), caller, &state),
-            admins: admins(wanted("admins"), caller, &state),
-            roles: dump_records::<RoleSpec>(wanted("roles"), caller, &state),
+            groups: dump_records::<GroupSpec>(wanted("groups"), self, caller, &state),
+            folders: dump_records::<FolderSpec>(wanted("folders"), self, caller, &state),
+            admins: admins(wanted("admins"), self, caller, &state),
+            roles: dump_records::<RoleSpec>(wanted("roles"), self, caller, &state),
             api_keys: [],
             shares: [],
             event_actions: [],
             event_rules: [],
-            ip_lists: [],
+            ip_lists: state.list_entries(None).filter(|_| wanted("ip_lists")).map(IpListEntry::of).collect(),
             configs: Nothing {},
             version: VERSION,
             left_out: left_out(&state),
@@ -150,15 +151,20 @@ fn users(service: &Service, state: &State, after: Option<&Username>, first: bool
     (text, last)
 }
 
-fn dump_records<S: JsonRecord>(wanted: bool, caller: &Caller, state: &State) -> Vec<S::Shown> {
+fn dump_records<S: JsonRecord>(wanted: bool, service: &Service, caller: &Caller, state: &State) -> Vec<S::Shown> {
     let rows = state.records_after::<S>(None).filter(|_| wanted);
-    rows.map(|row| S::show(caller, state, row)).collect()
+    rows.map(|row| S::show(service, caller, state, row)).collect()
 }
 
-fn admins(wanted: bool, caller: &Caller, state: &State) -> Vec<WithHash<<AdminSpec as JsonRecord>::Shown>> {
+fn admins(
+    wanted: bool,
+    service: &Service,
+    caller: &Caller,
+    state: &State,
+) -> Vec<WithHash<<AdminSpec as JsonRecord>::Shown>> {
     let rows = state.records_after::<AdminSpec>(None).filter(|_| wanted);
     let shown = |row: &Arc<Record<AdminSpec>>| WithHash {
-        record: AdminSpec::show(caller, state, row),
+        record: AdminSpec::show(service, caller, state, row),
         password: row.spec.password_hash.clone().unwrap_or_default(),
     };
     rows.map(shown).collect()

@@ -37,7 +37,7 @@ pub struct DumpInput {
     pub(super) event_actions: Option<Vec<Value>>,
     /// Not supported. Must be empty.
     pub(super) event_rules: Option<Vec<Value>>,
-    /// Not supported. Must be empty.
+    #[schemars(with = "Option<Vec<crate::rest::ip_lists::IpListEntryInput>>")]
     pub(super) ip_lists: Option<Vec<Value>>,
     /// Ignored.
     configs: Value,
@@ -59,9 +59,12 @@ impl DumpInput {
         parse_body(file)
     }
 
-    /// Rewrites the homes at or below the folder `from` to the same place below `to`.
+    /// Rewrites the homes and mapped paths at or below the folder `from` to the same place below `to`.
     pub(super) fn rewrite_homes(&mut self, from: &str, to: &str) {
-        for home in self.users.iter_mut().flatten().filter_map(|user| user.get_mut("home_dir")) {
+        let users = self.users.iter_mut().flatten().filter_map(|user| user.get_mut("home_dir"));
+        let groups = self.groups.iter_mut().flatten().filter_map(|group| group.pointer_mut("/user_settings/home_dir"));
+        let folders = self.folders.iter_mut().flatten().filter_map(|folder| folder.get_mut("mapped_path"));
+        for home in users.chain(groups).chain(folders) {
             if let Some(rest) = home.as_str().and_then(|home| Path::new(home).strip_prefix(from).ok()) {
                 *home = Path::new(to).join(rest).to_string_lossy().into();
             }
@@ -70,7 +73,7 @@ impl DumpInput {
 
     /// Counts the records in the supported sections.
     pub(crate) fn rows(&self) -> usize {
-        let sections = [&self.users, &self.groups, &self.folders, &self.admins, &self.roles];
+        let sections = [&self.users, &self.groups, &self.folders, &self.admins, &self.roles, &self.ip_lists];
         sections.into_iter().flatten().map(Vec::len).sum()
     }
 }

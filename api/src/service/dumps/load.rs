@@ -1,10 +1,14 @@
 //! Loads a dump, and counts what became of its records.
 
+use std::collections::BTreeSet;
+
 use flotilla_cluster::new_request_id;
-use flotilla_model::{RecordKind, RequestId, Username};
+use flotilla_model::command::AccountCommand;
+use flotilla_model::{AccountId, Command, FolderSpec, Name, RecordKind, RequestId, Username};
 use parking_lot::Mutex;
 
 use super::DumpInput;
+use super::validate::ListRow;
 use super::validate::{Row, UserRow, ValidatedDump};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -25,7 +29,7 @@ pub enum LoadMode {
     ReplaceAndDisconnect,
 }
 
-/// Which users of a dump get a quota scan.
+/// Which users and folders of a dump get a quota scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScanAfterLoad {
     Nobody,
@@ -84,7 +88,7 @@ impl Service {
         let loading = &self.loads.begin(id, records);
         let dump = ValidatedDump::read(self, loading, dump).await;
         let dump = dump.map_err(|error| ApiError { request_id: Some(id), ..error })?;
-        let (without_effect, caller) = (dump.without_effect(), &caller.clone().in_bulk());
+        let (without_effect, caller) = (dump.without_effect(self), &caller.clone().in_bulk());
         let writer = Writer { service: self, caller, loading, options, numbered, sections: Mutex::default() };
         // Part of the dump may be written. Report the load's id, not the failed record's.
         let unsure = |error: ApiError| ApiError { request_id: Some(id), definite: false, ..error };
@@ -113,13 +117,10 @@ type Ids = (Option<RequestId>, Option<RequestId>);
 impl Writer<'_> {
     async fn write(&self, loaded: ValidatedDump) -> Result<Option<AppliedChange>, ApiError> {
         let names: Vec<Username> = loaded.users.iter().map(|(name, ..)| name.clone()).collect();
-        let to_scan = loaded.users.iter().filter(|(_, spec, _)| match self.options.scan {
-            ScanAfterLoad::Nobody => false,
-            ScanAfterLoad::All => true,
-            ScanAfterLoad::WithQuota => spec.record.is_limited(),
-        });
-        let to_scan: Vec<Username> = to_scan.map(|(name, ..)| name.clone()).collect();
-        let mut done = self.write_records(loaded.roles).await?;
+        let folders: Vec<Name> = loaded.folders.iter().map(|(name, _)| name.clone()).collect();
+        // The blocks hold before a new user can log in.
+        let mut done = self.write_ip_lists(loaded.ip_lists).await?;
+        done = merge_outcomes(done, self.write_records(loaded.roles).await?);
         done = merge_outcomes(done, self.write_records(loaded.folders).await?);
         done = merge_outcomes(done, self.write_records(loaded.groups).await?);
         done = merge_outcomes(done, self.write_users(loaded.users).await?);
@@ -127,17 +128,34 @@ impl Writer<'_> {
         if self.options.mode == LoadMode::ReplaceAndDisconnect {
             done = merge_outcomes(done, self.service.disconnect_users(self.caller, &names).await?);
         }
-        Ok(merge_outcomes(done, self.scan(to_scan).await?))
+        Ok(merge_outcomes(done, self.scan(&names, &folders).await?))
     }
 
-    async fn scan(&self, names: Vec<Username>) -> Result<Option<AppliedChange>, ApiError> {
-        let scan = async |name: Username| match self.service.request_scan(self.caller, None, name.as_str(), false).await
-        {
-            // The user was deleted in the meantime.
-            Err(error) if error.code == Code::NotFound => Ok(None),
-            done => done.map(Some),
+    async fn scan(&self, users: &[Username], folders: &[Name]) -> Result<Option<AppliedChange>, ApiError> {
+        let scan = async |account| {
+            let want = Command::Account(AccountCommand::WantScan { account, force: false });
+            match self.service.change(self.caller, None, want).await {
+                // The user or the folder was deleted in the meantime.
+                Err(_) if self.service.local_state().account(account).is_none() => Ok(None),
+                done => done.map(Some),
+            }
         };
-        change_each(names, scan).await
+        change_each(self.accounts_to_scan(users, folders), scan).await
+    }
+
+    fn accounts_to_scan(&self, users: &[Username], folders: &[Name]) -> Vec<AccountId> {
+        let state = self.service.local_state();
+        let is_wanted = |size: u64, files: u64| match self.options.scan {
+            ScanAfterLoad::Nobody => false,
+            ScanAfterLoad::All => true,
+            ScanAfterLoad::WithQuota => size != 0 || files != 0,
+        };
+        let users = users.iter().filter_map(|name| state.user(name));
+        let of_users = users.filter(|user| is_wanted(user.quota_size, user.quota_files)).map(|user| user.account);
+        let folders = folders.iter().filter_map(|name| Some(&state.record::<FolderSpec>(name)?.spec));
+        let folders = folders.filter(|folder| is_wanted(folder.quota_size, folder.quota_files));
+        let of_folders = folders.filter_map(|folder| Some(state.folder_account(folder)?.id));
+        BTreeSet::from_iter(of_users.chain(of_folders)).into_iter().collect()
     }
 
     fn numbered<R>(&self, rows: Vec<R>) -> Vec<(Ids, R)> {
@@ -151,6 +169,17 @@ impl Writer<'_> {
             let replacement = replace(self.service, self.caller, second, name.clone(), None, parsed);
             let done = self.finish_record(S::KIND, created.map(|(changed, ..)| changed), replacement).await;
             done.map_err(|error| write_error(S::KIND, name.as_str(), error))
+        };
+        change_each(self.numbered(rows), write).await
+    }
+
+    async fn write_ip_lists(&self, rows: Vec<ListRow>) -> Result<Option<AppliedChange>, ApiError> {
+        let (kind, absent) = (RecordKind::IpListEntry, Some(flotilla_model::command::WriteCondition::Absent));
+        let write = async |((first, second), (range, spec)): (Ids, ListRow)| {
+            let created = self.service.put_ban(self.caller, first, range, absent, spec.clone()).await;
+            let replacement = self.service.put_ban(self.caller, second, range, None, spec);
+            let done = self.finish_record(kind, created, replacement).await;
+            done.map_err(|error| write_error(kind, &range.to_string(), error))
         };
         change_each(self.numbered(rows), write).await
     }

@@ -3,30 +3,35 @@
 use std::collections::BTreeMap;
 
 use flotilla_auth::name;
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Name, RoleSpec, UserSpec, Username};
+use flotilla_model::command::{CreateUser, Put, WriteCondition};
+use flotilla_model::{AdminSpec, Command, FolderSpec, GroupSpec, Name, RoleSpec, UserSpec, Username};
 use serde_json::Value;
 
 use super::{DumpInput, VERSION};
 use crate::error::ApiError;
 use crate::rest::extract::FromJsonBody;
+use crate::rest::ip_lists::IpListEntryInput;
 use crate::rest::json::UserBody;
 use crate::rest::records::{parse_name, path};
 use crate::rest::shape::JsonRecord;
 use crate::service::Service;
 use crate::service::checks::is_lock;
+use crate::service::groups::dormant_settings;
+use crate::service::login_methods::check_logins;
+use crate::service::omitted::OmittedFields;
 use crate::service::progress::LoadGuard;
-use crate::service::records::RecordPolicy;
-use crate::service::unsupported::{check_groups, check_logins};
-use crate::service::users::OmittedFields;
+use crate::service::unsupported::check_groups;
 
 /// The maximum number of records that the response reports as having settings without effect.
 const MAX_LISTED: usize = 100;
 
 /// A user parsed from a dump, with flags for the fields that the dump omits.
 pub(super) type UserRow = (Username, crate::WithSecret<UserSpec>, OmittedFields);
-/// An admin, group, folder or role parsed from a dump. The flag is true if the dump omits a field whose stored value
-/// must be kept.
-pub(super) type Row<S> = (Name, (S, bool));
+/// An admin, group, folder or role parsed from a dump, with the fields that the dump omits.
+pub(super) type Row<S> = (Name, (S, OmittedFields));
+
+/// An entry of the block list or the safe list.
+pub(super) type ListRow = (flotilla_model::Cidr, flotilla_model::BanSpec);
 
 /// The validated records of a dump, in write order.
 #[derive(Default)]
@@ -36,6 +41,7 @@ pub(super) struct ValidatedDump {
     pub groups: Vec<Row<GroupSpec>>,
     pub users: Vec<UserRow>,
     pub admins: Vec<Row<AdminSpec>>,
+    pub ip_lists: Vec<ListRow>,
 }
 
 impl ValidatedDump {
@@ -45,7 +51,6 @@ impl ValidatedDump {
             ("shares", body.shares),
             ("event_actions", body.event_actions),
             ("event_rules", body.event_rules),
-            ("ip_lists", body.ip_lists),
         ];
         for (section, rows) in unserved {
             if rows.is_some_and(|rows| !rows.is_empty()) {
@@ -55,18 +60,51 @@ impl ValidatedDump {
         if let Some(version) = body.version.filter(|version| *version > VERSION) {
             return Err(ApiError::field("version", format_args!("{version}: the newest supported is {VERSION}")));
         }
-        let dump = ValidatedDump {
+        let (is_own, folders) = (!body.left_out.is_null(), parse_records(service, loading, body.folders).await?);
+        let group = |(at, row)| {
+            loading.checked_one();
+            super::groups::parse(service, &folders, is_own, row).map_err(|error| in_row("groups", at, error))
+        };
+        let groups = body.groups.into_iter().flatten().enumerate().map(group).collect::<Result<_, _>>()?;
+        let mut dump = ValidatedDump {
             roles: parse_records(service, loading, body.roles).await?,
-            folders: parse_records(service, loading, body.folders).await?,
-            groups: parse_records(service, loading, body.groups).await?,
+            folders,
+            groups,
             users: parse_users(service, loading, body.users).await?,
             admins: parse_records(service, loading, body.admins).await?,
+            ip_lists: parse_ip_lists(service, loading, body.ip_lists)?,
         };
         // The users of Flotilla's own dump get the rights that they had before.
-        if body.left_out.is_null() {
+        if is_own {
+            dump.omit_no_rules();
+        } else {
             dump.check_served(service)?;
         }
+        dump.check_rules(service)?;
+        dump.complete_folders(&service.local_state())?;
         Ok(dump)
+    }
+
+    /// Makes the load clear the rules and quotas that the dump does not have.
+    fn omit_no_rules(&mut self) {
+        let of_groups = self.groups.iter_mut().map(|(_, (_, omitted))| omitted);
+        let of_folders = self.folders.iter_mut().map(|(_, (_, omitted))| omitted);
+        for omitted in self.users.iter_mut().map(|(_, _, omitted)| omitted).chain(of_groups).chain(of_folders) {
+            *omitted = OmittedFields { status: omitted.status, password: omitted.password, ..OmittedFields::default() };
+        }
+    }
+
+    /// Refuses the rules that the state machine would refuse only after a part of the dump is written.
+    fn check_rules(&self, service: &Service) -> Result<(), ApiError> {
+        for (at, (name, (spec, _))) in self.groups.iter().enumerate() {
+            let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
+            service.check_command(&Command::PutGroup(put)).map_err(|error| in_row("groups", at, error))?;
+        }
+        for (at, (name, user, _)) in self.users.iter().enumerate().filter(|(_, row)| !row.1.record.rules.is_empty()) {
+            let create = CreateUser { username: name.clone(), spec: user.record.clone() };
+            service.check_command(&Command::CreateUser(create)).map_err(|error| in_row("users", at, error))?;
+        }
+        Ok(())
     }
 
     fn check_served(&self, service: &Service) -> Result<(), ApiError> {
@@ -79,14 +117,15 @@ impl ValidatedDump {
         })
     }
 
-    /// Lists the dump's groups and folders that have settings which this version does not enforce. These records are
-    /// still loaded.
-    pub fn without_effect(&self) -> Vec<String> {
-        fn named<S: RecordPolicy>((name, (spec, _)): &Row<S>) -> Option<String> {
-            let fields: Vec<&str> = spec.without_effect().into_iter().map(|(field, _)| field).collect();
-            (!fields.is_empty()).then(|| format!("{} {name}: {}", S::KIND.word(), fields.join(", ")))
-        }
-        self.groups.iter().filter_map(named).chain(self.folders.iter().filter_map(named)).take(MAX_LISTED).collect()
+    /// Lists the dump's dormant groups, and its folders that lie on no storage. These records are still loaded.
+    pub fn without_effect(&self, service: &Service) -> Vec<String> {
+        let groups = self.groups.iter().filter_map(|(name, (spec, _))| {
+            let fields = Vec::from_iter(dormant_settings(spec).into_iter().map(|(field, _)| field));
+            (!fields.is_empty()).then(|| format!("group {name}: {}", fields.join(", ")))
+        });
+        let is_outside = |path: &str| !path.is_empty() && service.root_of(path).is_err();
+        let folders = self.folders.iter().filter(|(_, (spec, _))| is_outside(&spec.mapped_path));
+        groups.chain(folders.map(|(name, _)| format!("folder {name}: mapped_path"))).take(MAX_LISTED).collect()
     }
 }
 
@@ -105,9 +144,9 @@ async fn parse_records<S: JsonRecord>(
         let of_row = |error| in_row(&path::<S>(), at, error);
         let body = S::Body::from_json(row).map_err(of_row)?;
         S::validate_dump_row(&body).map_err(of_row)?;
-        let has_omissions = S::omits_fields(&body);
-        let (name, spec) = S::spec(service, body).await.map_err(of_row)?;
-        read.push((parse_name::<S>(&name).map_err(of_row)?, (spec, has_omissions)));
+        let (name, omitted) = (parse_name::<S>(S::name(&body)).map_err(of_row)?, S::omitted(&body));
+        let spec = S::spec(service, &name, body).await.map_err(of_row)?;
+        read.push((name, (spec, omitted)));
         loading.checked_one();
     }
     Ok(read)
@@ -128,11 +167,26 @@ async fn parse_users(
         if has_none {
             body.password = None;
         }
-        let status = body.status.is_none();
-        let spec = service.spec(&name, body.into()).await.map_err(of_row)?;
-        let omitted = OmittedFields { status, password: spec.record.password_hash.is_none() && !has_none };
+        let omitted = body.omitted();
+        let spec = service.spec(&name, body.try_into().map_err(of_row)?).await.map_err(of_row)?;
+        let omitted = OmittedFields { password: spec.record.password_hash.is_none() && !has_none, ..omitted };
         read.push((name, spec, omitted));
         loading.checked_one();
     }
     Ok(read)
+}
+
+fn parse_ip_lists(service: &Service, loading: &LoadGuard, rows: Option<Vec<Value>>) -> Result<Vec<ListRow>, ApiError> {
+    let mut read = std::collections::BTreeMap::new();
+    for (at, row) in rows.into_iter().flatten().enumerate() {
+        service.require_feature_level(flotilla_model::level::ACCOUNTS, "a block or safe list")?;
+        let of_row = |error| in_row("ip_lists", at, error);
+        let (range, spec) = IpListEntryInput::from_json(row).and_then(IpListEntryInput::parse).map_err(of_row)?;
+        // SFTPGo can hold one range under several spellings.
+        if read.insert(range, spec.clone()).is_some_and(|other| other.to_sftpgo() != spec.to_sftpgo()) {
+            return Err(of_row(ApiError::field("ipornet", format_args!("{range} has two entries that differ"))));
+        }
+        loading.checked_one();
+    }
+    Ok(read.into_iter().collect())
 }

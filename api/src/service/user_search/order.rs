@@ -43,7 +43,10 @@ pub struct UserOrder {
 impl UserOrder {
     /// Returns a number that ascends in this order, for a client that sorts. In name order it is the same for all.
     pub fn rank_of_message(self, found: &v1::FoundUser) -> u64 {
-        let (expiry, login) = found.user.as_ref().map_or((0, 0), |user| (user.expiration_date, user.last_login));
+        let (expiry, login) = found
+            .user
+            .as_ref()
+            .map_or((0, 0), |user| (user.effective.as_deref().unwrap_or(user).expiration_date, user.last_login));
         self.rank_by(|| found.quota_percent, expiry, || login)
     }
 

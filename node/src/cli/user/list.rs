@@ -7,11 +7,11 @@ use flotilla_api::service::user_search::{MAX_FOUND, NEAR_EXPIRY, NEAR_QUOTA, Sor
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
+use super::shown::in_force;
 use super::{COLUMNS, all, consistency};
 use crate::cli::connect::Client;
 use crate::cli::failure::CliError;
 use crate::cli::output::{Output, table};
-use crate::cli::user_fields::to_json;
 
 const FOUND_COLUMNS: &[&str] =
     &["username", "state", "role", "quota_percent", "quota_size", "quota_files", "expiration_date", "last_login"];
@@ -49,7 +49,7 @@ pub struct ListArgs {
 pub(super) async fn list(client: &Client, arguments: ListArgs) -> Result<Output, CliError> {
     // Older nodes can answer the plain list.
     if arguments.filter.is_empty() && arguments.sort.is_none() && arguments.limit.is_none() {
-        return Ok(Output::many(COLUMNS, all(client, arguments.stale, to_json).await?));
+        return Ok(Output::many(COLUMNS, all(client, arguments.stale, in_force).await?));
     }
     let (order, limit) = (arguments.sort.unwrap_or_default(), arguments.limit.map_or(usize::MAX, NonZeroUsize::get));
     let users = if order.key == SortKey::Name || limit < MAX_FOUND {
@@ -112,7 +112,7 @@ pub(super) async fn watchlist(client: &Client, stale: bool) -> Result<Output, Cl
 
 fn row(found: v1::FoundUser) -> Value {
     let user = found.user.unwrap_or_default();
-    let mut row = to_json(&user);
+    let mut row = in_force(&user);
     row["role"] = user.role.into();
     row["state"] = found.state.into();
     // A home that was never counted is unknown, and not empty.

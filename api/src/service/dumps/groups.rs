@@ -1,0 +1,50 @@
+//! Parses the groups of a dump, and decides which of them stay dormant.
+
+use flotilla_model::level::ACCOUNTS;
+use flotilla_model::{FolderSpec, GroupSpec, Mount, State};
+use serde_json::Value;
+
+use super::validate::Row;
+use crate::error::ApiError;
+use crate::rest::extract::FromJsonBody;
+use crate::rest::records::parse_name;
+use crate::rest::shape::{GroupBody, JsonRecord};
+use crate::service::Service;
+use crate::service::filesystem::is_local;
+use crate::service::groups::dormant_group;
+use crate::service::record_input::GroupInput;
+
+/// Parses one group. In Flotilla's own dump it stays as active or dormant as it was.
+///
+/// A group from SFTPGo is dormant only if it cannot take effect here. Its members are then refused. A group that is
+/// active here never becomes dormant, because its members would lose their restrictions.
+pub(super) fn parse(
+    service: &Service,
+    folders: &[Row<FolderSpec>],
+    is_own: bool,
+    row: Value,
+) -> Result<Row<GroupSpec>, ApiError> {
+    let (body, state) = (GroupBody::from_json(row)?, service.local_state());
+    let (name, omitted, was_active) =
+        (parse_name::<GroupSpec>(GroupSpec::name(&body))?, GroupSpec::omitted(&body), body.active);
+    let input = GroupInput::try_from(body)?;
+    let is_active_here = state.record::<GroupSpec>(&name).is_some_and(|group| group.spec.is_active);
+    let activates =
+        is_active_here || if is_own { was_active } else { can_take_effect(service, &state, folders, &input) };
+    let spec = match activates || !is_local(&input.filesystem) {
+        true => service.group_spec(&state, &name, input)?,
+        false => dormant_group(&state, &input)?,
+    };
+    Ok((name, (spec, omitted)))
+}
+
+fn can_take_effect(service: &Service, state: &State, folders: &[Row<FolderSpec>], group: &GroupInput) -> bool {
+    let is_mountable = |mount: &Mount| {
+        let dumped = folders.iter().find(|(name, _)| *name == mount.folder).map(|(_, (spec, _))| spec);
+        let folder = dumped.or_else(|| state.record::<FolderSpec>(&mount.folder).map(|row| &row.spec));
+        folder.is_some_and(|folder| folder.root.is_some() || service.root_of(&folder.mapped_path).is_ok())
+    };
+    state.feature_level() >= ACCOUNTS
+        && (group.home_dir.is_empty() || service.root_of(&group.home_dir).is_ok())
+        && group.rules.mounts.iter().all(is_mountable)
+}

@@ -1,0 +1,73 @@
+//! The fields that keep their stored values if a replacement omits them. Most are unknown to SFTPGo's clients, which
+//! would otherwise erase them.
+
+use flotilla_model::level::ACCOUNTS;
+use flotilla_model::{Mount, Rule, Rules, State, UserPatch, UserSpec, Username};
+
+/// The fields that a request to replace a record left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OmittedFields {
+    pub status: bool,
+    pub password: bool,
+    /// The names of whole rules, and of a folder's limits.
+    pub names: Vec<&'static str>,
+    /// The monthly reset of a transfer quota.
+    pub monthly: bool,
+    /// One entry for each mount of the request.
+    pub mounts: Vec<OmittedOfMount>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OmittedOfMount {
+    pub subpath: bool,
+    pub read_only: bool,
+}
+
+impl OmittedFields {
+    /// Returns whether a part of a rule is omitted. A patch sets whole rules, so it must copy that part.
+    pub(crate) fn has_parts(&self) -> bool {
+        self.monthly || self.mounts.iter().any(|mount| mount.subpath || mount.read_only)
+    }
+
+    /// Converts full user settings into a patch that overwrites every field except the omitted ones.
+    pub(crate) fn patch(&self, state: &State, username: &Username, mut spec: UserSpec) -> UserPatch {
+        if let Some(user) = state.user(username) {
+            self.fill_rules(&mut spec.rules, user.own_rules());
+            self.fill_mounts(&mut spec.rules.mounts, &user.own_rules().mounts);
+        }
+        let mut rules = spec.rules.all();
+        rules.retain(|rule| !self.names.contains(&rule.name()) && is_worth_sending(state, rule));
+        let all = UserPatch::from(spec);
+        let status = all.status.filter(|_| !self.status);
+        UserPatch { status, password_hash: all.password_hash.filter(|_| !self.password), rules, ..all }
+    }
+
+    pub(crate) fn fill_rules(&self, rules: &mut Rules, stored: &Rules) {
+        if self.monthly {
+            rules.transfer_quota.monthly = stored.transfer_quota.monthly;
+        }
+        rules.extend(stored.all().into_iter().filter(|rule| self.names.contains(&rule.name())));
+    }
+
+    /// Copies the omitted options from the stored mounts. A mount that moves to another path keeps them too.
+    pub(crate) fn fill_mounts(&self, mounts: &mut [Mount], stored: &[Mount]) {
+        let is_same = |one: &Mount, other: &Mount| one.folder == other.folder && one.virtual_path == other.virtual_path;
+        let mut moved = Vec::from_iter(stored.iter().filter(|old| !mounts.iter().any(|new| is_same(old, new))));
+        for (mount, omitted) in mounts.iter_mut().zip(&self.mounts) {
+            let take_moved = || moved.iter().position(|old| old.folder == mount.folder).map(|at| moved.remove(at));
+            let Some(old) = stored.iter().find(|old| is_same(old, mount)).or_else(take_moved) else { continue };
+            if omitted.subpath {
+                mount.subpath.clone_from(&old.subpath);
+            }
+            if omitted.read_only {
+                mount.read_only = old.read_only;
+            }
+        }
+    }
+}
+
+/// Returns whether a patch should carry a rule. Nothing is there to clear while older nodes run, and they could not
+/// read the patch.
+pub(super) fn is_worth_sending(state: &State, rule: &Rule) -> bool {
+    rule.is_set() || state.feature_level() >= ACCOUNTS
+}

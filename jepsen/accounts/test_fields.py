@@ -1,0 +1,171 @@
+"""Checks the table of SFTPGo's fields in the manual against the server."""
+
+import ftplib
+import os
+import re
+from pathlib import Path
+
+import paramiko
+import pytest
+from servers import ok
+
+REPOSITORY = Path(__file__).parents[2]
+PAGE = (REPOSITORY / "docs/sftpgo-fields.md").read_text()
+NUMBER = 777_777
+
+# The fields of SFTPGo's records, by the section of the page that lists them.
+FIELDS = {
+    "Users": """id status username email expiration_date password public_keys has_password uid gid used_quota_size
+        used_quota_files last_quota_update used_upload_data_transfer used_download_data_transfer last_login created_at
+        updated_at first_download first_upload last_password_change description additional_info oidc_custom_fields role
+        virtual_folders groups""",
+    "Settings": """home_dir max_sessions quota_size quota_files permissions upload_bandwidth download_bandwidth
+        upload_data_transfer download_data_transfer total_data_transfer""",
+    "Filters": """allowed_ip denied_ip denied_login_methods denied_protocols file_patterns max_upload_file_size
+        tls_username tls_certs hooks disable_fs_checks web_client allow_api_key_auth user_type bandwidth_limits
+        external_auth_cache_time start_directory two_factor_protocols ftp_security is_anonymous
+        default_shares_expiration max_shares_expiration password_expiration password_strength access_time
+        require_password_change additional_emails totp_config recovery_codes file_extensions 2fa_protocols
+        data_transfer_limits""",
+    "Groups": "id name description created_at updated_at users admins user_settings.expires_in virtual_folders",
+    "Folders": "id name mapped_path description used_quota_size used_quota_files last_quota_update users groups",
+    "Mounts": "name virtual_path quota_size quota_files subpath",
+    "Filesystems": """osconfig s3config gcsconfig azblobconfig cryptconfig sftpconfig httpconfig
+        s3config.skip_tls_verify s3config.upload_concurrency s3config.download_concurrency s3config.download_part_size
+        s3config.upload_part_max_time s3config.download_part_max_time""",
+}
+# The records that have a section's fields, and the path to those fields.
+PLACES = {
+    "Users": {"users": ""},
+    "Settings": {"users": "", "groups": "user_settings."},
+    "Filters": {"users": "filters.", "groups": "user_settings.filters."},
+    "Groups": {"groups": ""},
+    "Folders": {"folders": ""},
+    "Mounts": {"users": "virtual_folders.", "groups": "virtual_folders."},
+    "Filesystems": {"users": "filesystem.", "groups": "user_settings.filesystem.", "folders": "filesystem."},
+}
+PROVIDERS = FIELDS["Filesystems"].split()[:7]
+# A field that is not listed here or in `sample` gets NUMBER.
+SAMPLES = {
+    "status": 0,
+    "ftp_security": 1,
+    "permissions": {"/": ["list"]},
+    "denied_login_methods": ["publickey"],
+    "file_patterns": [{"path": "/", "allowed_patterns": ["a"], "denied_patterns": ["b"], "deny_policy": 1}],
+    "access_time": [{"day_of_week": 1, "from": "08:00", "to": "18:00"}],
+    "totp_config": {"enabled": True},
+    "s3config": {},
+    **dict.fromkeys(["email", "description", "additional_info", "password"], "text@example.org"),
+    **dict.fromkeys(["start_directory", "virtual_path", "subpath"], "/in"),
+    **{name: ["192.0.2.0/24"] for name in ["allowed_ip", "denied_ip"]},
+    **{name: ["FTP"] for name in ["denied_protocols", "two_factor_protocols"]},
+}
+
+
+def rows(section):
+    """Returns the field, the verdict and the last cell for each field of a section."""
+    text = PAGE.split(f"\n## {section}\n")[1].split("\n## ")[0]
+    cells = re.findall(r"^\| (`.*?) \| (works|stored|ignored|refused) \|(.*)\|$", text, re.MULTILINE)
+    return [(field, verdict, note.strip()) for names, verdict, note in cells for field in re.findall("`(.*?)`", names)]
+
+
+def nested(path, value):
+    """Returns a record that has only the field at a dotted path."""
+    name, _, rest = path.partition(".")
+    if not rest:
+        return {name: value}
+    return {name: [nested(rest, value)] if name == "virtual_folders" else nested(rest, value)}
+
+
+def merged(base, more):
+    if isinstance(base, dict) and isinstance(more, dict):
+        return base | {name: merged(base.get(name), value) for name, value in more.items()}
+    return [merged(base[0], more[0])] if isinstance(base, list) else more
+
+
+def contains(shown, sent):
+    if isinstance(sent, dict):
+        return all(name in shown and contains(shown[name], value) for name, value in sent.items())
+    return len(shown) == len(sent) and all(map(contains, shown, sent)) if isinstance(sent, list) else shown == sent
+
+
+@pytest.fixture
+def sample(cluster, create):
+    """Returns a valid value for the field at a dotted path."""
+    makers = {
+        "name": lambda: cluster.record()["username"],
+        "username": lambda: sample("name"),
+        "home_dir": lambda: str(cluster.files.folder / sample("name")),
+        "mapped_path": lambda: sample("home_dir"),
+        "public_keys": lambda: [cluster.public_key],
+        "role": lambda: create("roles"),
+        "groups": lambda: [{"name": create("groups"), "type": 1}],
+        "virtual_folders.name": lambda: create("folders", mapped_path=sample("home_dir")),
+        "virtual_folders": lambda: [{"name": sample("virtual_folders.name"), "virtual_path": "/shared"}],
+    }
+
+    def sample(path):
+        field = path.rpartition(".")[2]
+        make = makers.get(path) or makers.get(field)
+        return make() if make else SAMPLES.get(field, NUMBER)
+
+    return sample
+
+
+@pytest.mark.parametrize(("section", "kind"), [(section, kind) for section in PLACES for kind in PLACES[section]])
+def test_the_server_treats_each_field_as_the_table_says(cluster, sample, s3, section, kind):
+    assert sorted(field for field, *_ in rows(section)) == sorted(FIELDS[section].split())
+    prefix = PLACES[section][kind]
+    for field, verdict, _ in rows(section):
+        body = cluster.record(password=None) if kind == "users" else {"name": sample("name")}
+        if section == "Mounts":
+            body["virtual_folders"] = sample("virtual_folders")
+        if section == "Filesystems":
+            store = s3.filesystem(s3.place(), s3.url) | {"provider": PROVIDERS.index(field.split(".")[0])}
+            body |= nested(prefix.rstrip("."), store)
+        sent = nested(prefix + field, sample(prefix + field))
+        answer = cluster.rest("POST", kind, merged(body, sent))
+        if verdict == "refused":
+            named = prefix + ("provider" if field in PROVIDERS else field)
+            assert (answer.status_code, answer.json().get("field")) == (400, named), answer.text
+            continue
+        shown_as = {"password": {"has_password": True}, "s3config": nested(f"{prefix}s3config.bucket", "bucket")}
+        assert contains(ok(answer).json(), shown_as.get(field, sent)) == (verdict != "ignored"), (field, answer.text)
+
+
+def test_a_field_that_works_names_a_test_that_exists_and_a_refused_one_a_reason():
+    defined = set()
+    for folder, inner, files in os.walk(REPOSITORY):
+        inner[:] = [name for name in inner if name not in {"target", "node_modules"} and not name.startswith(".")]
+        for name in files:
+            if name.endswith((".rs", ".py")):
+                defined.update(re.findall(r"(?:fn|def) (\w+)\(", Path(folder, name).read_text()))
+    table = [row for section in FIELDS for row in rows(section)]
+    assert {note.split("`")[1] for _, verdict, note in table if verdict == "works"} - defined == set()
+    assert all(note for _, verdict, note in table if verdict != "stored")
+
+
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        ({}, ["ssh", "ftps", "ftp"]),
+        ({"password": "another one"}, ["ssh"]),
+        ({"public_keys": []}, ["ftps", "ftp"]),
+        ({"filters": {"denied_login_methods": ["password"]}}, ["ssh"]),
+        ({"filters": {"denied_protocols": ["SSH"]}}, ["ftps", "ftp"]),
+        ({"filters": {"two_factor_protocols": ["FTP"]}}, ["ssh"]),
+        ({"filters": {"ftp_security": 1}}, ["ssh", "ftps"]),
+    ],
+)
+def test_credentials_and_filters_decide_a_login(user_with, fields, expected):
+    user = user_with(**fields)
+
+    def succeeds(log_in):
+        try:
+            log_in()
+        except (ftplib.error_perm, paramiko.SSHException):
+            return False
+        return True
+
+    ways = {"ssh": user.client, "ftps": user.ftp, "ftp": lambda: user.ftp(via="off")}
+    assert [way for way, log_in in ways.items() if succeeds(log_in)] == expected

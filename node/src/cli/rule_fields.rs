@@ -1,0 +1,117 @@
+//! Command-line options for the mounts and rules of a user or a group.
+
+use clap::Args;
+use flotilla_api::human::rules::{parse_access_times, parse_mount, parse_patterns, parse_retention};
+use flotilla_api::human::size;
+use flotilla_proto::admin::v1;
+use flotilla_proto::convert;
+
+use super::failure::CliError;
+use super::shared_fields::FieldSetter;
+
+#[derive(Args, Clone, Debug, Default)]
+pub(super) struct RuleFields {
+    /// Mounts a virtual folder, or a part of it, such as inbox=/in or docs/public=/docs:ro. Can be repeated. Replaces
+    /// the current list. "" clears it.
+    #[arg(long, value_name = "FOLDER=PATH")]
+    mount: Vec<String>,
+    /// File names that a folder allows or denies, such as '/in=*.csv,*.xml' or '/=!*.exe:hide'. Can be repeated.
+    /// Replaces the current list. "" clears it.
+    #[arg(long, value_name = "PATH=PATTERNS")]
+    file_patterns: Vec<String>,
+    /// Hours for sessions, such as mon-fri=08:00-18:00. Can be repeated. Replaces the current list. "" clears it.
+    #[arg(long, value_name = "DAYS=FROM-TO")]
+    access_time: Vec<String>,
+    /// Age at which files are deleted, such as /in=30d, /tmp=12h:dirs (also empty folders) or /in/archive=keep. Can be
+    /// repeated. Replaces the current list. "" clears it.
+    #[arg(long, value_name = "PATH=AGE")]
+    retention: Vec<String>,
+    /// Folder in which a session starts.
+    #[arg(long, value_name = "PATH")]
+    start_directory: Option<String>,
+    /// Data that may be uploaded until the counters are reset, rounded up to whole MiB; 0 = unlimited.
+    #[arg(long, value_parser = size::parse, value_name = "SIZE")]
+    upload_data_transfer: Option<u64>,
+    /// Data that may be downloaded until the counters are reset; 0 = unlimited.
+    #[arg(long, value_parser = size::parse, value_name = "SIZE")]
+    download_data_transfer: Option<u64>,
+    /// Data for uploads and downloads together. Replaces the other two limits; 0 = unlimited.
+    #[arg(long, value_parser = size::parse, value_name = "SIZE")]
+    total_data_transfer: Option<u64>,
+    /// Resets the transfer counters at the start of each month.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    data_transfer_monthly: Option<bool>,
+    /// Upload speed over all connections and nodes, in KB/s or with a unit: 10MiB; 0 = unlimited.
+    #[arg(long, value_parser = size::parse_rate, value_name = "RATE")]
+    total_upload_bandwidth: Option<u64>,
+    /// Download speed over all connections and nodes, in KB/s or with a unit: 10MiB; 0 = unlimited.
+    #[arg(long, value_parser = size::parse_rate, value_name = "RATE")]
+    total_download_bandwidth: Option<u64>,
+    /// Protocol that needs a one-time code: SSH or FTP. Can be repeated. Replaces the current list. "" clears it.
+    #[arg(long, value_name = "PROTOCOL")]
+    two_factor_protocol: Vec<String>,
+    /// Allows logins with a certificate of a trusted SSH authority.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    allow_certificates: Option<bool>,
+    /// Refuses FTP without TLS.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    require_ftp_tls: Option<bool>,
+    /// Time for which a node remembers that a directory accepted a credential.
+    #[arg(long, value_name = "SECONDS")]
+    external_auth_cache_time: Option<u32>,
+}
+
+impl RuleFields {
+    pub(super) fn apply(self, user: &mut v1::User, set: &mut FieldSetter<'_>) -> Result<(), CliError> {
+        let mounts = list("mount", &self.mount, |text| parse_mount(text).map(convert::mount))?;
+        let patterns = list("file-patterns", &self.file_patterns, parse_patterns)?;
+        let periods = list("access-time", &self.access_time, parse_access_times)?.map(|lines| lines.concat());
+        let protocols = list("two-factor-protocol", &self.two_factor_protocol, |text| Ok(text.to_owned()))?;
+        let mut rules = convert::rules_from(user.rules.take());
+        if self.changes_transfer() {
+            let quota = &mut rules.transfer_quota;
+            quota.upload_bytes = self.upload_data_transfer.unwrap_or(quota.upload_bytes);
+            quota.download_bytes = self.download_data_transfer.unwrap_or(quota.download_bytes);
+            quota.total_bytes = self.total_data_transfer.unwrap_or(quota.total_bytes);
+            quota.monthly = self.data_transfer_monthly.unwrap_or(quota.monthly);
+            set.mask.push("rules.data_transfer".to_owned());
+        }
+        set.field("virtual_folders", mounts, &mut user.virtual_folders);
+        set.field("rules.file_patterns", patterns, &mut rules.file_patterns);
+        set.field("rules.access_time", periods, &mut rules.access_times);
+        set.field("rules.retention", list("retention", &self.retention, parse_retention)?, &mut rules.retention);
+        set.field("rules.start_directory", self.start_directory, &mut rules.start_directory);
+        set.field("rules.total_upload_bandwidth", self.total_upload_bandwidth, &mut rules.total_upload_bandwidth);
+        set.field("rules.total_download_bandwidth", self.total_download_bandwidth, &mut rules.total_download_bandwidth);
+        set.field("rules.two_factor_protocols", protocols, &mut rules.two_factor_protocols);
+        set.field("rules.allow_certificates", self.allow_certificates, &mut rules.allow_certificates);
+        set.field("rules.ftp_security", self.require_ftp_tls, &mut rules.require_ftp_tls);
+        set.field(
+            "rules.external_auth_cache_time",
+            self.external_auth_cache_time,
+            &mut rules.external_auth_cache_seconds,
+        );
+        user.rules = (!rules.is_empty()).then(|| convert::rules(&rules));
+        Ok(())
+    }
+
+    pub(super) fn changes_transfer(&self) -> bool {
+        let limit = self.upload_data_transfer.or(self.download_data_transfer).or(self.total_data_transfer);
+        limit.is_some() || self.data_transfer_monthly.is_some()
+    }
+}
+
+/// Parses the values of a repeated option. Returns `None` if the option is not given, and skips empty values.
+fn list<T>(option: &str, given: &[String], parse: fn(&str) -> Result<T, String>) -> Result<Option<Vec<T>>, CliError> {
+    let parsed = given.iter().filter(|text| !text.is_empty()).map(|text| parse(text)).collect::<Result<_, _>>();
+    let parsed = parsed.map_err(|why| CliError::usage(format!("--{option} {why}")))?;
+    Ok((!given.is_empty()).then_some(parsed))
+}
+
+/// Returns the error for a record that an older node created without the fields that it does not know.
+pub(super) fn dropped_by_old_node(record: &str) -> CliError {
+    CliError::other(format!(
+        "{record} is created without some of its settings, because this node is too old for them: remove it, and \
+         finish the upgrade first"
+    ))
+}
