@@ -31,6 +31,10 @@ pub enum Verb {
     /// Lists the temporarily banned addresses.
     ListHeldAddresses,
     ReleaseAddress,
+    /// Reads the block and safe lists.
+    ListBans,
+    PutBan,
+    DeleteBan,
     GetQuota,
     ScanQuota,
     ListScans,
@@ -56,6 +60,14 @@ pub enum Verb {
     Logout,
     /// Changes the caller's own password, given the current one.
     ChangePassword,
+    /// Sets or removes a user's secret for one-time codes.
+    SetUserTotp,
+    SetAdminTotp,
+    SetOwnTotp,
+    ListAuthorities,
+    AddAuthority,
+    RemoveAuthority,
+    RevokeCertificates,
     /// Reads the cluster's event history, as a page, a stream, a report or an export.
     ReadEvents,
     /// Exports all records with their password hashes.
@@ -90,9 +102,15 @@ impl Verb {
             Verb::ListUploads => Some("view_users"),
             Verb::RemoveUpload => Some("edit_users"),
             Verb::DeleteUser => Some("del_users"),
+            Verb::SetUserTotp => Some("edit_users"),
+            Verb::SetAdminTotp => Some("*"),
+            Verb::SetOwnTotp => None,
+            Verb::ListAuthorities | Verb::AddAuthority | Verb::RemoveAuthority | Verb::RevokeCertificates => Some("*"),
             Verb::ListSessions | Verb::ListRefusedLogins => Some("view_conns"),
             Verb::KillSession => Some("close_conns"),
-            Verb::ListHeldAddresses => Some("view_defender"),
+            Verb::ListHeldAddresses | Verb::ListBans => Some("view_defender"),
+            // One entry can shut out every user.
+            Verb::PutBan | Verb::DeleteBan => Some("*"),
             Verb::ReleaseAddress => Some("manage_defender"),
             Verb::ScanQuota | Verb::ListScans => Some("quota_scans"),
             Verb::GetStatus => Some("view_status"),
@@ -117,6 +135,7 @@ impl Verb {
     pub fn concerns_all_users(self) -> bool {
         match self {
             Verb::ListHeldAddresses | Verb::ReleaseAddress => true,
+            Verb::ListBans | Verb::PutBan | Verb::DeleteBan => true,
             // A move can target any home, and uses the nodes' time and keys.
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
             Verb::GetMove | Verb::ListMoves => true,
@@ -140,7 +159,7 @@ impl Verb {
     pub fn reads_records(self) -> bool {
         match self {
             Verb::GetUser | Verb::ListUsers | Verb::ListSessions | Verb::GetQuota => true,
-            Verb::ReadEvents | Verb::ListRefusedLogins | Verb::ListHeldAddresses => true,
+            Verb::ReadEvents | Verb::ListRefusedLogins | Verb::ListHeldAddresses | Verb::ListBans => true,
             Verb::Record(act, _) => matches!(act, RecordAction::Get | RecordAction::List),
             _ => false,
         }
@@ -184,6 +203,9 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Logins/ListRefusedLogins", Verb::ListRefusedLogins),
     ("/flotilla.admin.v1.Logins/ListHeldAddresses", Verb::ListHeldAddresses),
     ("/flotilla.admin.v1.Logins/ReleaseAddress", Verb::ReleaseAddress),
+    ("/flotilla.admin.v1.Logins/ListBans", Verb::ListBans),
+    ("/flotilla.admin.v1.Logins/PutBan", Verb::PutBan),
+    ("/flotilla.admin.v1.Logins/DeleteBan", Verb::DeleteBan),
     ("/flotilla.admin.v1.Quotas/GetQuota", Verb::GetQuota),
     ("/flotilla.admin.v1.Quotas/ScanQuota", Verb::ScanQuota),
     ("/flotilla.admin.v1.Quotas/ListScans", Verb::ListScans),
@@ -198,8 +220,22 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Actions/ListActions", Verb::ListActions),
     ("/flotilla.admin.v1.Actions/ResendActions", Verb::ResendActions),
     ("/flotilla.admin.v1.Actions/DismissActions", Verb::DismissActions),
+    ("/flotilla.admin.v1.Credentials/SetUserTotp", Verb::SetUserTotp),
+    ("/flotilla.admin.v1.Credentials/SetAdminTotp", Verb::SetAdminTotp),
+    ("/flotilla.admin.v1.Credentials/SetOwnTotp", Verb::SetOwnTotp),
+    ("/flotilla.admin.v1.Credentials/ListAuthorities", Verb::ListAuthorities),
+    ("/flotilla.admin.v1.Credentials/AddAuthority", Verb::AddAuthority),
+    ("/flotilla.admin.v1.Credentials/RemoveAuthority", Verb::RemoveAuthority),
+    ("/flotilla.admin.v1.Credentials/RevokeCertificates", Verb::RevokeCertificates),
     ("/flotilla.admin.v1.Uploads/ListUploads", Verb::ListUploads),
     ("/flotilla.admin.v1.Uploads/RemoveUpload", Verb::RemoveUpload),
+    ("/flotilla.admin.v1.TransferQuotas/GetTransferUsage", Verb::GetUser),
+    ("/flotilla.admin.v1.TransferQuotas/SetTransferUsage", Verb::UpdateUser),
+    ("/flotilla.admin.v1.RetentionRuns/GetRetentionRun", Verb::GetUser),
+    ("/flotilla.admin.v1.RetentionRuns/StartRetentionRun", Verb::UpdateUser),
+    ("/flotilla.admin.v1.RetentionRuns/PreviewRetentionRun", Verb::UpdateUser),
+    ("/flotilla.admin.v1.Directories/ListDirectories", Verb::ListUsers),
+    ("/flotilla.admin.v1.Directories/ResetDirectoryUser", Verb::UpdateUser),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),
@@ -227,6 +263,8 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Folders/ListFolders", Verb::Record(RecordAction::List, RecordKind::Folder)),
     ("/flotilla.admin.v1.Folders/UpdateFolder", Verb::Record(RecordAction::Update, RecordKind::Folder)),
     ("/flotilla.admin.v1.Folders/DeleteFolder", Verb::Record(RecordAction::Delete, RecordKind::Folder)),
+    ("/flotilla.admin.v1.Folders/ScanFolder", Verb::ScanQuota),
+    ("/flotilla.admin.v1.Folders/ListFolderScans", Verb::ListScans),
     ("/flotilla.admin.v1.Roles/CreateRole", Verb::Record(RecordAction::Create, RecordKind::Role)),
     ("/flotilla.admin.v1.Roles/GetRole", Verb::Record(RecordAction::Get, RecordKind::Role)),
     ("/flotilla.admin.v1.Roles/ListRoles", Verb::Record(RecordAction::List, RecordKind::Role)),

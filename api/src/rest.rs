@@ -2,15 +2,19 @@
 
 mod actions;
 mod activity;
+mod authorities;
 mod backups;
 mod cluster;
 mod connections;
+mod defender;
+mod directories;
 mod document;
 mod dry_runs;
 mod dump;
 mod events;
 pub(crate) mod extract;
 mod host_keys;
+pub(crate) mod ip_lists;
 pub(crate) mod json;
 mod logins;
 mod membership;
@@ -20,9 +24,12 @@ mod own_password;
 mod quotas;
 pub(crate) mod records;
 mod reply;
+mod retention;
 pub(crate) mod shape;
 mod storages;
 mod tokens;
+mod totp;
+mod transfer_usage;
 mod uploads;
 mod user_search;
 mod users;
@@ -99,6 +106,14 @@ fn route_table() -> Routes {
             "Lifts the ban on an address or a range, on all nodes",
             logins::release,
         )
+        .route(Get, "/directories", ListUsers, "The directories that check logins", directories::list)
+        .route(
+            Delete,
+            "/directories/edits/{username}",
+            UpdateUser,
+            "Hands a user back to its directory",
+            directories::reset,
+        )
         .route(Get, "/moves", ListMoves, "Unfinished and recently ended moves of users' files", moves::list)
         .route(Post, "/moves", StartMove, "Begins to move a user's files to another home", moves::start)
         .route(Get, "/moves/{username}", GetMove, "A user's last move", moves::get)
@@ -110,16 +125,40 @@ fn route_table() -> Routes {
         .route(Post, "/actions/dismiss", DismissActions, "Forgets given-up hook calls", actions::dismiss)
         .route(Get, "/uploads", ListUploads, "Uploads that are kept for a resume", uploads::list)
         .route(Delete, "/uploads/{username}/{id}", RemoveUpload, "Discards an interrupted upload", uploads::remove)
+        .route(Get, "/quotas/folders/scans", ListScans, "Waiting and running scans of folders", quotas::folder_scans)
+        .route(Post, "/quotas/folders/{name}/scan", ScanQuota, "Requests a scan of a folder", quotas::scan_folder)
         .route(Get, "/quotas/users/scans", ListScans, "Waiting and running scans", quotas::scans)
         .route(Post, "/quotas/users/{username}/scan", ScanQuota, "Requests a scan of a user's quota", quotas::scan)
         .route(Get, "/quotas/users/{username}/usage", GetQuota, "A user's limits, usage and scans", quotas::get)
         .route(Put, "/quotas/users/{username}/usage", UpdateUser, "Not supported: use a scan", quotas::usage)
-        .route(Put, "/quotas/users/{username}/transfer-usage", UpdateUser, "Not supported: use a scan", quotas::usage);
+        .route(Get, "/quotas/users/{username}/transfer-usage", GetUser, "Transfer counters", transfer_usage::get)
+        .route(Put, "/quotas/users/{username}/transfer-usage", UpdateUser, "Sets the counters", transfer_usage::set)
+        .route(Get, "/users/{username}/retention", GetUser, "The open or last retention run", retention::get)
+        .route(Post, "/users/{username}/retention", UpdateUser, "Removes expired files now", retention::start)
+        .route(Get, "/users/{username}/retention/preview", UpdateUser, "Lists expired files", retention::preview);
     let routes = operator_routes(routes);
+    let routes = credential_routes(routes);
+    let routes = ban_routes(routes);
     let routes = records::<AdminSpec>(routes);
     let routes = records::<GroupSpec>(routes);
     let routes = records::<FolderSpec>(routes);
     records::<RoleSpec>(routes)
+}
+
+/// Adds the routes for one-time codes and SSH authorities.
+fn credential_routes(routes: Routes) -> Routes {
+    use Method::{Delete, Get, Post, Put};
+    use Verb::*;
+    routes
+        .route(Put, "/users/{username}/totp", SetUserTotp, "Sets a user's secret for one-time codes", totp::set_user)
+        .route(Delete, "/users/{username}/totp", SetUserTotp, "Removes a user's secret", totp::remove_user)
+        .route(Put, "/admins/{username}/totp", SetAdminTotp, "Sets an admin's secret for codes", totp::set_admin)
+        .route(Delete, "/admins/{username}/totp", SetAdminTotp, "Removes an admin's secret", totp::remove_admin)
+        .route(Put, "/admin/totp", SetOwnTotp, "Turns the caller's one-time codes on or off", totp::set_own)
+        .route(Get, "/authorities", ListAuthorities, "Authorities of SSH user certificates", authorities::list)
+        .route(Post, "/authorities", AddAuthority, "Trusts an authority", authorities::add)
+        .route(Delete, "/authorities/{name}", RemoveAuthority, "Removes an authority", authorities::remove)
+        .route(Post, "/authorities/{name}/revoke", RevokeCertificates, "Revokes certificates", authorities::revoke)
 }
 
 /// Adds the routes that operate the cluster itself: tokens, host keys, membership, storages and backups.
@@ -141,6 +180,21 @@ fn operator_routes(routes: Routes) -> Routes {
         .route(Post, "/storages/{name}/marker", RestoreMarker, "Rewrites a lost marker", storages::restore_marker)
         .route(Get, "/backup", SaveBackup, "An unencrypted backup of the replicated state", backups::save)
         .route(Post, "/backup", SaveBackup, "A backup that is encrypted with the given key", backups::save_sealed)
+}
+
+/// Adds SFTPGo's routes for the block and safe lists, and for temporary bans.
+fn ban_routes(routes: Routes) -> Routes {
+    use Method::{Delete, Get, Post, Put};
+    use Verb::*;
+    routes
+        .route(Get, "/iplists/{type}", ListBans, "The block and safe lists, whose type is 2", ip_lists::list)
+        .route(Post, "/iplists/{type}", PutBan, "Blocks a range, or makes it safe", ip_lists::create)
+        .route(Get, "/iplists/{type}/{ipornet}", ListBans, "One list entry", ip_lists::get)
+        .route(Put, "/iplists/{type}/{ipornet}", PutBan, "Replaces a list entry", ip_lists::replace)
+        .route(Delete, "/iplists/{type}/{ipornet}", DeleteBan, "Removes a list entry", ip_lists::delete)
+        .route(Get, "/defender/hosts", ListHeldAddresses, "Temporarily banned clients", defender::list)
+        .route(Get, "/defender/hosts/{id}", ListHeldAddresses, "One banned client", defender::get)
+        .route(Delete, "/defender/hosts/{id}", ReleaseAddress, "Lifts a client's ban", defender::release)
 }
 
 fn records<S: JsonRecord>(routes: Routes) -> Routes {

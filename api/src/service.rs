@@ -3,25 +3,34 @@
 
 pub mod actions;
 pub mod api_keys;
+mod authorities;
 pub mod backups;
+pub mod bans;
 pub mod browser;
 pub mod checks;
 pub mod cluster;
 pub mod connections;
 mod cuts;
+pub mod directories;
 pub mod download;
 pub mod dry_run;
 pub mod dumps;
 pub mod events;
 pub mod filesystem;
+pub mod folders;
+mod group_members;
+pub(crate) mod groups;
 mod home_folders;
 pub(crate) mod identity;
 pub(crate) mod imports;
 pub mod input;
+pub(crate) mod login_methods;
 pub mod logins;
 pub mod membership;
 pub mod monitor;
+pub mod mounts;
 pub mod moves;
+pub mod omitted;
 mod own_password;
 pub mod presets;
 pub mod progress;
@@ -30,18 +39,23 @@ pub mod quotas;
 pub mod record_input;
 pub mod records;
 pub mod request_context;
+mod retry;
 pub mod rows;
+pub(crate) mod rule_input;
+pub mod rule_status;
 pub mod sessions;
 mod storages;
 pub mod summary;
 mod tenants;
 mod throttle;
 pub mod tokens;
+pub mod totp;
 pub(crate) mod unsupported;
 pub mod uploads;
 pub mod user_search;
 pub mod users;
 pub mod vault;
+pub mod visibility;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -170,6 +184,8 @@ pub struct Service {
     /// Verifies admin passwords.
     verifier: Verifier,
     decoys: Decoys,
+    /// Verifies one-time codes. It is `None` only in tests.
+    codes: Option<Arc<flotilla_session::login::Codes>>,
     throttle: Arc<Throttle>,
     local_logins: browser::LocalLogins,
     /// Performs the operations that need the cluster's secret keys. It is `None` only in tests.
@@ -198,6 +214,7 @@ impl Service {
             folder_checks: Arc::new(tokio::sync::Semaphore::new(1)),
             verifier,
             decoys: Decoys::default(),
+            codes: None,
             throttle: Arc::default(),
             local_logins: browser::LocalLogins::default(),
             vault: None,
@@ -263,6 +280,7 @@ impl Service {
         // Keep commands that are invalid in every state out of the log.
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
+        self.try_on_members(&command).await.map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
         let mark = self.mark(request_id, id.is_some(), &command).await?;
         let asked_as = match mark {
             Some(mark) => CommandId::Marked { request: request_id, mark },
@@ -287,7 +305,8 @@ impl Service {
             None => self.cluster.submit(asked_as, &actor, command.clone(), time).await.map_err(ApiError::from),
         };
         let submitted = submitted.map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
-        self.finish_change(request_id, cuts::user_changed(&command), submitted).await
+        let changed = self.finish_change(request_id, cuts::user_changed(&command), submitted).await?;
+        self.reach_members(&command, changed).await
     }
 
     /// Calls `command` on the up-to-date replicated state, and proposes the resulting command to Raft. A retry with the
@@ -304,7 +323,11 @@ impl Service {
                 self.refuse_reused(&state, id).await?;
                 let answered =
                     self.finish_change(id, None, SubmitOutcome { index: state.applied_index(), reply }).await?;
-                Ok(AppliedChange { is_repeated: true, ..answered })
+                let answered = AppliedChange { is_repeated: true, ..answered };
+                match command(&state) {
+                    Ok(command) => self.reach_members(&command, answered).await,
+                    Err(_) => Ok(answered),
+                }
             }
             // The reply was discarded, and the current state does not reveal the outcome.
             None if id.is_some_and(|id| state.has_forgotten(id)) => {

@@ -5,26 +5,35 @@
 mod action;
 mod admin;
 mod api_key;
+mod authority;
 mod backup;
+mod ban;
 mod cluster;
 mod connect;
+mod directory;
 mod events;
 mod failure;
 mod host_key;
 mod import;
 mod login;
+mod mounts;
 mod moves;
 mod output;
 mod own_password;
 pub(crate) mod progress;
 mod quota;
 mod records;
+mod retention;
+mod rule_fields;
 mod secret;
 mod session;
+mod shared_fields;
 #[cfg(test)]
 mod tests;
 mod tls;
 mod token;
+mod totp;
+mod transfer_quota;
 mod upload;
 mod user;
 mod user_fields;
@@ -85,6 +94,12 @@ pub enum AdminCommand {
     /// Shows refused logins, and manages banned addresses.
     #[command(subcommand)]
     Login(login::LoginCommand),
+    /// Shows the hooks and servers that check logins.
+    #[command(subcommand)]
+    Directory(directory::DirectoryCommand),
+    /// Manages the lists of blocked and safe addresses.
+    #[command(subcommand)]
+    Ban(ban::BanCommand),
     /// Manages quota limits, usage and scans.
     #[command(subcommand)]
     Quota(quota::QuotaCommand),
@@ -97,16 +112,22 @@ pub enum AdminCommand {
     /// Lists and removes interrupted uploads.
     #[command(subcommand)]
     Upload(upload::UploadCommand),
+    /// Shows and resets what users have transferred.
+    #[command(subcommand)]
+    TransferQuota(transfer_quota::TransferQuotaCommand),
+    /// Lists and removes users' expired files.
+    #[command(subcommand)]
+    Retention(retention::RetentionCommand),
     /// Manages the cluster and its nodes.
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
     /// Manages admins and their permissions.
     #[command(subcommand)]
     Admin(admin::AdminsCommand),
-    /// Manages groups of users. They are stored, but have no effect on sessions.
+    /// Manages groups, whose members inherit their settings and folders.
     #[command(subcommand)]
     Group(records::GroupCommand),
-    /// Manages virtual folders. They are stored, but have no effect on sessions.
+    /// Manages virtual folders, which users and groups mount.
     #[command(subcommand)]
     Folder(records::FolderCommand),
     /// Manages roles. An admin with a role can see and change only users with that role.
@@ -115,6 +136,9 @@ pub enum AdminCommand {
     /// Manages the SSH host keys that all nodes share.
     #[command(subcommand)]
     HostKey(host_key::HostKeyCommand),
+    /// Manages the authorities of SSH user certificates, and revokes certificates.
+    #[command(subcommand)]
+    Authority(authority::AuthorityCommand),
     /// Manages admin tokens.
     #[command(subcommand)]
     Token(token::TokenCommand),
@@ -196,12 +220,17 @@ async fn execute(command: AdminCommand, globals: Globals) -> Result<Output, CliE
     match command {
         AdminCommand::User(command) => user::run(&client, command, format).await,
         AdminCommand::Session(command) => session::run(&client, command).await,
+        AdminCommand::Directory(command) => directory::run(&client, command).await,
         AdminCommand::Login(command) => login::run(&client, command).await,
+        AdminCommand::Ban(command) => ban::run(&client, command).await,
         AdminCommand::Quota(command) => quota::run(&client, command).await,
         AdminCommand::Move(command) => moves::run(&client, command).await,
         AdminCommand::Action(command) => action::run(&client, command).await,
+        AdminCommand::TransferQuota(command) => transfer_quota::run(&client, command).await,
+        AdminCommand::Retention(command) => retention::run(&client, command).await,
         AdminCommand::Upload(command) => upload::run(&client, command).await,
         AdminCommand::Cluster(command) => cluster::run(&client, command, format).await,
+        AdminCommand::Authority(command) => authority::run(&client, command).await,
         AdminCommand::HostKey(command) => host_key::run(&client, command).await,
         AdminCommand::Token(command) => token::run(&client, command).await,
         AdminCommand::Admin(command) => admin::run(&client, command).await,

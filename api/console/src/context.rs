@@ -83,6 +83,16 @@ impl Context {
         ui::hidden([(CSRF, csrf.as_str()), (REQUEST_ID, id.as_str())])
     }
 
+    /// Renders a form that posts to the current address.
+    pub fn form_card(&self, form: &ui::Form<'_>, fields: Markup, button: &str, cancel: String) -> Markup {
+        html! {
+            form.card.form.admin-form method="post" action=(self.visit.target) {
+                (form.problem()) (fields) (self.form_tokens())
+                div.row { (self.submit("main", button)) a.button href=(cancel) { "Cancel" } }
+            }
+        }
+    }
+
     /// Renders a submit button with further CSS classes. It is off without a quorum.
     pub fn submit(&self, classes: &str, label: impl Render) -> Markup {
         let reason = (!self.caller.has_quorum()).then_some("Nothing can be changed without a quorum.");

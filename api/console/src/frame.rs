@@ -15,6 +15,8 @@ const SECTIONS: [&[(&str, &str, Icon, char)]; 2] = [
     &[
         ("/", "Overview", Icon::Overview, 'o'),
         ("/users", "Users", Icon::Users, 'u'),
+        ("/groups", "Groups", Icon::Group, 'r'),
+        ("/folders", "Folders", Icon::Folder, 'f'),
         ("/sessions", "Sessions", Icon::Sessions, 's'),
         ("/logins", "Logins", Icon::Door, 'l'),
         ("/history", "History", Icon::Clock, 'h'),

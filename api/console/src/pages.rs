@@ -3,14 +3,21 @@
 pub mod access;
 pub mod account;
 pub mod admins;
+pub mod authorities;
 pub mod background;
 pub mod cluster;
+pub mod directories;
+pub mod folders;
+pub mod groups;
 pub mod history;
+pub mod in_force;
 pub mod logins;
 pub mod maintenance;
 pub mod overview;
+pub mod records;
 pub mod search;
 pub mod sessions;
+pub mod totp;
 pub mod user;
 pub mod user_form;
 pub mod users;
@@ -27,13 +34,18 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         user::routes(),
         user_form::routes(),
         access::routes(),
+        groups::routes(),
+        folders::routes(),
         sessions::routes(),
         logins::routes(),
+        directories::routes(),
         history::routes(),
         background::routes(),
         cluster::routes(),
         admins::routes(),
         account::routes(),
+        totp::routes(),
+        authorities::routes(),
         maintenance::routes(),
     ];
     pages.into_iter().flatten().collect()

@@ -138,7 +138,7 @@ pub(super) async fn status(
         ssh: Active { is_active: true },
         ftp: off(),
         webdav: off(),
-        defender: off(),
+        defender: Active { is_active: true },
         mfa: off(),
         allow_list: off(),
         rate_limiters: off(),

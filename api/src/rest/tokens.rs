@@ -74,7 +74,7 @@ pub(super) async fn logout(
 }
 
 /// Formats a time as RFC 3339, truncated to seconds.
-fn rfc3339(ms: u64) -> String {
+pub(super) fn rfc3339(ms: u64) -> String {
     prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: 0 }.to_string()
 }
 

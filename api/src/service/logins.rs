@@ -1,5 +1,6 @@
 //! Refused logins and banned addresses. Each node records its own, so every call queries all nodes.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use flotilla_auth::name;
 use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, RefusedLogin};
 use flotilla_model::command::Note;
 use flotilla_model::level::NOTES_RELEASES;
-use flotilla_model::{Command, NodeId, RequestId, State};
+use flotilla_model::{BanSpec, Command, NodeId, RequestId, State};
 use futures::future::join_all;
 
 use super::{AppliedChange, Caller, Service, request_context};
@@ -19,8 +20,9 @@ use crate::error::{ApiError, Code};
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same for a node without a lease. It is short, so that a lost machine does not slow every list.
 const DOWN_NODE_TIMEOUT: Duration = Duration::from_millis(300);
-/// The IPv6 prefix length within which all addresses count as one client for bans.
-const SOURCE_BITS: u8 = 64;
+
+/// The `door` of the bans that apply to SFTP and FTP.
+pub(crate) const SFTP_DOOR: &str = "sftp";
 
 /// Rows collected from all nodes, each with its node's id.
 pub struct NodeRows<T> {
@@ -66,8 +68,9 @@ impl Service {
     /// Lists the banned addresses of all nodes. The bans that end last come first.
     pub async fn banned_addresses(&self, caller: &Caller, stale: bool) -> Result<NodeRows<BannedAddress>, ApiError> {
         caller.authorize(Verb::ListHeldAddresses)?;
-        self.state(stale).await?;
+        let state = self.state(stale).await?;
         let mut report = self.query_monitors(&LoginQuery::Held, held).await;
+        add_shared_bans(&state, &mut report.rows);
         report.rows.sort_by_key(|(node, held)| (std::cmp::Reverse(held.until), *node));
         Ok(report)
     }
@@ -81,14 +84,20 @@ impl Service {
         address: &str,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::ReleaseAddress)?;
-        let range = range(address)?.to_string();
+        let range = range(address)?;
         if self.local_state().settings().is_none_or(|settings| settings.feature_level < NOTES_RELEASES) {
             let text = "not all nodes run a version that knows this call: upgrade them first";
             return Err(ApiError::new(Code::Conflict, text));
         }
-        let noted = Note::AddressReleased { range: range.clone() };
+        let noted = Note::AddressReleased { range: range.to_string() };
         let changed = self.change(caller, id, Command::Note(noted)).await?;
-        let report = self.query_monitors(&LoginQuery::Release { range }, released).await;
+        let report = self.query_monitors(&LoginQuery::Release { range: range.to_string() }, released).await;
+        // The nodes forget their bans first, so that they do not share them again.
+        self.lift_bans(caller, range).await.map_err(|error| changed.error_after(error))?;
+        let state = self.local_state();
+        if let Some(block) = BanSpec::PROTOCOLS.iter().find_map(|name| state.blocking_range(range.address(), name)) {
+            request_context::warn(format!("{block} stays on the block list"));
+        }
         Ok(AppliedChange { unconfirmed: report.unanswered, ..changed })
     }
 
@@ -107,6 +116,18 @@ impl Service {
         }
         report
     }
+}
+
+/// Adds the bans in the state that no node reported, because their node is silent or has restarted.
+fn add_shared_bans(state: &State, rows: &mut Vec<(NodeId, BannedAddress)>) {
+    let reported = BTreeSet::from_iter(
+        rows.iter().filter(|(_, held)| held.door == SFTP_DOOR).map(|(_, held)| held.source.clone()),
+    );
+    rows.extend(state.automatic_bans().filter_map(|ban| {
+        let (automatic, source, reason) = (ban.automatic?, ban.range.to_string(), ban.spec.description.clone());
+        let held = BannedAddress { source, door: SFTP_DOOR.into(), until: automatic.ends_at, reason };
+        (!reported.contains(&held.source)).then_some((automatic.node, held))
+    }));
 }
 
 fn refused(answer: LoginReport) -> Option<Vec<RefusedLogin>> {
@@ -130,11 +151,9 @@ fn sees_login(caller: &Caller, state: &State, login: &RefusedLogin) -> bool {
 
 /// Parses an address or range. An IPv6 address is widened to its network, because bans apply to networks.
 fn range(text: &str) -> Result<Cidr, ApiError> {
-    let invalid = |error: flotilla_auth::InvalidCidr| ApiError::field("address", error);
-    let range: Cidr = text.trim().parse().map_err(invalid)?;
     match text.trim().parse::<IpAddr>() {
-        Ok(address) if !range.is_ipv4() => format!("{address}/{SOURCE_BITS}").parse().map_err(invalid),
-        _ => Ok(range),
+        Ok(address) => Ok(Cidr::of_client(address)),
+        Err(_) => text.trim().parse::<Cidr>().map_err(|error| ApiError::field("address", error)),
     }
 }
 

@@ -12,7 +12,8 @@ use crate::sftpgo_client::{python, run};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_document_is_valid_and_what_a_node_answers_is_as_it_says() {
     let python = python("openapi-spec-validator==0.9.0", "openapi_spec_validator").await.unwrap();
-    let lab = Lab::start(1).await.unwrap();
+    let bans = "[sftp.penalties]\nno_auth_seconds = 600\nexempt = ['127.0.0.1']\n";
+    let lab = Lab::plan(1).configure_all(bans).start().await.unwrap();
     let (written, document) = lab.cli(1, &["openapi"]).await.unwrap();
     assert!(written, "{document}");
     let file = lab.folder().join("openapi.json");
@@ -24,6 +25,7 @@ async fn the_document_is_valid_and_what_a_node_answers_is_as_it_says() {
     let base = format!("http://127.0.0.1:{}/api/v2", lab.admin_port(1));
     let mut judge = Command::new(python);
     judge.arg(script).args([&file.display().to_string(), &base]).env("TOKEN", lab.admin_token().unwrap());
+    judge.env("SFTP_PORT", lab.sftp_port(1).to_string());
     let told = run("judge.py", &mut judge).await.unwrap_or_else(|error| panic!("{error:#}\n{}", lab.log_tails()));
     assert!(told.contains("every operation was answered as described"), "{told}");
     // The script has saved the response of `GET /backup`.

@@ -1,7 +1,7 @@
 //! Password hashes, SSH public keys, address ranges and the decoding of input files. This crate knows no sockets or
 //! sessions.
 
-pub mod cidr;
+pub mod certificate;
 pub mod decoy;
 pub mod key;
 mod kind;
@@ -11,9 +11,10 @@ pub mod password;
 pub mod secret;
 pub mod stored;
 pub mod text;
+pub mod totp;
 pub mod verifier;
 
-pub use cidr::{Cidr, InvalidCidr};
+pub use flotilla_model::{Cidr, InvalidCidr};
 pub use key::{InvalidKey, KeyKind, PublicKey};
 pub use password::{HashError, hash_password, verify_password};
 pub use secret::Secret;

@@ -1,7 +1,7 @@
 //! Decides which connections may try to log in. All protocols share one connection limit and one table of bans.
 //!
-//! The checks run in this order: the number of connections, the number of unfinished logins, the PROXY header, the bans,
-//! and the unfinished logins of the client's address.
+//! The checks run in this order: the number of connections, the number of unfinished logins, the PROXY header, the
+//! block and safe lists, the bans, and the unfinished logins of the client's address.
 
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
@@ -10,6 +10,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flotilla_auth::Cidr;
+use flotilla_cluster::Cluster;
+use flotilla_model::BanMode;
 use flotilla_session::{Connection, LoginMonitor, Protocol, RefusalReason};
 use parking_lot::RwLock;
 use tokio::net::TcpStream;
@@ -54,6 +56,7 @@ pub struct Admission {
     startups: Arc<Startups>,
     penalties: Arc<Penalties>,
     monitor: Arc<LoginMonitor>,
+    cluster: Arc<dyn Cluster>,
     open: AtomicUsize,
 }
 
@@ -65,6 +68,8 @@ pub struct OpenConnection {
     remote: SocketAddr,
     /// Whether this is a trusted proxy's own connection, such as a health check.
     is_proxy: bool,
+    /// Whether the client's bans hold on all nodes. Those of a trusted proxy that names no client do not.
+    shares_bans: bool,
     permit: Option<StartupPermit>,
 }
 
@@ -79,7 +84,7 @@ pub struct Arrival {
 
 impl Admission {
     /// Creates the admission, whose refusals and bans appear in `monitor`.
-    pub fn new(config: AdmissionConfig, monitor: Arc<LoginMonitor>) -> Arc<Self> {
+    pub fn new(config: AdmissionConfig, monitor: Arc<LoginMonitor>, cluster: Arc<dyn Cluster>) -> Arc<Self> {
         let penalties = Penalties::new(config.penalties);
         monitor.add_ban_list(Arc::clone(&penalties) as _);
         Arc::new(Admission {
@@ -88,8 +93,14 @@ impl Admission {
             startups: Startups::new(&config.startups),
             penalties,
             monitor,
+            cluster,
             open: AtomicUsize::new(0),
         })
+    }
+
+    /// Shares this node's bans with the cluster, until the future is dropped.
+    pub async fn share_bans(&self) {
+        crate::shared_bans::run(&*self.cluster, &self.penalties).await;
     }
 
     /// Applies the settings to new connections. The idle timeout also applies to open ones.
@@ -119,8 +130,14 @@ impl Admission {
     pub fn enter(self: &Arc<Self>, protocol: Protocol, peer: SocketAddr) -> Result<OpenConnection, Refusal> {
         let has_room = self.open.fetch_add(1, Ordering::AcqRel) < self.settings.read().connections;
         telemetry::connections(protocol).increment(1.0);
-        let mut open =
-            OpenConnection { admission: Arc::clone(self), protocol, remote: peer, is_proxy: false, permit: None };
+        let mut open = OpenConnection {
+            admission: Arc::clone(self),
+            protocol,
+            remote: peer,
+            is_proxy: false,
+            shares_bans: false,
+            permit: None,
+        };
         let permit = if has_room { self.startups.enter().map_err(Refusal::from) } else { Err(Refusal::Full) };
         open.permit = Some(permit.inspect_err(|refusal| open.record(refusal))?);
         Ok(open)
@@ -175,17 +192,33 @@ impl OpenConnection {
             ProxyProtocol::Off => (ProxyHeader::Local, Vec::new()),
             ProxyProtocol::Required => self.admission.read_proxy(tcp, self.remote).await?,
         };
+        self.shares_bans =
+            matches!(header, ProxyHeader::Proxied { .. }) || !self.admission.is_trusted_proxy(self.remote.ip());
         match header {
             ProxyHeader::Proxied { source, destination } => (self.remote, local) = (source, destination),
             ProxyHeader::Local => self.is_proxy = proxy == ProxyProtocol::Required,
         }
         // A trusted proxy's own address is never banned, because all of its clients connect through it.
-        if !self.is_proxy && self.admission.penalties.is_banned(self.remote.ip()) {
-            return Err(DropReason::Penalised.into());
+        if !self.is_proxy {
+            self.check_bans()?;
         }
         permit.set_source(self.remote.ip(), rand::random_range(0..100))?;
         let connection = Connection::with_protocol(self.remote, local, self.protocol);
         Ok(Arrival { connection, first, permit, login_deadline })
+    }
+
+    fn check_bans(&self) -> Result<(), DropReason> {
+        let (address, state, penalties) = (self.remote.ip(), self.admission.cluster.state(), &self.admission.penalties);
+        let is_banned_elsewhere = || self.shares_bans && !penalties.is_exempt(address) && state.is_banned(address);
+        match state.list_entry_for(address, self.protocol.filter_name()) {
+            Some(entry) if entry.spec.mode == BanMode::Block => Err(DropReason::Blocked(entry.range)),
+            None if penalties.is_banned(address) || is_banned_elsewhere() => Err(DropReason::Penalised),
+            _ => Ok(()),
+        }
+    }
+
+    fn is_listed(&self) -> bool {
+        self.admission.cluster.state().list_entry_for(self.remote.ip(), self.protocol.filter_name()).is_some()
     }
 
     fn record(&self, refusal: &Refusal) {
@@ -193,14 +226,19 @@ impl OpenConnection {
         self.admission.record_closed(self.protocol, self.remote, client, refusal, refusal.reason(self.protocol));
     }
 
-    /// Adds a penalty to the client's address. A proxy's own connections are exempt. So are all connections once `drain`
-    /// is cancelled, because the node ends them itself.
+    /// Adds a penalty to the client's address. A proxy's own connections and listed addresses are exempt. So are all
+    /// connections once `drain` is cancelled, because the node ends them itself.
     pub fn penalise(&self, offence: Option<Offence>, drain: &CancellationToken) {
-        let Some(offence) = offence.filter(|_| !self.is_proxy && !drain.is_cancelled()) else { return };
+        let Some(offence) = offence.filter(|_| !self.is_proxy && !drain.is_cancelled() && !self.is_listed()) else {
+            return;
+        };
         if let Some((source, length)) = self.admission.penalties.note(self.remote.ip(), offence) {
             telemetry::sources_penalised(self.protocol).increment(1);
             let sender = telemetry::sender(self.protocol);
             tracing::warn!(sender, %source, seconds = length.as_secs(), "source refused for a while");
+        }
+        if self.shares_bans {
+            self.admission.penalties.share(self.remote.ip());
         }
     }
 }

@@ -11,6 +11,7 @@ mod liveness;
 pub mod penalties;
 pub mod proxy;
 mod refusal;
+mod shared_bans;
 mod shutdown;
 mod socket;
 pub mod startups;

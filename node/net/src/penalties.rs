@@ -1,7 +1,7 @@
 //! Temporarily bans sources whose connections end without a login. More such connections mean a longer ban.
 //!
-//! The rules and times are those of OpenSSH's `PerSourcePenalties`. Each node has its own table, because failed logins
-//! never enter the Raft log.
+//! The rules and times are those of OpenSSH's `PerSourcePenalties`. Each node counts in its own table. Only a ban that
+//! results enters the Raft log.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -10,7 +10,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use flotilla_auth::Cidr;
 use flotilla_cluster::login_monitor::{BanList, BannedAddress, MAX_ROWS, format_source};
+use flotilla_model::command::BannedSource;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::startups::source_of;
@@ -86,6 +88,8 @@ struct Table {
     by_source: HashMap<IpAddr, Penalty>,
     /// The sources ordered by expiry. The first set holds those that are not banned, and the second those that are.
     by_expiry: [BTreeSet<(Instant, IpAddr)>; 2],
+    /// The banned sources whose present ban the other nodes do not know yet.
+    unshared: BTreeSet<IpAddr>,
 }
 
 impl Table {
@@ -96,6 +100,7 @@ impl Table {
     }
 
     fn remove(&mut self, source: IpAddr) {
+        self.unshared.remove(&source);
         if let Some(old) = self.by_source.remove(&source) {
             self.by_expiry[usize::from(old.enforced)].remove(&(old.expires_at, source));
         }
@@ -114,14 +119,15 @@ impl Table {
 pub struct Penalties {
     rules: PenaltyRules,
     table: Mutex<Table>,
+    has_unshared: Notify,
 }
 
 impl Penalties {
     pub fn new(rules: PenaltyRules) -> Arc<Self> {
-        Arc::new(Penalties { rules, table: Mutex::default() })
+        Arc::new(Penalties { rules, table: Mutex::default(), has_unshared: Notify::new() })
     }
 
-    fn is_exempt(&self, address: IpAddr) -> bool {
+    pub(crate) fn is_exempt(&self, address: IpAddr) -> bool {
         self.rules.exempt.iter().any(|range| range.contains(address))
     }
 
@@ -160,6 +166,33 @@ impl Penalties {
             table.remove(evicted);
         }
         begins_ban.then_some((source, length))
+    }
+
+    /// Queues the source's ban for the other nodes, if it has one.
+    pub(crate) fn share(&self, address: IpAddr) {
+        let (source, mut table) = (source_of(address), self.table.lock());
+        if table.by_source.get(&source).is_some_and(|penalty| penalty.enforced) {
+            table.unshared.insert(source);
+            self.has_unshared.notify_one();
+        }
+    }
+
+    pub(crate) async fn wait_for_unshared(&self) {
+        while self.table.lock().unshared.is_empty() {
+            self.has_unshared.notified().await;
+        }
+    }
+
+    /// Takes queued bans that have not ended.
+    pub(crate) fn take_unshared(&self, at_most: usize) -> Vec<BannedSource> {
+        let (now, mut table) = (Instant::now(), self.table.lock());
+        let Table { by_source, unshared, .. } = &mut *table;
+        let running = std::iter::from_fn(|| unshared.pop_first()).filter_map(|address| {
+            let penalty = by_source.get(&address).filter(|penalty| now < penalty.expires_at)?;
+            let length_ms = (penalty.expires_at - now).as_millis() as u64;
+            Some(BannedSource { address, length_ms, reason: penalty.describe_ban(address, now).reason })
+        });
+        running.take(at_most).collect()
     }
 }
 
@@ -247,6 +280,22 @@ mod tests {
         penalties.note(address("192.0.2.2"), Offence::Grace);
         assert!(!penalties.is_banned(address("192.0.2.2")), "what was held against it is forgotten, too");
         assert_eq!(penalties.bans().len(), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_running_ban_is_shared_with_the_time_that_is_left() {
+        let penalties = penalties(|_| {});
+        let [running, ended, released, lenient] = ["192.0.2.4", "192.0.2.1", "192.0.2.2", "192.0.2.3"].map(address);
+        for (source, times) in [(running, 9), (ended, 2), (released, 9), (lenient, 1)] {
+            (0..times).for_each(|_| _ = penalties.note(source, Offence::Grace));
+            penalties.share(source);
+        }
+        penalties.release(&|source| source == released);
+        assert_eq!(penalties.table.lock().unshared, [ended, running].into());
+        tokio::time::advance(Duration::from_secs(30)).await;
+        let shared = Vec::from_iter(penalties.take_unshared(1).iter().map(|ban| (ban.address, ban.length_ms)));
+        assert_eq!(shared, [(running, 60_000)]);
+        assert_eq!(penalties.take_unshared(1), []);
     }
 
     #[tokio::test(start_paused = true)]

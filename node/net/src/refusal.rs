@@ -42,6 +42,7 @@ impl Refusal {
         };
         Some(match self {
             Refusal::Dropped(DropReason::Penalised) => Banned.because(self.to_string()),
+            Refusal::Dropped(DropReason::Blocked(range)) => RefusalReason::blocked(*range),
             Refusal::Dropped(_) => TooManyConnections.because(format!("{self} (sftp.startups_*)")),
             Refusal::Full => TooManyConnections.because(format!("{self} (sftp.max_connections)")),
             Refusal::Untrusted(peer) => {

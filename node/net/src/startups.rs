@@ -60,6 +60,8 @@ pub enum DropReason {
     Source,
     #[error("this source failed too often")]
     Penalised,
+    #[error("this source is blocked")]
+    Blocked(flotilla_model::Cidr),
 }
 
 /// Returns the key under which an address is counted for per-source limits. For IPv6 that is the /64 prefix, because a

@@ -86,13 +86,17 @@ pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output
         }
         LoginCommand::Release { address } => {
             let request = v1::ReleaseAddressRequest { address: address.clone(), request_id: client.request_id.clone() };
-            let result = client.changed(client.logins().release_address(request).await)?.result.unwrap_or_default();
-            let silent_nodes = result.unconfirmed_nodes.clone();
-            let result = v1::ChangeResult { unconfirmed_nodes: Vec::new(), ..result };
-            let output = Output::changed(&format!("{address} is no longer banned"), Some(result));
-            Ok(note_unanswered(output, &silent_nodes, "it may still ban the address"))
+            let result = client.changed(client.logins().release_address(request).await)?.result;
+            Ok(changed_on_nodes(&format!("{address} is no longer banned"), result, "it may still ban the address"))
         }
     }
+}
+
+/// Reports a change that ends no session. `so` says what follows for a node that has not confirmed it.
+pub(super) fn changed_on_nodes(what: &str, result: Option<v1::ChangeResult>, so: &str) -> Output {
+    let mut result = result.unwrap_or_default();
+    let silent_nodes = std::mem::take(&mut result.unconfirmed_nodes);
+    note_unanswered(Output::changed(what, Some(result)), &silent_nodes, so)
 }
 
 fn note_unanswered(output: Output, nodes: &[u64], so: &str) -> Output {

@@ -76,7 +76,7 @@ impl SshServer {
         }
         let shared = Arc::new(ServerState {
             russh: RwLock::new(Arc::new(policy::russh_config(&config, &config.host_keys))),
-            admission: Admission::new(config.admission(), Arc::clone(core.login_monitor())),
+            admission: Admission::new(config.admission(), Arc::clone(core.login_monitor()), Arc::clone(&cluster)),
             config,
             core,
             cluster,
@@ -107,7 +107,10 @@ impl SshServer {
             let serve = move |tcp, peer| connection::spawn(&shared, tcp, peer, proxy);
             loops.spawn(accept::run(Protocol::Ssh, listener, drain.clone(), serve));
         }
-        accept::join(loops, "ssh_accept").await;
+        tokio::select! {
+            () = accept::join(loops, "ssh_accept") => {}
+            () = self.shared.admission.share_bans() => {}
+        }
         self.shared.shutdown.run(self.shared.config.limits.drain).await;
     }
 }

@@ -1,10 +1,14 @@
 //! Indices derived from the tables, so that apply never has to scan a table.
 
+mod roots;
+
 use imbl::{OrdMap, OrdSet};
+pub use roots::AccountUsers;
+use roots::RootFolders;
 
 use crate::rights::allow_changes;
 use crate::{
-    Account, AccountId, Epoch, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
+    Account, AccountId, Epoch, Limits, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
 };
 
 /// The number of sessions that one user has under one node lease, and the slots (units of `max_sessions`) that they
@@ -15,14 +19,6 @@ pub struct SlotCount {
     pub slots: u32,
     /// The part of `slots` held by sessions that are individually flagged for termination.
     pub marked_slots: u32,
-}
-
-/// The numbers of an account's users: all of them, those with a limit, and those with write access.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AccountUsers {
-    pub users: u32,
-    pub limited: u32,
-    pub writing: u32,
 }
 
 /// A key that orders a user's sessions under one node lease by age. It holds the user, the node, the lease id, the log
@@ -64,6 +60,11 @@ pub struct Indices {
     /// quota.
     pub used_roots: OrdMap<Root, AccountId>,
     pub limited_roots: OrdMap<Root, AccountId>,
+    /// The number of an account's users with each quota.
+    pub home_limits: OrdMap<(AccountId, Limits), u32>,
+    pub folder_roots: OrdMap<Root, RootFolders>,
+    /// The number of folders with a quota in each root.
+    pub limited_folder_roots: OrdMap<Root, u32>,
     /// The records that reference each group, folder and role.
     pub referrers: OrdSet<(RecordKind, Name, Referrer)>,
     pub tokens_by_hash: OrdMap<[u8; 32], String>,
@@ -71,6 +72,8 @@ pub struct Indices {
     pub tokens_by_admin: OrdSet<(Name, u64, String)>,
     /// The number of `Origin` rows of each source.
     pub source_users: OrdMap<Name, u32>,
+    /// The automatic bans, by their end.
+    pub bans_by_end: OrdSet<(crate::LogTime, crate::BanKey)>,
 }
 
 impl Indices {
@@ -114,7 +117,7 @@ impl Indices {
             was.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_sub));
             is.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_add));
         }
-        let place = |user: &User| (user.account, user.limits().is_none(), allow_changes(&user.permissions));
+        let place = |user: &User| (user.account, user.limits(), allow_changes(&user.permissions));
         if before.map(place) == after.map(place) {
             return;
         }
@@ -163,22 +166,6 @@ impl Indices {
         after.into_iter().for_each(|row| count(&mut self.source_users, row.source.clone(), u32::wrapping_add));
     }
 
-    fn count_user(&mut self, user: &User, change: fn(u32, u32) -> u32) {
-        let mut count = self.account_users.get(&user.account).copied().unwrap_or_default();
-        count.users = change(count.users, 1);
-        count.writing = change(count.writing, allow_changes(&user.permissions).into());
-        if !user.limits().is_none() {
-            count.limited = change(count.limited, 1);
-        }
-        if count.users == 0 {
-            self.account_users.remove(&user.account);
-        } else {
-            self.account_users.insert(user.account, count);
-        }
-        note(&mut self.used_roots, user, count.users > 0);
-        note(&mut self.limited_roots, user, count.limited > 0);
-    }
-
     /// Indexes a created or removed account. Updates need no work, because an account's root never changes.
     pub fn account(&mut self, before: Option<&Account>, after: Option<&Account>) {
         match (before, after) {
@@ -193,14 +180,6 @@ fn count<K: Ord + Clone>(counts: &mut OrdMap<K, u32>, key: K, change: fn(u32, u3
     match change(counts.get(&key).copied().unwrap_or_default(), 1) {
         0 => _ = counts.remove(&key),
         count => _ = counts.insert(key, count),
-    }
-}
-
-fn note(roots: &mut OrdMap<Root, AccountId>, user: &User, present: bool) {
-    if !present {
-        roots.remove(&user.home);
-    } else if !roots.contains_key(&user.home) {
-        roots.insert(user.home.clone(), user.account);
     }
 }
 

@@ -1,6 +1,10 @@
 //! Read-only queries on the state.
 
+mod bans;
+mod folders;
+mod groups;
 mod imports;
+mod mounts;
 mod moves;
 mod users;
 
@@ -191,6 +195,9 @@ impl State {
         if session.cut.is_some() {
             return session.cut;
         }
+        if self.is_certificate_revoked(&session.method) {
+            return Some(CutReason::CredentialChanged);
+        }
         match self.users.get(&session.username) {
             Some(user) if user.incarnation == session.incarnation => user.cuts(session.opened_index),
             _ => Some(CutReason::UserDeleted),
@@ -295,14 +302,15 @@ impl State {
         };
         let mut nodes: BTreeSet<NodeId> = self.user_slots(username).filter(is_cut).map(|(node, ..)| node).collect();
         let account = self.user(username).and_then(|user| self.account(user.account));
-        let answered = |holder: &Holder| holder.answer.as_ref().map_or(holder.since, |answer| answer.begun);
-        for ((node, epoch), holder) in account.iter().flat_map(|account| &account.holders) {
-            let is_called = account.is_some_and(|account| answered(holder) < account.recall);
-            if is_called && self.epoch_alive(*node, *epoch) {
-                nodes.insert(*node);
-            }
-        }
+        nodes.extend(account.into_iter().flat_map(|row| self.recalled_nodes(row)));
         nodes
+    }
+
+    /// Returns the live nodes that have yet to answer the account's latest recall.
+    pub(crate) fn recalled_nodes<'a>(&'a self, row: &'a Account) -> impl Iterator<Item = NodeId> + 'a {
+        let answered = |holder: &Holder| holder.answer.as_ref().map_or(holder.since, |answer| answer.begun);
+        let silent = row.holders.iter().filter(move |(_, holder)| answered(holder) < row.recall);
+        silent.filter(|(key, _)| self.epoch_alive(key.0, key.1)).map(|(key, _)| key.0)
     }
 
     /// Returns the nodes with live sessions of the user.

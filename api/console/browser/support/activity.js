@@ -104,6 +104,40 @@ function transferFiles(cluster) {
   );
 }
 
+/** Adds shared folders, groups with members, and list entries to an ordinary day. @param {Cluster} cluster */
+export async function addSharing(cluster) {
+  const admin = await restAs(cluster, "admin");
+  for (const name of ["price-lists", "returns"]) {
+    const mapped_path = `${cluster.folder}/files/shared/${name}`;
+    await admin("POST", "folders", { name, mapped_path, quota_size: 10 * MIB, quota_files: 500 });
+  }
+  const filters = {
+    denied_ip: ["198.51.100.0/24"],
+    file_patterns: [{ path: "/in", allowed_patterns: ["*.csv", "*.xml"] }],
+    retention: [{ path: "/in", retention: 720 }],
+  };
+  const permissions = { "/in": ["list", "upload"] };
+  await admin("POST", "groups", {
+    name: "retailers",
+    description: "Shops that order by file",
+    user_settings: { quota_size: 500 * MIB, max_sessions: 2, total_data_transfer: 2048, permissions, filters },
+    virtual_folders: [{ name: "price-lists", virtual_path: "/prices", read_only: true }],
+  });
+  await admin("POST", "groups", { name: HOSTILE.user, description: HOSTILE.client });
+  await admin("POST", "users", {
+    username: "corner-shop",
+    public_keys: [cluster.publicKey],
+    permissions: { "/": ["list", "download"] },
+    groups: [{ name: "retailers", type: 1 }],
+    virtual_folders: [{ name: "returns", virtual_path: "/returns" }],
+    filters: { access_time: [1, 2, 3, 4, 5].map((day_of_week) => ({ day_of_week, from: "08:00", to: "18:00" })) },
+  });
+  await change(admin, "billing-export", { virtual_folders: [{ name: "price-lists", virtual_path: "/publish" }] });
+  await cluster.sftp("billing-export", [`put ${cluster.file(3 * MIB)} /publish/spring.pdf`]).finish();
+  await admin("POST", "iplists/2", { ipornet: "203.0.113.0/24", mode: 2, description: "Port scans" });
+  await admin("POST", "iplists/2", { ipornet: "203.0.113.7", mode: 1, protocols: 1, description: HOSTILE.client });
+}
+
 /** Starts slow transfers that outlast a test, and an idle session. @param {Cluster} cluster */
 export async function startTransfers(cluster) {
   const transfers = [

@@ -13,7 +13,7 @@ use flotilla_api::service::wall_ms;
 use flotilla_api::{ApiError, Code, Verb};
 use flotilla_model::RecordKind::{Admin, ApiKey, Role};
 use flotilla_model::{Name, Token, TokenKind};
-use maud::{Markup, html};
+use maud::Markup;
 
 use crate::context::Context;
 use crate::route::Route;
@@ -47,17 +47,17 @@ fn list_url() -> String {
 }
 
 /// Parses the name of a record. An error points to `field`.
-fn parse_name(field: &str, text: &str) -> Result<Name, ApiError> {
+pub fn parse_name(field: &str, text: &str) -> Result<Name, ApiError> {
     flotilla_auth::name::record_name(text).map_err(|error| ApiError::field(field, error.reason))
 }
 
 /// Points the error for a name that is taken to `field`.
-fn taken_at(field: &str, error: ApiError) -> ApiError {
+pub fn taken_at(field: &str, error: ApiError) -> ApiError {
     if error.code == Code::AlreadyExists { ApiError { field: Some(field.to_owned()), ..error } } else { error }
 }
 
 /// Returns whether a form must show the record's current values before it is sent again.
-fn is_outdated(error: &ApiError) -> bool {
+pub fn is_outdated(error: &ApiError) -> bool {
     matches!(error.code, Code::RevisionMismatch | Code::RequestExpired | Code::RequestReused)
 }
 
@@ -75,10 +75,5 @@ async fn logins_and_keys(cx: &Context, admin: &Name) -> Result<(usize, usize), A
 
 /// Renders a form that posts to the current address.
 fn form_card(cx: &Context, form: &ui::Form<'_>, fields: Markup, button: &str) -> Markup {
-    html! {
-        form.card.form.admin-form method="post" action=(cx.visit.target) {
-            (form.problem()) (fields) (cx.form_tokens())
-            div.row { (cx.submit("main", button)) a.button href=(list_url()) { "Cancel" } }
-        }
-    }
+    cx.form_card(form, fields, button, list_url())
 }

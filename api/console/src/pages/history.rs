@@ -5,6 +5,7 @@ mod changes;
 mod coverage;
 mod entry;
 mod file_entry;
+mod past_rules;
 mod reports;
 mod search;
 mod sentences;

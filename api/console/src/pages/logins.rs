@@ -1,7 +1,8 @@
-//! The Logins page: who was refused and why, and which addresses are held.
+//! The Logins page: who was refused and why, and which addresses are held, blocked or safe.
 
 mod causes;
 mod held;
+mod lists;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,12 +40,15 @@ pub fn routes() -> Vec<Route> {
     vec![
         Route::get("/logins", Verb::Inspect, show),
         Route::post("/logins/release", Verb::ReleaseAddress, held::release),
+        Route::get("/logins/ban", Verb::PutBan, lists::show_new),
+        Route::post("/logins/ban", Verb::PutBan, lists::add),
+        Route::post("/logins/unban", Verb::DeleteBan, lists::remove),
     ]
 }
 
 async fn show(cx: Arc<Context>) -> Outcome {
     cx.caller.authorize(Verb::ListHeldAddresses).or_else(|_| cx.caller.authorize(Verb::ListRefusedLogins))?;
-    let (refusals, held) = futures::join!(refusals(&cx), held::card(&cx));
+    let (refusals, held, lists) = futures::join!(refusals(&cx), held::card(&cx), lists::card(&cx));
     let fields = |form: &Form<'_>| {
         html! {
             (form.field("user", "User").text())
@@ -52,7 +56,9 @@ async fn show(cx: Arc<Context>) -> Outcome {
             (form.field("since", "Since (UTC)").placeholder("2h, 7d or 2027-01-31").text())
         }
     };
-    let link = html! {
+    let links = html! {
+        (super::authorities::link(&cx))
+        @if cx.may(Verb::ListUsers) { a.button href=(ui::url("/directories", &[])) { (Icon::Users) "Directories" } }
         @if cx.may(Verb::ReadEvents) {
             @let filter = [("user", cx.query("user")), ("kind", "session_opened")];
             a.button href=(ui::url("/history", &filter)) { (Icon::Clock) "Successful logins" }
@@ -60,10 +66,11 @@ async fn show(cx: Arc<Context>) -> Outcome {
     };
     let error = refusals.as_ref().err();
     let content = html! {
-        (ui::heading("Logins", "Who was refused, why, and what helps.", link))
+        (ui::heading("Logins", "Who was refused, why, and what helps.", links))
         (history::filter_form(&cx, fields, error))
         @if let Ok(refusals) = &refusals { (cx.live("refusals", refusals.clone())) }
         (cx.live("held", held))
+        (cx.live("lists", lists))
     };
     Ok(Page::new("Logins", content).with_error(error).into())
 }

@@ -3,8 +3,9 @@
 mod actions;
 mod activity;
 mod partner;
+mod rule_status;
 mod settings;
-mod usage;
+pub mod usage;
 
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use maud::{Markup, html};
 
 use self::activity::RecentActivity;
 use self::usage::Usage;
+use super::in_force::InForce;
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
 use crate::route::Route;
@@ -27,6 +29,8 @@ pub fn routes() -> Vec<Route> {
         Route::post("/user/enable", Verb::UpdateUser, actions::enable),
         Route::post("/user/disable", Verb::UpdateUser, actions::disable),
         Route::post("/user/delete", Verb::DeleteUser, actions::delete),
+        Route::post("/user/transfer-reset", Verb::UpdateUser, rule_status::reset_transfer),
+        Route::post("/user/retention", Verb::UpdateUser, rule_status::run_retention),
     ]
 }
 
@@ -40,6 +44,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
         RecentActivity::read(&cx, name),
         partner::card(&cx, &state, user),
     );
+    let values = InForce::of_user(&cx, &state, user);
     let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()));
     let content = html! {
         (cx.live("heading", heading))
@@ -51,9 +56,10 @@ async fn show(cx: Arc<Context>) -> Outcome {
                 (cx.live("timeline", activity.timeline_card(&cx, name)))
             }
             div.stack {
-                (cx.live("rights", settings::permissions(&cx, user)))
-                (cx.live("credentials", settings::login(&cx, user, &last_used)))
-                (cx.live("folder", settings::home(&cx, user, &usage, &last_used)))
+                (cx.live("rights", settings::rights(&cx, &state, user, &values)))
+                (cx.live("credentials", settings::login(&cx, user, &values, &last_used)))
+                (cx.live("folder", settings::home(&cx, user, &values, &usage, &last_used)))
+                (rule_status::cards(&cx, &state, user))
                 (partner)
             }
         }
@@ -76,7 +82,16 @@ fn heading(cx: &Context, user: &User, state: UserState) -> Markup {
             }
             div.row { (buttons(cx, user)) }
         }
+        @if let Some(why) = user.lockout() { (lockout(why)) }
     }
+}
+
+fn lockout(why: &str) -> Markup {
+    let text = html! {
+        b { "Locked out: its groups do not fit it." } " " (ui::text(ui::sentence(why.trim_start_matches("invalid: "))))
+        " Change the user or the group, and it can log in again."
+    };
+    ui::notice(ui::Tone::Bad, text, "")
 }
 
 fn buttons(cx: &Context, user: &User) -> Markup {
@@ -85,12 +100,13 @@ fn buttons(cx: &Context, user: &User) -> Markup {
     html! {
         a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
         @if cx.may(Verb::CreateUser) { a.button href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
-        @match user.status {
+        @match user.spec().status {
             Status::Enabled => (cx.post_button("/user/disable", &fields, "danger", "Disable…")),
             Status::Disabled => (cx.post_button("/user/enable", &fields, "", "Enable")),
         }
         (cx.post_button("/user/delete", &fields, "danger", "Delete…"))
         @if cx.may(Verb::UpdateUser) {
+            (super::totp::link("/user/totp", name))
             a.button.main href=(ui::url("/user/edit", &[("name", name)])) { (Icon::Edit) "Edit" }
         }
     }

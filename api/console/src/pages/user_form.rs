@@ -1,12 +1,16 @@
-//! The pages that create, duplicate and edit a user. They share one form.
+//! The pages that create, duplicate and edit a user. They share one form, whose parts also serve groups and folders.
 
 mod create;
 mod edit;
-mod grid;
-mod input;
+pub mod grid;
+pub mod input;
+pub mod lists;
 mod question;
-mod settings;
-mod view;
+mod rows;
+mod rules;
+mod sections;
+pub mod settings;
+pub mod view;
 
 use flotilla_api::Verb;
 

@@ -7,6 +7,8 @@ use maud::{Markup, Render, html};
 pub enum Icon {
     Overview,
     Users,
+    Group,
+    Folder,
     Sessions,
     Door,
     Clock,
@@ -47,6 +49,8 @@ impl Icon {
                 "M6 7.5a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5zM1.5 13.5a4.5 4 0 0 1 9 0M11 3a2.3 2.3 0 0 1 0 4.3\
                  M12.5 10a4 4 0 0 1 2 3.5"
             }
+            Icon::Group => "M8 2 14 5 8 8 2 5zM2 8l6 3 6-3M2 11l6 3 6-3",
+            Icon::Folder => "M2 3.5h4.3l1.4 2H14V13H2z",
             Icon::Sessions => "M5 13V3M2 6l3-3 3 3M11 3v10M8 10l3 3 3-3",
             Icon::Door => "M9.5 2.5h4v11h-4M2 8h7.5M7 5.5 9.5 8 7 10.5",
             Icon::Clock => "M8 14A6 6 0 1 0 8 2a6 6 0 0 0 0 12zM8 4.8V8l2.2 1.4",

@@ -78,6 +78,16 @@ pub fn rate(bytes_per_second: u64) -> Markup {
     html! { (number) " " span.soft { (unit) "/s" } }
 }
 
+/// Names the served protocols in a list of SFTPGo's names, if it has any.
+pub fn protocols(names: &[String]) -> Option<&'static str> {
+    match ["SSH", "FTP"].map(|protocol| names.iter().any(|name| name == protocol)) {
+        [true, true] => Some("SFTP and FTP"),
+        [true, false] => Some("SFTP"),
+        [false, true] => Some("FTP"),
+        [false, false] => None,
+    }
+}
+
 /// Stands for a figure that a node did not report.
 pub fn unknown() -> Markup {
     html! { span.soft { "unknown" } }

@@ -1,5 +1,6 @@
 //! Tests of the Logins page.
 
+use flotilla_cluster::Cluster;
 use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, RefusedLogin};
 use flotilla_model::NodeId;
 
@@ -47,4 +48,23 @@ async fn refusals_are_grouped_with_their_remedy_and_an_address_is_released_once(
         root.submit(&page.form("/logins/release")).await.shows("Released 192.0.2.66.");
     }
     assert_eq!(root.get("/history").await.text().matches("root released 192.0.2.66").count(), 1);
+}
+
+#[tokio::test]
+async fn a_range_is_blocked_found_by_an_address_and_removed() {
+    let site = Site::start();
+    let (root, client) = (site.root(), "203.0.113.7".parse().unwrap());
+    let blocked = || ["SSH", "FTP"].map(|protocol| site.cluster.state().blocking_range(client, protocol).is_some());
+    let form = root.get("/logins/ban").await.form("/logins/ban").set("protocols", "FTP").set("description", HOSTILE);
+    let form = root.submit(&form.set("address", "here")).await.shows("Invalid address range").form("/logins/ban");
+    root.submit(&form.set("address", "203.0.113.9/24")).await.shows("203.0.113.0/24 is on the block list");
+    assert_eq!(blocked(), [false, true]);
+
+    root.get("/logins?address=192.0.2.1").await.shows("No entry covers this address");
+    site.tenant("red").get("/logins").await.lacks("203.0.113");
+    let remove = root.get("/logins?address=203.0.113.7").await.shows(HOSTILE_SHOWN).form("/logins/unban");
+    for _ in 0..2 {
+        root.submit(&remove).await.shows("is removed").shows("No address is listed");
+    }
+    assert_eq!(blocked(), [false, false]);
 }

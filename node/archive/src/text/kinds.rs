@@ -9,7 +9,10 @@ const KINDS: &str = "
     admin_created admin_updated admin_deleted admin_logged_in group_created group_updated group_deleted
     folder_created folder_updated folder_deleted role_created role_updated role_deleted
     token_created token_updated token_deleted api_key_created api_key_updated api_key_deleted
+    ip_list_entry_created ip_list_entry_updated ip_list_entry_deleted
+    totp_set totp_removed authority_added authority_removed certificates_revoked
     action_given_up actions_resent actions_dismissed upload_removed
+    transfer_usage_set retention_requested retention_finished retention_failed
     account_scanned account_marked account_removed scan_asked scan_given_up epoch_fenced
     import_begun import_shown import_finished import_undone dump_loaded
     move_begun move_paused move_resumed move_cancelled move_failed move_switched move_ended

@@ -8,11 +8,14 @@ use std::borrow::Cow;
 pub enum RefusalCause {
     Disabled,
     Expired,
+    AccessTime,
     Address,
     Method,
     Protocol,
     UnknownUser,
     WrongCredential,
+    /// A one-time code was wrong, used before or missing.
+    Code,
     /// The client offered only keys, and none was accepted.
     NoKeyTaken,
     /// The client sent a username, and then left or timed out.
@@ -27,6 +30,8 @@ pub enum RefusalCause {
     Tls,
     ProxyHeader,
     Banned,
+    /// The address is on the block list.
+    Blocked,
     TooManyConnections,
 }
 
@@ -35,11 +40,13 @@ impl RefusalCause {
         match self {
             RefusalCause::Disabled => "disabled",
             RefusalCause::Expired => "expired",
+            RefusalCause::AccessTime => "access_time",
             RefusalCause::Address => "address",
             RefusalCause::Method => "method",
             RefusalCause::Protocol => "protocol",
             RefusalCause::UnknownUser => "unknown_user",
             RefusalCause::WrongCredential => "wrong_credential",
+            RefusalCause::Code => "one_time_code",
             RefusalCause::NoKeyTaken => "no_key_taken",
             RefusalCause::NothingTried => "nothing_tried",
             RefusalCause::SessionLimit => "session_limit",
@@ -49,6 +56,7 @@ impl RefusalCause {
             RefusalCause::Tls => "tls",
             RefusalCause::ProxyHeader => "proxy_header",
             RefusalCause::Banned => "held_off",
+            RefusalCause::Blocked => "blocked",
             RefusalCause::TooManyConnections => "too_many_connections",
         }
     }
@@ -63,4 +71,10 @@ impl RefusalCause {
 pub struct RefusalReason {
     pub cause: RefusalCause,
     pub text: Cow<'static, str>,
+}
+
+impl RefusalReason {
+    pub fn blocked(range: flotilla_model::Cidr) -> RefusalReason {
+        RefusalCause::Blocked.because(format!("{range} is on the block list"))
+    }
 }

@@ -22,19 +22,11 @@ pub enum RecordKind {
     Role,
     Token,
     ApiKey,
+    /// An entry of the block list or the safe list.
+    IpListEntry,
 }
 
 impl RecordKind {
-    pub const ALL: [RecordKind; 7] = [
-        RecordKind::User,
-        RecordKind::Admin,
-        RecordKind::Group,
-        RecordKind::Folder,
-        RecordKind::Role,
-        RecordKind::Token,
-        RecordKind::ApiKey,
-    ];
-
     /// Returns SFTPGo's name for the kind.
     pub fn word(self) -> &'static str {
         match self {
@@ -45,6 +37,7 @@ impl RecordKind {
             RecordKind::Role => "role",
             RecordKind::Token => "token",
             RecordKind::ApiKey => "api_key",
+            RecordKind::IpListEntry => "ip_list_entry",
         }
     }
 }
@@ -64,6 +57,8 @@ pub trait Spec: Clone + PartialEq + Debug + Serialize + DeserializeOwned + Send 
     fn delete(delete: Delete) -> Command;
     fn table(state: &State) -> &Table<Record<Self>>;
     fn table_mut(state: &mut State) -> &mut Table<Record<Self>>;
+    /// Updates the indices that only this kind of record has.
+    fn index(_indices: &mut Indices, _before: Option<&Record<Self>>, _after: Option<&Record<Self>>) {}
 }
 
 /// A stored admin, group, folder or role.
@@ -98,5 +93,6 @@ impl<S: Spec> Row for Record<S> {
     fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Self>) {
         let named = |row: &Self| (S::referrer(&row.name), row.spec.references());
         indices.references(before.map(named), after.map(named));
+        S::index(indices, before, after);
     }
 }

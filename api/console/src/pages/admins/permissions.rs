@@ -56,11 +56,11 @@ pub fn description(permission: &str) -> &'static str {
         "view_conns" => "See sessions and refused logins",
         "close_conns" => "End sessions",
         "view_status" => "See the cluster's status",
-        "manage_folders" => "Manage folder records",
+        "manage_folders" => "Manage virtual folders",
         "manage_groups" => "Manage groups",
         "quota_scans" => "Start and see quota scans",
         "manage_defender" => "Release held addresses",
-        "view_defender" => "See held addresses",
+        "view_defender" => "See held and listed addresses",
         "view_events" => "Read the history",
         _ => "Has no effect",
     }

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use flotilla_api::service::events::{EventSearch, EventView};
 use flotilla_api::{ApiError, Verb};
-use flotilla_model::{FieldChange, Filters, Permission, Status, User};
+use flotilla_model::{FieldChange, Filters, Permission, Status, User, UserSpec};
 use maud::{Markup, html};
 use serde_json::{Value, from_str, from_value};
 
-use super::Query;
+use super::{Query, past_rules};
 use crate::context::Context;
 use crate::ui;
 
-/// The fields that are not changed back. The history lacks passwords and a store's keys, and the form lacks groups.
-const LEFT_ALONE: [&str; 4] = ["password", "home_dir", "filesystem", "groups"];
+/// The fields that are not changed back. The history lacks secrets, and a lockout is no setting.
+const LEFT_ALONE: [&str; 5] = ["password", "home_dir", "filesystem", "totp_config", "lockout"];
 
 pub fn links(cx: &Context, event: &EventView) -> Markup {
     let (name, is_update) = (event.object_name.as_str(), event.kind == "user_updated");
@@ -29,13 +29,13 @@ pub fn links(cx: &Context, event: &EventView) -> Markup {
     }
 }
 
-/// Returns two copies of the user, in which the fields of the event `number` are as before and as after it.
-pub async fn before_and_after(cx: &Context, user: &User, number: u64) -> Result<[User; 2], ApiError> {
+/// Returns two copies of the user's own values, with the fields of the event `number` as before and as after it.
+pub async fn before_and_after(cx: &Context, user: &User, number: u64) -> Result<[UserSpec; 2], ApiError> {
     let search = EventSearch { username: user.username.to_string(), ..Default::default() };
     let page = Query { before: number.saturating_add(1), ..Query::new(search, "user_updated", 1) }.read(cx).await?;
     let unknown = || ApiError::not_found(format!("event {number} is no readable change of this user"));
     let event = page.events.first().filter(|event| event.number == number && event.log_index > user.incarnation);
-    let mut users = [user.clone(), user.clone()];
+    let mut users = [user.spec(), user.spec()];
     for (field, values) in reversible(event.ok_or_else(unknown)?) {
         users.iter_mut().zip(values).try_for_each(|(user, json)| set(user, field, json)).map_err(|_| unknown())?;
     }
@@ -50,7 +50,7 @@ fn reversible(event: &EventView) -> impl Iterator<Item = (&str, [&str; 2])> {
     })
 }
 
-fn set(user: &mut User, field: &str, json: &str) -> serde_json::Result<()> {
+fn set(user: &mut UserSpec, field: &str, json: &str) -> serde_json::Result<()> {
     match field {
         "status" => user.status = if json == "1" { Status::Enabled } else { Status::Disabled },
         "expiration_date" => user.expiration_date = from_str(json)?,
@@ -68,7 +68,11 @@ fn set(user: &mut User, field: &str, json: &str) -> serde_json::Result<()> {
         "description" => user.description = from_str(json)?,
         "additional_info" => user.additional_info = from_str(json)?,
         "role" => user.role = from_str(json)?,
-        _ => {}
+        "groups" => user.groups = past_rules::groups(json)?,
+        _ => {
+            let named = user.rules.all().into_iter().find(|rule| rule.name() == field);
+            user.rules.extend(named.map(|rule| past_rules::rule(&rule, json)).transpose()?);
+        }
     }
     Ok(())
 }

@@ -17,11 +17,15 @@ pub fn cause(code: &str) -> Cause {
     let (words, remedy) = match code {
         "disabled" => ("Disabled", "Enable the user if it should have access."),
         "expired" => ("Expired", "Set a later expiry date."),
+        "access_time" => ("Outside the access times", "Widen the access times, or check the time zone."),
         "address" => ("Address not allowed", "Allow the address if it is the partner's."),
         "method" => ("Method not allowed", "Allow the method, or ask the partner to use the other one."),
         "protocol" => ("Protocol not allowed", "Allow the protocol, or ask the partner to use the other one."),
         "unknown_user" => ("No such user", "Check the spelling of the name."),
         "wrong_credential" => ("Wrong password or key", "Ask the partner to check it, or set a new one."),
+        "one_time_code" => {
+            ("One-time code refused", "Each connection needs a new code. Check the clock, or set a new secret.")
+        }
         "no_key_taken" => ("No key accepted", "Compare the partner's public key with the user's keys."),
         "nothing_tried" => ("No credential offered", "Ask the partner whether the client finds its key or password."),
         "session_limit" => ("All sessions in use", "Raise the limit, or end an idle session."),
@@ -31,6 +35,7 @@ pub fn cause(code: &str) -> Cause {
         "tls" => ("No TLS", "Set the client to FTPS, and make it trust the certificate."),
         "proxy_header" => ("Bad PROXY header", "Check the balancer and sftp.trusted_proxies."),
         "held_off" => ("Address held", "Correct the failing client, and then release the address."),
+        "blocked" => ("Address blocked", "Remove the block, or put the partner's address on the safe list."),
         "too_many_connections" => ("Too many connections", "Raise that limit, or have the client open fewer."),
         _ => ("Refused", ""),
     };

@@ -31,7 +31,7 @@ pub async fn card(cx: &Context) -> Markup {
     let content = html! {
         @if report.rows.is_empty() { (nothing("No address is held", &report.unanswered)) }
         @else { (ui::table("Held addresses", &COLUMNS, rows)) }
-        (footer(cx, report.rows.len(), &report.unanswered, "A node holds off an address that fails too often."))
+        (footer(cx, report.rows.len(), &report.unanswered, "An address that fails too often is held for a while."))
     };
     ui::card("Held addresses", "", content)
 }

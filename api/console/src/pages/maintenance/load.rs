@@ -126,7 +126,8 @@ fn result(cx: &Context, outcome: &LoadOutcome) -> Markup {
 fn counts(sections: &[SectionCounts]) -> Markup {
     let rows = html! {
         @for SectionCounts { kind, created, replaced, skipped } in sections {
-            tr { td { (kind.word()) "s" } @for count in [created, replaced, skipped] { td.n { (ui::count(count)) } } }
+            @let title = format!("{}s", kind.word()).replace("ip_list_entrys", "listed addresses");
+            tr { td { (title) } @for count in [created, replaced, skipped] { td.n { (ui::count(count)) } } }
         }
     };
     ui::table("Records", &[("Records", ""), ("Created", "n"), ("Replaced", "n"), ("Skipped", "n")], rows)

@@ -1,72 +1,57 @@
-//! The cards with a user's permissions, login and home.
+//! The cards with a user's groups, permissions, rules, login and home.
 
 use flotilla_api::Verb;
-use flotilla_model::{Activity, KeyFingerprint, Permission, User};
+use flotilla_model::{Activity, GroupSpec, KeyFingerprint, RecordKind, State, User};
 use maud::{Markup, html};
 
 use super::edit_url;
 use super::usage::Usage;
 use crate::context::Context;
-use crate::ui::{self, Icon};
+use crate::pages::in_force::{InForce, MAX_ITEMS, rest};
+use crate::pages::user_form::lists;
+use crate::pages::{groups, records};
+use crate::ui;
 
-const MAX_ITEMS: usize = 20;
-const COLUMNS: [(&str, Permission); 5] = [
-    ("List", Permission::List),
-    ("Download", Permission::Download),
-    ("Upload", Permission::Upload),
-    ("Overwrite", Permission::Overwrite),
-    ("Delete", Permission::Delete),
-];
-
-pub fn permissions(cx: &Context, user: &User) -> Markup {
-    let columns = [[("Folder", "")].as_slice(), &COLUMNS.map(|(title, _)| (title, ""))].concat();
-    let rows = html! { @for (folder, held) in user.permissions.iter().take(MAX_ITEMS) { (folder_row(folder, held)) } };
-    let content = html! {
-        div.rights { (ui::table("Permissions by folder", &columns, rows)) }
-        @if user.permissions.len() > MAX_ITEMS { footer { (rest(user.permissions.len())) } }
-    };
-    card(cx, user, "Permissions", content)
+/// Renders the cards that say what the user may do where. Those without content are left out.
+pub fn rights(cx: &Context, state: &State, user: &User, values: &InForce<'_>) -> Markup {
+    let cards = [
+        ("Groups", "groups", (!user.groups.is_empty()).then(|| memberships(cx, state, user))),
+        ("Permissions", "permissions", values.permissions()),
+        ("Mounted folders", "virtual_folders", values.mounts()),
+        ("File rules", "file_patterns", values.file_rules()),
+    ];
+    html! { @for (title, section, content) in cards {
+        @if let Some(content) = content { (card(cx, user, title, section, content)) }
+    } }
 }
 
-fn folder_row(folder: &str, held: &[Permission]) -> Markup {
-    let has_all = held.contains(&Permission::Any);
-    let others = held.iter().filter(|one| COLUMNS.iter().all(|(_, column)| column != *one));
-    let others = Vec::from_iter(others.map(|one| one.name())).join(", ");
-    html! {
-        tr {
-            th scope="row" { (ui::code(folder)) }
-            @for (_, permission) in COLUMNS {
-                td {
-                    @if has_all || held.contains(&permission) { (Icon::Ok.labelled("good", "allowed")) }
-                    @else if permission == Permission::Delete && held.contains(&Permission::DeleteFiles) { "files" }
-                    @else { (Icon::Dash.labelled("soft", "not allowed")) }
-                }
-            }
+fn memberships(cx: &Context, state: &State, user: &User) -> Markup {
+    let is_visible = |name| flotilla_api::service::visibility::sees_record(&cx.caller, state, RecordKind::Group, name);
+    html! { ul.list { @for one in &user.groups { li {
+        @match state.record::<GroupSpec>(&one.group).filter(|_| is_visible(&one.group)) {
+            Some(group) => div {
+                (records::link(cx, RecordKind::Group, &one.group))
+                @if let Some(pill) = groups::pending(state, group) { " " (pill) }
+            },
+            None => div { (ui::text(&one.group)) },
         }
-        @if !others.is_empty() {
-            tr { td.small.further colspan="6" { "Also " @if has_all { "everything else" } @else { (others) } } }
-        }
-    }
+        span.soft { (lists::kind(one.membership)) }
+    } } } }
 }
 
-pub fn login(cx: &Context, user: &User, last: &Activity) -> Markup {
-    let filters = &user.filters;
-    let denied = [filters.denied_login_methods.as_slice(), &filters.denied_protocols].concat();
+pub fn login(cx: &Context, user: &User, values: &InForce<'_>, last: &Activity) -> Markup {
     let content = html! {
         dl.facts.pad {
             @for line in user.public_keys.iter().take(MAX_ITEMS) { dt { "Key" } dd { (key(line, last)) } }
             @if user.public_keys.is_empty() { dt { "Key" } dd.soft { "None" } }
             @if user.public_keys.len() > MAX_ITEMS { dt { "Keys" } dd { (rest(user.public_keys.len())) } }
             dt { "Password" } @if user.password_hash.is_some() { dd { "Set" } } @else { dd.soft { "None" } }
-            dt { "Allowed from" }
-            @if filters.allowed_ip.is_empty() { dd.soft { "Anywhere" } } @else { dd { (list(&filters.allowed_ip)) } }
-            @if !filters.denied_ip.is_empty() { dt { "Denied from" } dd { (list(&filters.denied_ip)) } }
-            @if !denied.is_empty() { dt { "May not use" } dd { (list(&denied)) } }
-            dt { "Expires" } dd { (time_or(user.expiration_date, "Never")) }
+            (values.login_rules())
+            dt { "Expires" } dd { (time_or(user.expiration_date, "Never")) (values.origin("expiration_date", None)) }
             dt { "Last login" } dd { (time_or(last.last_login, "None recorded")) }
         }
     };
-    card(cx, user, "Login", content)
+    card(cx, user, "Login", "login", content)
 }
 
 fn key(line: &str, last: &Activity) -> Markup {
@@ -80,16 +65,13 @@ fn key(line: &str, last: &Activity) -> Markup {
     }
 }
 
-pub fn home(cx: &Context, user: &User, usage: &Usage, last: &Activity) -> Markup {
-    let (name, largest) = ([("name", user.username.as_str())], user.filters.max_upload_file_size);
+pub fn home(cx: &Context, user: &User, values: &InForce<'_>, usage: &Usage, last: &Activity) -> Markup {
+    let name = [("name", user.username.as_str())];
     let content = html! {
         dl.facts.pad {
-            dt { "Folder" } dd { (ui::code(&usage.home_dir)) }
+            dt { "Folder" } dd { (ui::code(&usage.home_dir)) (values.origin("home_dir", None)) }
             dt { "Storage" } dd { (ui::text(&user.home.storage)) }
-            @if largest > 0 { dt { "File size" } dd { "Up to " (ui::bytes(largest)) } }
-            @for (label, limit) in [("Uploads", user.upload_bandwidth), ("Downloads", user.download_bandwidth)] {
-                @if limit > 0 { dt { (label) } dd { "Up to " (ui::count(limit)) " " span.soft { "KB/s" } } }
-            }
+            (values.limits())
             dt { "Last upload" } dd { (time_or(last.last_upload, "None recorded")) }
             @if usage.kept.0 > 0 {
                 dt { "Kept" }
@@ -101,24 +83,14 @@ pub fn home(cx: &Context, user: &User, usage: &Usage, last: &Activity) -> Markup
             @if cx.may(Verb::StartMove) { a.button.slim href=(ui::url("/background/move", &name)) { "Move…" } }
         }
     };
-    card(cx, user, "Home", content)
+    card(cx, user, "Home", "home", content)
 }
 
-/// Renders a card with a link to the form's section of the same name.
-fn card(cx: &Context, user: &User, title: &str, content: Markup) -> Markup {
-    let section = title.to_lowercase();
-    let url = edit_url(user.username.as_str(), &section);
+/// Renders a card with a link to a section of the form.
+fn card(cx: &Context, user: &User, title: &str, section: &str, content: Markup) -> Markup {
+    let (url, section) = (edit_url(user.username.as_str(), section), title.to_lowercase());
     let link = html! { @if cx.may(Verb::UpdateUser) { a href=(url) { "Edit" span.unseen { " " (section) } } } };
     ui::card(title, link, content)
-}
-
-fn list(items: &[String]) -> Markup {
-    html! { @for item in items.iter().take(MAX_ITEMS) { p { (ui::code(item)) } } (rest(items.len())) }
-}
-
-/// Says how many of `count` items are not shown.
-fn rest(count: usize) -> Markup {
-    html! { @if count > MAX_ITEMS { small { "And " (ui::count(count - MAX_ITEMS)) " more" } } }
 }
 
 fn time_or(ms: u64, otherwise: &str) -> Markup {

@@ -35,13 +35,7 @@ impl Usage {
             kept: kept.fold((0, 0), |(count, bytes), upload| (count + 1, upload.length.saturating_add(bytes))),
             stored: is_counted.then_some((quota.used_size, quota.used_files)),
             reserved_bytes: quota.granted_size,
-            scan: match (quota.scanning, quota.scan_wanted, quota.last_scan_index) {
-                (true, ..) => "A scan is running",
-                (_, true, _) => "A scan is due",
-                (.., 0) if is_counted => "Counted since the home was empty",
-                (.., 0) => "Never scanned",
-                _ => "Counted since the last scan",
-            },
+            scan: scan_state(quota.scanning, quota.scan_wanted, quota.last_scan_index, is_counted),
             home_dir: quota.home_dir,
             slots: state.slots_in_use(&user.username),
             sessions,
@@ -64,23 +58,7 @@ impl Usage {
     }
 
     fn space(&self, limit: u64) -> Markup {
-        let Some((bytes, _)) = self.stored else {
-            return html! {
-                p.figure { (ui::unknown()) @if limit > 0 { " " span { "of " (size::display(limit)) } } }
-                p.small { "Not counted yet" }
-            };
-        };
-        let (number, unit) = ui::size_parts(bytes);
-        html! {
-            p.figure { b { (number) } " " span { (unit) @if limit > 0 { " of " (size::display(limit)) } } }
-            @if limit > 0 { (ui::meter(bytes, self.reserved_bytes, limit)) }
-            p.small {
-                @if limit == 0 { "No quota" }
-                @else if self.reserved_bytes > 0 { "Up to " (size::display(self.reserved_bytes)) " arriving" }
-                @else { (size::display(limit.saturating_sub(bytes))) " free" }
-                @if self.kept.1 > 0 { ", " (size::display(self.kept.1)) " kept for resuming" }
-            }
-        }
+        space(self.stored.map(|(bytes, _)| bytes), self.reserved_bytes, self.kept.1, limit)
     }
 
     fn slots(&self, limit: u32) -> Markup {
@@ -125,8 +103,39 @@ impl Usage {
     }
 }
 
+pub fn scan_state(is_running: bool, is_wanted: bool, last_index: u64, is_counted: bool) -> &'static str {
+    match (is_running, is_wanted, last_index) {
+        (true, ..) => "A scan is running",
+        (_, true, _) => "A scan is due",
+        (.., 0) if is_counted => "Counted since it was empty",
+        (.., 0) => "Never scanned",
+        _ => "Counted since the last scan",
+    }
+}
+
+/// Renders the stored, the reserved and the kept bytes against a limit, where 0 means none.
+pub fn space(stored: Option<u64>, reserved: u64, kept: u64, limit: u64) -> Markup {
+    let Some(bytes) = stored else {
+        return html! {
+            p.figure { (ui::unknown()) @if limit > 0 { " " span { "of " (size::display(limit)) } } }
+            p.small { "Not counted yet" }
+        };
+    };
+    let (number, unit) = ui::size_parts(bytes);
+    html! {
+        p.figure { b { (number) } " " span { (unit) @if limit > 0 { " of " (size::display(limit)) } } }
+        @if limit > 0 { (ui::meter(bytes, reserved, limit)) }
+        p.small {
+            @if limit == 0 { "No quota" }
+            @else if reserved > 0 { "Up to " (size::display(reserved)) " arriving" }
+            @else { (size::display(limit.saturating_sub(bytes))) " free" }
+            @if kept > 0 { ", " (size::display(kept)) " kept for resuming" }
+        }
+    }
+}
+
 /// Renders a count, and its share of the limit unless that is 0.
-fn counted(count: Option<u64>, limit: u64) -> Markup {
+pub fn counted(count: Option<u64>, limit: u64) -> Markup {
     html! {
         p.figure {
             @if let Some(count) = count { b { (ui::count(count)) } } @else { (ui::unknown()) }

@@ -10,7 +10,7 @@ use flotilla_model::Username;
 use maud::html;
 
 use super::settings::Settings;
-use super::view::UserForm;
+use super::view::SettingsForm;
 use super::{grid, input};
 use crate::context::Context;
 use crate::fields::Fields;
@@ -25,9 +25,10 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
         "" => Fields::from_iter([("preset", PRESETS[0].name)]),
         original => {
             let (state, user) = cx.service.user(&cx.caller, original, false).await?;
-            let mut values = Settings::of_user(&cx.service, &state, &user).to_form().without(&NOT_COPIED);
-            if cx.service.storage_folders().iter().any(|(name, _)| *name == user.home.storage) {
-                values.set("storage", &user.home.storage);
+            let mut values =
+                Settings::of_user(&cx.service, &state, &user.username, &user.spec()).to_form().without(&NOT_COPIED);
+            if cx.service.storage_folders().iter().any(|(name, _)| *name == user.own_home().storage) {
+                values.set("storage", &user.own_home().storage);
             }
             values
         }
@@ -62,11 +63,14 @@ async fn create(cx: &Context) -> Result<CreatedUser, ApiError> {
     let username = username.map_err(|error| ApiError::field("username", error.reason))?;
     let original = match cx.query("copy") {
         "" => None,
-        original => Some(cx.service.user(&cx.caller, original, false).await?.1),
+        original => Some(cx.service.user(&cx.caller, original, false).await?.1.spec()),
     };
     let settings = Settings::of_form(&cx.form, &Settings::default())?;
-    let mut input = input::parse(&settings, cx.form.get("password"), original.as_deref())?;
-    if input.password.is_none() && input.public_keys.is_empty() {
+    let mut input = input::parse(&settings, cx.form.get("password"), original.as_ref())?;
+    // A group may allow certificates.
+    let has_other_way =
+        input.rules.allow_certificates || !input.rules.checked_by.is_empty() || !input.groups.is_empty();
+    if input.password.is_none() && input.public_keys.is_empty() && !has_other_way {
         return Err(ApiError::field("public_keys", "a user needs a public key or a password to log in"));
     }
     if cx.form.has("preset") {
@@ -75,8 +79,7 @@ async fn create(cx: &Context) -> Result<CreatedUser, ApiError> {
     if input.home_dir.is_empty() && cx.form.has("storage") {
         input.home_dir = home_in_storage(cx, &username)?;
     }
-    let mut spec = cx.service.spec(&username, input).await?;
-    spec.record.groups = original.map(|user| user.groups.clone()).unwrap_or_default();
+    let spec = cx.service.spec(&username, input).await?;
     cx.service.create_user(&cx.caller, cx.request_id(), username, spec).await
 }
 
@@ -91,10 +94,10 @@ async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Outcom
         "" => ("New user".to_owned(), "A name, a key or a password, and a preset are enough."),
         original => (
             format!("Duplicate {original}"),
-            "Permissions, limits and login rules are copied. Keys, password, home and an own store are not.",
+            "Permissions, limits, rules, groups and mounts are copied. Keys, password, home and an own store are not.",
         ),
     };
-    let form = UserForm::new(cx, values, error).await.for_new_user();
+    let form = SettingsForm::new(cx, values, error).await.for_new_user();
     let content = html! { (ui::heading(ui::text(&title), subtitle, "")) (form) };
     Ok(Page::new(title, content).with_error(error).into())
 }

@@ -8,16 +8,17 @@ use std::sync::Arc;
 
 use flotilla_api::{ApiError, Code};
 use flotilla_auth::name;
-use flotilla_model::User;
+use flotilla_model::{GroupSpec, State, User, UserPatch, UserSpec, merge};
 use maud::{Markup, html};
 
 use super::settings::{Settings, is_folder};
-use super::view::{StoredValues, UserForm};
+use super::view::{SettingsForm, StoredValues};
 use super::{grid, input, question};
 use crate::context::Context;
 use crate::failure;
 use crate::fields::Fields;
 use crate::pages::history;
+use crate::pages::in_force::is_new_retention;
 use crate::reply::{Notice, Outcome, Page};
 use crate::ui::{self, Tone};
 
@@ -36,7 +37,7 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
 async fn changed_back(cx: &Context, user: &User, current: &Settings) -> Result<Settings, ApiError> {
     let Some(number) = cx.visit.query.number("undo")? else { return Ok(current.clone()) };
     let (users, state) = (history::before_and_after(cx, user, number).await?, cx.service.state(false).await?);
-    let [before, after] = users.map(|user| Settings::of_user(&cx.service, &state, &user));
+    let [before, after] = users.map(|spec| Settings::of_user(&cx.service, &state, &user.username, &spec));
     Ok(before.rebased(&after, current))
 }
 
@@ -66,7 +67,7 @@ pub async fn make_folders(cx: Arc<Context>) -> Outcome {
 async fn read(cx: &Context) -> Result<(Arc<User>, Settings), ApiError> {
     let name = name::username(cx.query("name"))?;
     let (state, user) = cx.service.user(&cx.caller, name.as_str(), false).await?;
-    let settings = Settings::of_user(&cx.service, &state, &user);
+    let settings = Settings::of_user(&cx.service, &state, &user.username, &user.spec());
     Ok((user, settings))
 }
 
@@ -100,13 +101,15 @@ async fn save(cx: &Context) -> Outcome {
     if changed.is_empty() {
         return Ok(Notice::good("Nothing was changed.").at(user_page));
     }
-    let input = input::parse(&edited, cx.form.get("password"), Some(&user))?;
+    let input = input::parse(&edited, cx.form.get("password"), Some(&user.spec()))?;
     let patch = cx.service.patch(name, &input::mask(&changed), input).await?;
-    let leaves_home = patch.record.home.as_ref().is_some_and(|home| *home != user.home);
     if !cx.is_confirmed(None) {
+        let after = in_force_after(&*cx.service.state(false).await?, &user, &patch.record);
+        let (leaves_home, deletes_files) = (after.home != user.home, is_new_retention(&user.rules, &after.rules));
         match cx.service.preview_update(&cx.caller, name.clone(), revision, patch.clone()).await {
-            Ok(preview) if preview.ending_sessions > 0 || leaves_home => {
-                let edit = question::Edit { base: &base, edited: &edited, changed: &changed, leaves_home };
+            Ok(preview) if preview.ending_sessions > 0 || leaves_home || deletes_files => {
+                let edit =
+                    question::Edit { base: &base, edited: &edited, changed: &changed, leaves_home, deletes_files };
                 return Ok(cx.ask(edit.question(cx, &preview)));
             }
             Err(error) if error.code != Code::RevisionMismatch => return Err(error),
@@ -119,12 +122,20 @@ async fn save(cx: &Context) -> Outcome {
     let ended = if have_ended { " The affected sessions have ended on all nodes." } else { "" };
     let mut notice = cx.changed(&change, format!("{name} is saved.{ended}"));
     if cx.form.has("make_folders")
-        && changed.iter().any(|key| is_folder(key) || ["home_dir", "filesystem"].contains(key))
+        && changed.iter().any(|key| is_folder(key) || ["home_dir", "filesystem", "groups"].contains(key))
         && let Err(error) = cx.service.make_folders(&cx.caller, name.as_str()).await
     {
         notice = notice.with_warning(&ui::sentence(&error.message));
     }
     Ok(notice.at(user_page))
+}
+
+/// Returns the values that would be in force after a patch. The service refuses a patch whose merge fails.
+fn in_force_after(state: &State, user: &User, patch: &UserPatch) -> UserSpec {
+    let mut own = user.spec();
+    patch.clone().apply(&mut own);
+    merge::merge(&user.username, user.created_at, &own, |name| Some(&state.record::<GroupSpec>(name)?.spec))
+        .unwrap_or(own)
 }
 
 /// Moves the posted form onto the current record. Also returns the stored value of all that either side changed.
@@ -140,7 +151,7 @@ async fn rebase(cx: &Context) -> Result<(Fields, StoredValues), ApiError> {
 
 async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: StoredValues) -> Outcome {
     let name = cx.query("name");
-    let form = UserForm::new(cx, values, error).await.for_edit(name, stored);
+    let form = SettingsForm::new(cx, values, error).await.for_edit(name, stored);
     let subtitle = "Only what you change is saved. If sessions would end, you are asked first.";
     let button = cx.post_button("/user/folders", &[("name", name)], "", "Make missing folders");
     let content =
@@ -150,6 +161,6 @@ async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: S
 
 fn undo_notice(cx: &Context) -> Markup {
     let text = "The marked settings have their earlier values. Nothing is saved yet. \
-                A password, the home and groups are not changed back.";
+                A password and the home are not changed back.";
     html! { @if cx.visit.query.has("undo") { (ui::notice(Tone::Warn, text, "")) } }
 }

@@ -10,7 +10,7 @@ use super::settings::is_folder;
 use crate::fields::Fields;
 use crate::ui::{self, Form, Icon};
 
-/// The button that asks for the form again, with one more row.
+/// The button that asks for the form again, with one more row. Its value is `yes`, or the name of a list.
 pub const ADD_ROW: &str = "add_row";
 /// The maximum number of rows. Two merged sets of permissions fit.
 const MAX_ROWS: usize = 600;
@@ -55,9 +55,9 @@ pub fn write<'a>(folders: impl Iterator<Item = (&'a String, &'a String)>, form: 
     }
 }
 
-/// Renders the rows of the form, which end with an empty one. `note` stands below them.
-pub fn render(form: &Form<'_>, note: Markup) -> Markup {
-    let (mut rows, is_added) = (Vec::from_iter(rows(form.values)), form.values.has(ADD_ROW));
+/// Renders the rows of the form, which end with an empty one. `note` stands below them, and `option` beside the button.
+pub fn render(form: &Form<'_>, note: Markup, option: Markup) -> Markup {
+    let (mut rows, is_added) = (Vec::from_iter(rows(form.values)), form.values.get(ADD_ROW) == "yes");
     if rows.len() < MAX_ROWS && (is_added || rows.last().is_none_or(|(path, _)| !path.is_empty())) {
         rows.push(("", Vec::new()));
     }
@@ -73,7 +73,7 @@ pub fn render(form: &Form<'_>, note: Markup) -> Markup {
             div id="note-permissions" { @if let Some(error) = error { p { b.bad { (ui::text(error)) } } } (note) }
             div.row {
                 button.button name=(ADD_ROW) value="yes" formnovalidate { (Icon::Plus) "Add a row" }
-                (form.checkbox("make_folders", "yes", "Make these folders if they are missing"))
+                (option)
             }
         }
     }

@@ -6,23 +6,23 @@ use flotilla_api::ApiError;
 use flotilla_api::human::{date, size};
 use flotilla_api::service::checks::PasswordKind;
 use flotilla_api::service::input::UserInput;
-use flotilla_model::{Filters, User};
+use flotilla_model::{Filters, UserSpec};
 use serde_json::Value;
 
-use super::grid;
 use super::settings::{Settings, is_folder};
+use super::{grid, lists, rules};
 use crate::fields::Fields;
 use crate::ui;
 
-/// Parses the settings. `stored` is the edited or duplicated user, and gives what the form does not show.
-pub fn parse(settings: &Settings, password: &str, stored: Option<&User>) -> Result<UserInput, ApiError> {
+/// Parses the settings. `stored` has the record's own values, and gives what the form does not show.
+pub fn parse(settings: &Settings, password: &str, stored: Option<&UserSpec>) -> Result<UserInput, ApiError> {
     let form = settings.to_form();
     let keys = |text: &str| flotilla_auth::key::file::read(text).map_err(|error| error.to_string());
     // The API accepts times that are too early for `date::parse`.
     let stored_expiry = |text: &str| stored.map(|user| user.expiration_date).filter(|ms| ms.to_string() == text);
     let expiry = |text: &str| stored_expiry(text).map_or_else(|| date::parse(text), Ok);
     if form.has("home_dir") && !form.get("filesystem").trim().is_empty() {
-        return Err(ApiError::field("home_dir", "a user with its own store has no home folder"));
+        return Err(ApiError::field("home_dir", "give a home folder or store settings, but not both"));
     }
     Ok(UserInput {
         status: form.parse("status", status)?,
@@ -44,7 +44,9 @@ pub fn parse(settings: &Settings, password: &str, stored: Option<&User>) -> Resu
         email: form.get("email").trim().to_owned(),
         description: form.get("description").to_owned(),
         additional_info: form.get("additional_info").to_owned(),
-        groups: Vec::new(),
+        groups: lists::groups(settings),
+        claims_totp: false,
+        rules: rules::parse(settings, &form, stored.map(|user| user.rules.clone()).unwrap_or_default())?,
         role: form.get("role").trim().to_owned(),
     })
 }
@@ -58,7 +60,7 @@ pub fn mask(changed: &BTreeSet<&str>) -> Vec<String> {
         key if is_folder(key) => "permissions",
         key => key,
     });
-    BTreeSet::from_iter(fields).into_iter().map(str::to_owned).collect()
+    Vec::from_iter(BTreeSet::from_iter(fields.map(|field| rules::mask(field).unwrap_or_else(|| field.to_owned()))))
 }
 
 /// Splits a list at commas and white space.
@@ -74,7 +76,7 @@ fn status(text: &str) -> Result<u32, String> {
     }
 }
 
-fn store(text: &str) -> Result<Value, String> {
+pub fn store(text: &str) -> Result<Value, String> {
     let store: Value = serde_json::from_str(text).map_err(|error| format!("this is not JSON: {error}"))?;
     if store["provider"].is_null() { Err("the settings name no provider".to_owned()) } else { Ok(store) }
 }
@@ -90,7 +92,7 @@ fn filters(form: &Fields) -> Result<Filters, ApiError> {
 }
 
 /// Parses the grid. A row that shows a stored folder retains that exact path, with any invisible characters.
-fn permissions(settings: &Settings, stored: Option<&User>) -> Result<BTreeMap<String, Vec<String>>, ApiError> {
+fn permissions(settings: &Settings, stored: Option<&UserSpec>) -> Result<BTreeMap<String, Vec<String>>, ApiError> {
     let stored = stored.into_iter().flat_map(|user| user.permissions.keys());
     let stored = BTreeMap::from_iter(stored.map(|path| (ui::visible(path), path.as_str())));
     let mut permissions = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The question before an edit that ends sessions or leaves a home.
+//! The question before an edit that ends sessions, leaves a home or deletes files.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +9,7 @@ use super::input::words;
 use super::settings::{Settings, is_folder, label};
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::pages::in_force::retention_warning;
 use crate::ui;
 
 /// The field that an answer has if the question announced that sessions end.
@@ -20,6 +21,7 @@ pub struct Edit<'a> {
     pub edited: &'a Settings,
     pub changed: &'a BTreeSet<&'a str>,
     pub leaves_home: bool,
+    pub deletes_files: bool,
 }
 
 impl Edit<'_> {
@@ -34,13 +36,18 @@ impl Edit<'_> {
                 b { "The files stay in the old home." } " Only a move brings them along."
                 @if !self.base.get("filesystem").is_empty() { " The old store's keys and passphrase are not kept." }
             } }
+            @if self.deletes_files { (retention_warning()) }
             p.soft { "Changed: " (ui::text(labels)) }
         };
         Question {
             title: format!("Change {}?", cx.query("name")),
             consequences,
             command: self.command(cx).unwrap_or_default(),
-            button: if ends_sessions { format!("Save and end {sessions}") } else { "Change the home".to_owned() },
+            button: match (ends_sessions, self.leaves_home) {
+                (true, _) => format!("Save and end {sessions}"),
+                (_, true) => "Change the home".to_owned(),
+                _ => "Change the retention".to_owned(),
+            },
             fields: Vec::from_iter(ends_sessions.then(|| (ENDS_SESSIONS, "yes".to_owned()))),
             ..Question::default()
         }
@@ -68,7 +75,8 @@ impl Edit<'_> {
 fn options(name: &str, text: &str) -> Option<Vec<String>> {
     let list = || if text.is_empty() { vec![String::new()] } else { words(text) };
     Some(match (name, text) {
-        ("password" | "role", _) | ("public_keys" | "filesystem" | "home_dir", "") => return None,
+        _ if super::rules::mask(name).is_some() => return None,
+        ("password" | "role" | "groups", _) | ("public_keys" | "filesystem" | "home_dir", "") => return None,
         ("status", "enabled") => vec!["--enable".into()],
         ("status", _) => vec!["--disable".into()],
         ("public_keys", _) => repeated("key_file", ["FILE"]),

@@ -1,17 +1,17 @@
-//! A user's settings as the texts of the form. Comparing two sets of texts tells what an admin has changed.
+//! A record's settings as the texts of the form. Comparing two sets of texts tells what an admin has changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api::human::{date, size};
 use flotilla_api::{ApiError, Service};
-use flotilla_model::{State, Status, User};
+use flotilla_model::{State, Status, UserSpec, Username};
 
-use super::grid;
+use super::{grid, lists, rules};
 use crate::fields::Fields;
 use crate::ui;
 
-/// The name and label of each input that shows a stored setting.
-pub const INPUTS: [(&str, &str); 21] = [
+/// The name and label of each input that shows a stored setting other than a rule.
+const INPUTS: [(&str, &str); 24] = [
     ("public_keys", "Public keys"),
     ("quota_size", "Space"),
     ("quota_files", "Files"),
@@ -33,10 +33,17 @@ pub const INPUTS: [(&str, &str); 21] = [
     ("email", "E-mail"),
     ("description", "Description"),
     ("additional_info", "Notes"),
+    ("groups", "Groups"),
+    ("expires_in", "Expires after (days)"),
+    ("mapped_path", "Path"),
 ];
 
+fn inputs() -> impl Iterator<Item = (&'static str, &'static str)> {
+    INPUTS.into_iter().chain(rules::INPUTS)
+}
+
 pub fn label(name: &str) -> &str {
-    INPUTS.iter().find(|(known, _)| *known == name).map_or(name, |(_, label)| label)
+    inputs().find(|(known, _)| *known == name).map_or(name, |(_, label)| label)
 }
 
 /// Returns whether a key of [`Settings`] is a row of the grid.
@@ -49,10 +56,28 @@ pub fn is_folder(key: &str) -> bool {
 pub struct Settings(pub BTreeMap<String, String>);
 
 impl Settings {
-    /// Returns the texts that a browser sends back if nobody touches them. No number is rounded.
-    pub fn of_user(service: &Service, state: &State, user: &User) -> Settings {
-        let (filters, store) = (&user.filters, service.filesystem_shown(state, &user.username));
-        let one_line = |text: &str| text.replace(['\r', '\n'], "");
+    /// Returns the texts of a user's own values, which `user` holds.
+    pub fn of_user(service: &Service, state: &State, name: &Username, user: &UserSpec) -> Settings {
+        let home = one_line(&service.home_dir(&user.home));
+        Settings::of_spec(user).with_place("home_dir", home, service.filesystem_shown(state, name))
+    }
+
+    /// Adds the settings of an own store, or else the path in the input `name`.
+    pub fn with_place(self, name: &str, path: String, store: Option<serde_json::Value>) -> Settings {
+        self.with([store.map_or((name, path), |store| ("filesystem", format!("{store:#}")))])
+    }
+
+    /// Adds texts, with the line ends that a posted form has.
+    pub fn with<'a>(mut self, texts: impl IntoIterator<Item = (&'a str, String)>) -> Settings {
+        self.0.extend(
+            texts.into_iter().map(|(name, text)| (name.to_owned(), text.replace("\r\n", "\n").replace('\r', "\n"))),
+        );
+        self
+    }
+
+    /// Returns the texts that a browser sends back if nobody touches them, without the home. No number is rounded.
+    pub fn of_spec(user: &UserSpec) -> Settings {
+        let filters = &user.filters;
         let inputs = [
             ("public_keys", user.public_keys.join("\n")),
             ("quota_size", exact_size(user.quota_size)),
@@ -67,8 +92,6 @@ impl Settings {
             ("denied_protocols", filters.denied_protocols.join(",")),
             ("allowed_ip", filters.allowed_ip.join("\n")),
             ("denied_ip", filters.denied_ip.join("\n")),
-            ("home_dir", if store.is_some() { String::new() } else { one_line(&service.home_dir(&user.home)) }),
-            ("filesystem", store.map(|store| format!("{store:#}")).unwrap_or_default()),
             ("uid", number(user.uid.into())),
             ("gid", number(user.gid.into())),
             ("role", user.role.as_ref().map(ToString::to_string).unwrap_or_default()),
@@ -76,24 +99,26 @@ impl Settings {
             ("description", user.description.clone()),
             ("additional_info", user.additional_info.clone()),
         ];
-        let inputs = inputs.map(|(name, text)| (name.to_owned(), text.replace("\r\n", "\n").replace('\r', "\n")));
         let folders = user.permissions.iter().map(|(path, held)| {
             (ui::visible(path), grid::in_order(&Vec::from_iter(held.iter().map(|one| one.name()))))
         });
-        Settings(folders.chain(inputs).collect())
+        let rules = user.rules.all().into_iter().flat_map(rules::texts);
+        Settings(folders.collect()).with(inputs).with(rules).with(lists::texts(user))
     }
 
     /// Reads a posted form. An input that it lacks has its text from `base`.
     pub fn of_form(form: &Fields, base: &Settings) -> Result<Settings, ApiError> {
         let mut texts = grid::read(form)?;
-        for (name, _) in INPUTS {
+        for (name, _) in inputs() {
             texts.insert(name.to_owned(), form.all(name).first().copied().unwrap_or(base.get(name)).to_owned());
         }
+        texts.extend(lists::ALL.iter().filter_map(|list| Some((list.name.to_owned(), list.read(form)?))));
         Ok(Settings(texts))
     }
 
     pub fn to_form(&self) -> Fields {
-        let mut form = Fields::from_iter(INPUTS.map(|(name, _)| (name, self.get(name))));
+        let mut form = Fields::from_iter(inputs().map(|(name, _)| (name, self.get(name))));
+        lists::ALL.iter().for_each(|list| list.write(self.get(list.name), &mut form));
         grid::write(self.folders(), &mut form);
         form
     }
@@ -111,22 +136,28 @@ impl Settings {
         self.0.get(key).map_or("", String::as_str)
     }
 
+    /// Returns an input's trimmed text. If it shows `stored`, returns that, with any invisible characters.
+    pub fn exact_text(&self, name: &str, stored: &str) -> String {
+        if self.get(name) == ui::visible(stored) { stored } else { self.get(name).trim() }.to_owned()
+    }
+
     pub fn folders(&self) -> impl Iterator<Item = (&String, &String)> {
         self.0.iter().filter(|(key, _)| is_folder(key))
     }
 
-    /// Returns the keys whose texts differ, or that only one side has.
+    /// Returns the keys whose texts differ, and the folders that only one side has.
     pub fn differences<'a>(&'a self, other: &'a Settings) -> BTreeSet<&'a str> {
         let keys = self.0.keys().chain(other.0.keys());
-        keys.filter(|key| self.0.get(*key) != other.0.get(*key)).map(String::as_str).collect()
+        let is_one_sided = |key: &str| is_folder(key) && self.0.contains_key(key) != other.0.contains_key(key);
+        keys.map(String::as_str).filter(|key| self.get(key) != other.get(key) || is_one_sided(key)).collect()
     }
 
-    /// Applies the changes from `base` to `self` on top of `current`. Folders and public keys merge one by one.
+    /// Applies the changes from `base` to `self` on top of `current`. Folders, keys and rows merge one by one.
     pub fn rebased(&self, base: &Settings, current: &Settings) -> Settings {
         let mut merged = current.0.clone();
         for key in self.differences(base) {
             match self.0.get(key) {
-                Some(own) if key == "public_keys" => {
+                Some(own) if key == "public_keys" || lists::ALL.iter().any(|list| list.name == key) => {
                     merged.insert(key.into(), merge_lines(own, base.get(key), current.get(key)))
                 }
                 Some(own) => merged.insert(key.into(), own.clone()),
@@ -145,12 +176,16 @@ fn merge_lines(own: &str, base: &str, current: &str) -> String {
     Vec::from_iter(retained.chain(gained)).join("\n")
 }
 
+fn one_line(text: &str) -> String {
+    text.replace(['\r', '\n'], "")
+}
+
 /// Formats a number for which 0 means "not set".
-fn number(value: u64) -> String {
+pub fn number(value: u64) -> String {
     if value == 0 { String::new() } else { value.to_string() }
 }
 
-fn exact_size(bytes: u64) -> String {
+pub fn exact_size(bytes: u64) -> String {
     let decimal =
         [(12, "TB"), (9, "GB"), (6, "MB")].map(|(power, unit)| format!("{} {unit}", bytes / 10_u64.pow(power)));
     exact(bytes, [size::display(bytes)].into_iter().chain(decimal), size::parse)

@@ -3,36 +3,39 @@
 use std::collections::BTreeMap;
 
 use flotilla_api::service::presets::PRESETS;
+use flotilla_api::service::records::RecordPolicy;
 use flotilla_api::{ApiError, Verb};
-use flotilla_model::RoleSpec;
+use flotilla_model::{FolderSpec, GroupSpec, RoleSpec};
 use maud::{Markup, html};
 
-use super::grid;
-use super::settings::{is_folder, label};
+use super::settings::label;
+use super::{grid, lists, rows};
 use crate::context::Context;
 use crate::fields::Fields;
 use crate::ui::{self, Field, Form};
 
-/// The most roles that are offered as a list. With more, the admin types the name.
-const MAX_LISTED_ROLES: usize = 200;
+/// The most records of one kind that are offered as a list. With more, the admin types the name.
+const MAX_LISTED: usize = 200;
 
 /// The stored values that stand beside their inputs. A folder without an entry has `None`.
 pub type StoredValues = BTreeMap<String, Option<String>>;
 
-pub struct UserForm<'a> {
-    cx: &'a Context,
-    form: Form<'a>,
+pub struct SettingsForm<'a> {
+    pub cx: &'a Context,
+    pub form: Form<'a>,
     /// All roles, if the caller may list them and they are few.
     roles: Option<Vec<String>>,
-    stored: StoredValues,
+    /// The names of groups and folders, for the inputs that take one.
+    suggestions: Markup,
+    pub stored: StoredValues,
 }
 
-impl<'a> UserForm<'a> {
-    pub async fn new(cx: &'a Context, values: &'a Fields, error: Option<&'a ApiError>) -> UserForm<'a> {
-        let roles = cx.service.records_after::<RoleSpec>(&cx.caller, None, MAX_LISTED_ROLES + 1, true).await.ok();
-        let roles = roles.map(|(_, roles)| Vec::from_iter(roles.iter().map(|role| role.name.to_string())));
-        let roles = roles.filter(|roles| roles.len() <= MAX_LISTED_ROLES);
-        UserForm { cx, form: Form::new(values, error), roles, stored: StoredValues::new() }
+impl<'a> SettingsForm<'a> {
+    pub async fn new(cx: &'a Context, values: &'a Fields, error: Option<&'a ApiError>) -> SettingsForm<'a> {
+        let roles = names::<RoleSpec>(cx).await.filter(|roles| roles.len() <= MAX_LISTED);
+        let (groups, folders) = (suggestions::<GroupSpec>(cx).await, suggestions::<FolderSpec>(cx).await);
+        let suggestions = html! { (groups) (folders) };
+        SettingsForm { cx, form: Form::new(values, error), roles, suggestions, stored: StoredValues::new() }
     }
 
     pub fn for_new_user(self) -> Markup {
@@ -61,7 +64,7 @@ impl<'a> UserForm<'a> {
         let back = ui::url(if cx.may(Verb::ListUsers) { "/users" } else { "/" }, &[]);
         let content = html! {
             (section("login", "Login", login))
-            (self.permissions("These rows are added to the preset, and win over it."))
+            (self.permissions("These rows are added to the preset, and win over it.", self.make_folders()))
             (self.further_sections(home))
             div.row { (cx.submit("", "Create with these settings")) a.button href=(back) { "Cancel" } }
         };
@@ -87,99 +90,60 @@ impl<'a> UserForm<'a> {
                 (cx.submit("main", "Save changes")) a.button href=(ui::url("/user", &[("name", name)])) { "Cancel" }
             }
             (section("login", "Login", login))
-            (self.permissions("Clear a path to remove its row."))
+            (self.permissions("Clear a path to remove its row.", self.make_folders()))
             (self.further_sections(home))
         };
         self.wrap(ui::url(cx.path, &[("name", name)]), content)
     }
 
-    fn wrap(&self, action: String, content: Markup) -> Markup {
-        html! { form.form method="post" action=(action) { (self.cx.form_tokens()) (self.form.problem()) (content) } }
+    pub fn wrap(&self, action: String, content: Markup) -> Markup {
+        html! { form.form method="post" action=(action) {
+            (self.cx.form_tokens()) (self.form.problem()) (content) (self.suggestions)
+        } }
     }
 
-    fn field<'b>(&'b self, name: &'b str, hint: &str) -> Field<'b> {
-        let stored = self.stored.get(name).map(|text| text.as_deref().filter(|text| !text.is_empty()));
-        let stored = stored.map(|text| match (name, text) {
-            (_, None) => stored_value("not set"),
+    pub fn field<'b>(&'b self, name: &'b str, hint: &str) -> Field<'b> {
+        self.form.field(name, label(name)).autocomplete("off").hint(html! { (self.stored_note(name)) (hint) })
+    }
+
+    /// Renders the stored value of a setting, if it must stand beside the input.
+    pub(super) fn stored_note(&self, name: &str) -> Markup {
+        match (name, self.stored.get(name).map(|text| text.as_deref().unwrap_or_default())) {
+            (_, None) => Markup::default(),
+            (_, Some("")) => stored_value("not set"),
             ("denied_login_methods" | "denied_protocols", Some(denied)) => stored_value(&format!("not {denied}")),
-            (_, Some(text)) => stored_value(text),
-        });
-        self.form.field(name, label(name)).autocomplete("off").hint(html! { (stored.unwrap_or_default()) (hint) })
+            (_, Some(text)) => stored_value(&text.replace('\t', " · ")),
+        }
     }
 
     fn keys(&self) -> Markup {
         self.field("public_keys", "One per line, as in a .pub file.").placeholder("ssh-ed25519 AAAA…").textarea(5)
     }
 
-    fn permissions(&self, hint: &str) -> Markup {
-        let note = html! { p.small {
-            @for (path, held) in self.stored.iter().filter(|(key, _)| is_folder(key)) {
-                @match held.as_deref() {
-                    None => { (stored_value(&format!("no row for {path}"))) }
-                    Some("") => { (stored_value(&format!("{path} allows nothing"))) }
-                    Some(held) => { (stored_value(&format!("{path} allows {held}"))) }
-                }
-            }
-            "A row also covers the folders below it. The deepest row decides alone. " (hint)
-        } };
-        html! { section.card id="permissions" { header { h2 { "Permissions" } } (grid::render(&self.form, note)) } }
+    fn make_folders(&self) -> Markup {
+        self.form.checkbox("make_folders", "yes", "Make these folders if they are missing")
     }
 
     fn further_sections(&self, home: Markup) -> Markup {
+        let is_tenant = self.cx.caller.role().is_some();
+        let login = html! {
+            (self.field("status", "").select(&[("enabled", "Enabled"), ("disabled", "Disabled")]))
+            (self.field("expiration_date", "In UTC, such as 2030-01-31.").placeholder("Never expires").text())
+            @if !is_tenant { (self.field("checked_by", "A directory's name.").placeholder("None").text()) }
+        };
+        let home = html! {
+            (home)
+            (self.start_folder())
+            div.columns { @for name in ["uid", "gid"] { (self.field(name, "").placeholder("The service's").text()) } }
+            @if !is_tenant { (self.store("The user's own object store")) }
+        };
         html! { div.halves {
-            (section("limits", "Limits", self.limits()))
-            (section("rules", "Login rules", self.login_rules()))
-            (section("home", "Home", html! { (home) (self.ownership_and_store()) }))
+            (self.list(&lists::GROUPS))
+            (self.list(&lists::MOUNTS))
+            (self.limits_and_rules(login))
+            (section("home", "Home", home))
             (section("about", "About", self.about()))
         } }
-    }
-
-    fn limits(&self) -> Markup {
-        let limits = [
-            ("quota_size", "Such as 50 GiB."),
-            ("quota_files", "Folders do not count."),
-            ("upload_bandwidth", "For each connection."),
-            ("download_bandwidth", "For each connection."),
-            ("max_sessions", "At one time, on all nodes together."),
-            ("max_upload_file_size", "Such as 500 MiB."),
-        ];
-        html! { div.columns {
-            @for (name, hint) in limits { (self.field(name, hint).placeholder("No limit").text()) }
-        } }
-    }
-
-    fn login_rules(&self) -> Markup {
-        let methods = [("", "Key or password"), ("password", "Key only"), ("publickey", "Password only")];
-        html! { div.columns {
-            (self.field("allowed_ip", "One per line, such as 192.0.2.0/24.").placeholder("All").textarea(2))
-            (self.field("denied_ip", "A denial wins.").placeholder("None").textarea(2))
-            (self.field("expiration_date", "In UTC, such as 2030-01-31.").placeholder("Never expires").text())
-            (self.field("denied_login_methods", "").select(&methods))
-            (self.protocols())
-            (self.field("status", "").select(&[("enabled", "Enabled"), ("disabled", "Disabled")]))
-        } }
-    }
-
-    /// Renders the allowed protocols. The values are the denied ones, and a stored list gets the label of its effect.
-    fn protocols(&self) -> Markup {
-        let mut options = [("", "SFTP and FTP"), ("FTP", "SFTP only"), ("SSH", "FTP only"), ("SSH,FTP", "None")];
-        let denied = self.form.values.get("denied_protocols");
-        let effect = |list: &str| ["SSH", "FTP"].map(|protocol| list.contains(protocol));
-        options.iter_mut().filter(|(value, _)| effect(value) == effect(denied)).for_each(|(value, _)| *value = denied);
-        self.field("denied_protocols", "FTP includes FTPS. It needs a password and a listener.").select(&options)
-    }
-
-    fn ownership_and_store(&self) -> Markup {
-        let hint = "The JSON of the API's filesystem field, for S3, Swift or Tahoe-LAFS. It replaces the home folder.";
-        html! {
-            div.columns { @for name in ["uid", "gid"] { (self.field(name, "").placeholder("The service's").text()) } }
-            @if self.cx.caller.role().is_none() {
-                details open[self.form.values.has("filesystem") || self.stored.contains_key("filesystem")] {
-                    summary { "The user's own object store" }
-                    div.under { (self.field("filesystem", hint).textarea(8)) }
-                }
-            }
-        }
     }
 
     fn about(&self) -> Markup {
@@ -199,10 +163,21 @@ impl<'a> UserForm<'a> {
     }
 }
 
-fn section(id: &str, title: &str, content: Markup) -> Markup {
+/// Returns the first names of one kind of record, if the caller may list them.
+async fn names<S: RecordPolicy>(cx: &Context) -> Option<Vec<String>> {
+    let (_, records) = cx.service.records_after::<S>(&cx.caller, None, MAX_LISTED + 1, true).await.ok()?;
+    Some(records.iter().map(|record| record.name.to_string()).collect())
+}
+
+async fn suggestions<S: RecordPolicy>(cx: &Context) -> Markup {
+    let names = names::<S>(cx).await.unwrap_or_default();
+    html! { datalist id=(rows::suggestions_id(S::KIND)) { @for name in names { option value=(name) {} } } }
+}
+
+pub fn section(id: &str, title: &str, content: Markup) -> Markup {
     html! { section.card id=(id) { header { h2 { (title) } } div.pad.form { (content) } } }
 }
 
-fn stored_value(text: &str) -> Markup {
+pub(super) fn stored_value(text: &str) -> Markup {
     html! { span.stored { b { "Stored now: " } @for line in text.lines() { (ui::code(line)) br; } } }
 }

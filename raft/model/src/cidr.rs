@@ -1,14 +1,16 @@
-//! IP address ranges, for login filters and for the peers that may use the PROXY protocol.
+//! IP address ranges, for login filters, for bans and for the peers that may use the PROXY protocol.
 
 use std::fmt;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
 
 /// A range of IP addresses, given as an address and a prefix length.
 ///
 /// An IPv4-mapped address (`::ffff:192.0.2.1`) counts as IPv4, because the server identifies such a client by its IPv4
 /// address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Cidr {
     address: IpAddr,
     prefix: u8,
@@ -24,18 +26,41 @@ impl Cidr {
         self.address.is_ipv4()
     }
 
+    pub fn address(&self) -> IpAddr {
+        self.address
+    }
+
+    pub fn prefix(&self) -> u8 {
+        self.prefix
+    }
+
     pub fn contains(&self, address: IpAddr) -> bool {
-        match (self.address, address.to_canonical()) {
-            (IpAddr::V4(own), IpAddr::V4(other)) => {
-                let ignored = 32 - u32::from(self.prefix);
-                u32::from(own).checked_shr(ignored) == u32::from(other).checked_shr(ignored)
-            }
-            (IpAddr::V6(own), IpAddr::V6(other)) => {
-                let ignored = 128 - u32::from(self.prefix);
-                u128::from(own).checked_shr(ignored) == u128::from(other).checked_shr(ignored)
-            }
-            _ => false,
-        }
+        Cidr::around(address, self.prefix) == self.network()
+    }
+
+    /// Returns the same range, written with its first address.
+    pub fn network(self) -> Cidr {
+        let prefix = u32::from(self.prefix);
+        let address = match self.address {
+            IpAddr::V4(four) => Ipv4Addr::from_bits(four.to_bits() & !u32::MAX.unbounded_shr(prefix)).into(),
+            IpAddr::V6(six) => Ipv6Addr::from_bits(six.to_bits() & !u128::MAX.unbounded_shr(prefix)).into(),
+        };
+        Cidr { address, ..self }
+    }
+
+    /// Returns the range that counts as one client: an IPv4 address, or the /64 of an IPv6 address.
+    pub fn of_client(address: IpAddr) -> Cidr {
+        Cidr::around(address, if address.to_canonical().is_ipv4() { 32 } else { 64 })
+    }
+
+    /// Returns every network that contains `address`, the narrowest first.
+    pub(crate) fn all_around(address: IpAddr) -> impl Iterator<Item = Cidr> {
+        let longest = if address.to_canonical().is_ipv4() { 32 } else { 128 };
+        (0..=longest).rev().map(move |prefix| Cidr::around(address, prefix))
+    }
+
+    fn around(address: IpAddr, prefix: u8) -> Cidr {
+        Cidr { address: address.to_canonical(), prefix }.network()
     }
 }
 

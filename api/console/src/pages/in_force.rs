@@ -1,0 +1,218 @@
+//! Shows the settings of a user or a group. Each value that a user inherits names its group.
+
+mod permissions;
+
+use std::collections::BTreeSet;
+
+use flotilla_api::human::rules::display_access_times;
+use flotilla_model::merge::Inherited;
+use flotilla_model::{FilePatterns, LoginMethods, Name, RecordKind, Retention, Rules, State, User, UserSpec};
+use maud::{Markup, Render, html};
+use serde_json::Value;
+
+use super::records;
+use crate::context::Context;
+use crate::ui;
+
+pub const MAX_ITEMS: usize = 20;
+
+pub struct InForce<'a> {
+    cx: &'a Context,
+    spec: UserSpec,
+    /// The field, the entry's path or text, and the group of each inherited value.
+    origins: Vec<(String, String, Name)>,
+    /// Whether the page shows the quota and the session limit elsewhere.
+    has_figures: bool,
+}
+
+impl<'a> InForce<'a> {
+    pub fn of_user(cx: &'a Context, state: &State, user: &User) -> InForce<'a> {
+        let origin = |Inherited { field, value, group }| (field, entry_key(&value).unwrap_or_default(), group);
+        InForce {
+            cx,
+            spec: user.effective(),
+            origins: state.inherited(user).into_iter().map(origin).collect(),
+            has_figures: true,
+        }
+    }
+
+    pub fn of_group(cx: &'a Context, spec: UserSpec) -> InForce<'a> {
+        InForce { cx, spec, origins: Vec::new(), has_figures: false }
+    }
+
+    /// Returns the groups that give a field, or only its entry `key`.
+    fn groups(&self, field: &str, key: Option<&str>) -> BTreeSet<&Name> {
+        let given = self.origins.iter().filter(|(name, entry, _)| name == field && key.is_none_or(|key| key == entry));
+        given.map(|(.., group)| group).collect()
+    }
+
+    /// Names the groups that give a field, or only its entry `key`.
+    pub fn origin(&self, field: &str, key: Option<&str>) -> Markup {
+        html! { @for group in self.groups(field, key) {
+            " " span.origin { "from " (records::link(self.cx, RecordKind::Group, group)) }
+        } }
+    }
+
+    fn fact(&self, label: &str, field: &str, value: impl Render) -> Markup {
+        html! { dt { (label) } dd { (value) (self.origin(field, None)) } }
+    }
+
+    fn list(&self, field: &str, items: &[String]) -> Markup {
+        html! {
+            @for item in items.iter().take(MAX_ITEMS) { p { (ui::code(item)) (self.origin(field, Some(item))) } }
+            (rest(items.len()))
+        }
+    }
+
+    /// Renders entries for a `dl.facts`, as [`Self::limits`] does.
+    pub fn login_rules(&self) -> Markup {
+        let UserSpec { filters, rules, .. } = &self.spec;
+        let (methods, protocols) = (&filters.denied_login_methods, &filters.denied_protocols);
+        let times = display_access_times(&rules.access_times).join(", ").replace('=', " ");
+        let cache = ui::duration(u64::from(rules.external_auth_cache_seconds) * 1_000);
+        html! {
+            dt { "Allowed from" }
+            @if filters.allowed_ip.is_empty() { dd.soft { "Anywhere" } }
+            @else { dd { (self.list("allowed_ip", &filters.allowed_ip)) } }
+            @if !filters.denied_ip.is_empty() {
+                dt { "Denied from" } dd { (self.list("denied_ip", &filters.denied_ip)) }
+            }
+            @if !methods.is_empty() || !protocols.is_empty() {
+                dt { "May not use" }
+                dd { (self.list("denied_login_methods", methods)) (self.list("denied_protocols", protocols)) }
+            }
+            @if LoginMethods::over_ssh(filters).has_two_steps() { dt { "May use" } dd { "Key, then password" } }
+            @if let Some(protocols) = ui::protocols(&rules.two_factor_protocols) {
+                (self.fact("Needs a code", "two_factor_protocols", protocols))
+            }
+            @if rules.allow_certificates { (self.fact("Certificates", "allow_certificates", "Accepted")) }
+            @if rules.require_ftp_tls { (self.fact("TLS for FTP", "ftp_security", "Required")) }
+            @if !rules.checked_by.is_empty() { dt { "Checked by" } dd { (ui::text(&rules.checked_by)) } }
+            @if rules.external_auth_cache_seconds > 0 {
+                (self.fact("Directory cache", "external_auth_cache_time", cache))
+            }
+            @if !times.is_empty() { (self.fact("Access times", "access_time", times)) }
+        }
+    }
+
+    pub fn limits(&self) -> Markup {
+        let (spec, rules, quota) = (&self.spec, &self.spec.rules, self.spec.rules.transfer_quota);
+        let figure = |label, field, limit, unit| {
+            let is_shown = !self.has_figures || !self.groups(field, None).is_empty();
+            (label, field, if is_shown { limit } else { 0 }, unit)
+        };
+        let volume = Unit::Bytes(if quota.monthly { " a month" } else { " until a reset" });
+        let limits = [
+            figure("Space", "quota_size", spec.quota_size, Unit::Bytes("")),
+            figure("Files", "quota_files", spec.quota_files, Unit::Count),
+            figure("Sessions", "max_sessions", spec.max_sessions.into(), Unit::Count),
+            ("File size", "max_upload_file_size", spec.filters.max_upload_file_size, Unit::Bytes("")),
+            ("Uploads", "upload_bandwidth", spec.upload_bandwidth, Unit::Rate),
+            ("Downloads", "download_bandwidth", spec.download_bandwidth, Unit::Rate),
+            ("All uploads", "total_upload_bandwidth", rules.total_upload_bandwidth, Unit::Rate),
+            ("All downloads", "total_download_bandwidth", rules.total_download_bandwidth, Unit::Rate),
+            ("May upload", "data_transfer", quota.upload_bytes, volume),
+            ("May download", "data_transfer", quota.download_bytes, volume),
+            ("May transfer", "data_transfer", quota.total_bytes, volume),
+        ];
+        let start = &rules.start_directory;
+        html! {
+            @if !start.is_empty() { (self.fact("Starts in", "start_directory", ui::code(start))) }
+            @for (label, field, limit, unit) in limits {
+                @if limit > 0 { (self.fact(label, field, unit.up_to(limit))) }
+            }
+        }
+    }
+
+    /// Renders the mounts as the content of a card, if there are any.
+    pub fn mounts(&self) -> Option<Markup> {
+        let mounts = &self.spec.rules.mounts;
+        (!mounts.is_empty()).then(|| {
+            html! { ul.list { @for mount in mounts {
+                @let text = html! {
+                    "Folder " (records::link(self.cx, RecordKind::Folder, &mount.folder))
+                    @if !mount.subpath.is_empty() { ", only " (ui::code(&mount.subpath)) }
+                    @if mount.read_only { ", read only" }
+                };
+                (self.at_path("virtual_folders", &mount.virtual_path, text))
+            } } }
+        })
+    }
+
+    /// Renders the patterns and the retention rules as the content of a card, if there are any.
+    pub fn file_rules(&self) -> Option<Markup> {
+        let rules = &self.spec.rules;
+        (!rules.file_patterns.is_empty() || !rules.retention.is_empty()).then(|| {
+            html! { ul.list {
+                @for rule in &rules.file_patterns { (self.at_path("file_patterns", &rule.path, patterns(rule))) }
+                @for rule in &rules.retention { (self.at_path("retention", &rule.path, retention(rule))) }
+            } }
+        })
+    }
+
+    fn at_path(&self, field: &str, path: &str, text: Markup) -> Markup {
+        html! { li { div { (ui::code(path)) (self.origin(field, Some(path))) " " small { (text) } } } }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Unit {
+    Count,
+    /// Bytes, and the words that follow them.
+    Bytes(&'static str),
+    Rate,
+}
+
+impl Unit {
+    fn up_to(self, limit: u64) -> Markup {
+        html! { "Up to " @match self {
+            Unit::Count => (ui::count(limit)),
+            Unit::Bytes(period) => { (ui::bytes(limit)) (period) }
+            Unit::Rate => { (ui::count(limit)) " " span.soft { "KB/s" } }
+        } }
+    }
+}
+
+/// Returns the path or the text that identifies an inherited entry of a list.
+fn entry_key(json: &str) -> Option<String> {
+    let entry: Value = serde_json::from_str(json).ok()?;
+    let text = [&entry, &entry["virtual_path"], &entry["path"]].into_iter().find_map(Value::as_str);
+    text.map(str::to_owned).or_else(|| entry.as_object()?.keys().next().cloned())
+}
+
+fn patterns(rule: &FilePatterns) -> Markup {
+    html! {
+        @if !rule.allowed.is_empty() { "Allows " (ui::code(rule.allowed.join(", "))) ". " }
+        @if !rule.denied.is_empty() { "Denies " (ui::code(rule.denied.join(", "))) ". " }
+        @if rule.hides { "Denied files are hidden." }
+    }
+}
+
+fn retention(rule: &Retention) -> Markup {
+    let age =
+        if rule.hours.is_multiple_of(24) { ui::plural(rule.hours / 24, "day") } else { ui::plural(rule.hours, "hour") };
+    html! {
+        @if rule.hours == 0 { "Files are kept." }
+        @else { "Files are deleted after " (age) @if rule.delete_empty_dirs { ", and empty folders too" } "." }
+    }
+}
+
+/// Returns whether a change may delete files that were safe before. A removed exemption or a new mount can do that too.
+pub fn is_new_retention(before: &Rules, after: &Rules) -> bool {
+    let is_below = |rule: &Retention, mount: &flotilla_model::Mount| rule.path.starts_with(&mount.virtual_path);
+    let reaches_new_mount =
+        |rule| after.mounts.iter().any(|mount| is_below(rule, mount) && !before.mounts.contains(mount));
+    after
+        .retention
+        .iter()
+        .any(|rule| rule.hours > 0 && (before.retention != after.retention || reaches_new_mount(rule)))
+}
+
+pub fn retention_warning() -> Markup {
+    html! { p { b { "Retention deletes files for good." } " That includes old files that are there already." } }
+}
+
+/// Says how many of `count` items are not shown.
+pub fn rest(count: usize) -> Markup {
+    html! { @if count > MAX_ITEMS { small { "And " (ui::count(count - MAX_ITEMS)) " more" } } }
+}

@@ -1,0 +1,99 @@
+//! `flotilla ban …`: the block and safe lists.
+
+use clap::Subcommand;
+use flotilla_model::BanSpec;
+use flotilla_proto::admin::v1;
+use serde_json::{Value, json};
+
+use super::connect::Client;
+use super::failure::CliError;
+use super::login::changed_on_nodes;
+use super::output::Output;
+use super::user::consistency;
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum BanCommand {
+    /// Blocks an address or a range on all nodes, or makes it safe. The narrowest entry decides.
+    /// Open sessions continue.
+    #[command(after_help = "Examples:\n  flotilla ban add 203.0.113.0/24\n  flotilla ban add 203.0.113.7 --safe")]
+    Add {
+        /// An address or a range (ADDRESS/BITS). Its former entry is replaced.
+        address: String,
+        /// Puts it on the safe list. It is then never banned, and a wider block does not apply.
+        #[arg(long)]
+        safe: bool,
+        /// Applies the entry to this protocol only.
+        #[arg(long, ignore_case = true, value_parser = BanSpec::PROTOCOLS)]
+        protocol: Option<String>,
+        /// Why the entry exists.
+        #[arg(long)]
+        description: Option<String>,
+    },
+    /// Lists the blocked and the safe ranges. `flotilla login held` lists the temporary bans.
+    List {
+        /// Reads the node's local state, which may be stale. Works without a quorum.
+        #[arg(long)]
+        stale: bool,
+    },
+    /// Removes an entry from its list. `flotilla login release` lifts a temporary ban.
+    Remove {
+        /// The address or range, as listed.
+        address: String,
+    },
+}
+
+const COLUMNS: &[&str] = &["address", "list", "protocols", "updated_at", "author", "description"];
+const UNCONFIRMED: &str = "it may not know the change yet";
+
+pub(super) async fn run(client: &Client, command: BanCommand) -> Result<Output, CliError> {
+    let request_id = client.request_id.clone();
+    match command {
+        BanCommand::Add { address, safe, protocol, description } => {
+            let done = format!("{address} is on the {} list", list_name(safe));
+            let protocols = Vec::from_iter(protocol.map(|name| name.to_uppercase()));
+            let ban = v1::Ban {
+                address,
+                safe,
+                protocols,
+                description: description.unwrap_or_default(),
+                ..Default::default()
+            };
+            let response = client.logins().put_ban(v1::PutBanRequest { ban: Some(ban), request_id }).await;
+            Ok(changed_on_nodes(&done, client.changed(response)?.result, UNCONFIRMED))
+        }
+        BanCommand::List { stale } => list(client, stale).await,
+        BanCommand::Remove { address } => {
+            let done = format!("the entry for {address} is removed");
+            let response = client.logins().delete_ban(v1::DeleteBanRequest { address, request_id }).await;
+            Ok(changed_on_nodes(&done, client.changed(response)?.result, UNCONFIRMED))
+        }
+    }
+}
+
+async fn list(client: &Client, stale: bool) -> Result<Output, CliError> {
+    let (mut rows, mut page_token) = (Vec::new(), String::new());
+    loop {
+        let request = v1::ListBansRequest { page_size: 1_000, page_token, consistency: consistency(stale) };
+        let page = client.logins().list_bans(request).await?.into_inner();
+        rows.extend(page.bans.iter().map(entry_json));
+        page_token = page.next_page_token;
+        if page_token.is_empty() {
+            return Ok(Output::many(COLUMNS, rows));
+        }
+    }
+}
+
+fn list_name(safe: bool) -> &'static str {
+    if safe { "safe" } else { "block" }
+}
+
+fn entry_json(ban: &v1::Ban) -> Value {
+    json!({
+        "address": ban.address,
+        "list": list_name(ban.safe),
+        "protocols": if ban.protocols.is_empty() { json!(BanSpec::PROTOCOLS) } else { json!(ban.protocols) },
+        "updated_at": ban.updated_at,
+        "author": ban.author,
+        "description": ban.description,
+    })
+}
