@@ -48,7 +48,7 @@ async fn new_token(console: &Console, visit: &Visit, form: &Fields) -> Result<St
         }
         console.service.create_first_admin(form.get("token").trim(), visit.source, name, password).await?;
     }
-    console.service.log_in_browser(name, password, visit.source, console.config.login_lifetime).await
+    console.service.log_in_browser(name, password, form.get("code"), visit.source, console.config.login_lifetime).await
 }
 
 /// Returns the page that the form asks for next, if it is a page of the console.
@@ -61,7 +61,7 @@ fn next_page(form: &Fields) -> &str {
 
 fn login_page(console: &Console, visit: &Visit, values: &Fields, error: Option<&ApiError>) -> Response {
     let is_first_run = !console.service.has_admins();
-    let values = values.without(if is_first_run { &[] } else { &["password"] });
+    let values = values.without(if is_first_run { &[] } else { &["password", "code"] });
     let form = Form::new(&values, error);
     let (title, button, fields) = match is_first_run {
         true => ("Create the first admin", "Create and log in", first_run_fields(&form)),
@@ -84,6 +84,7 @@ fn login_fields(form: &Form<'_>) -> Markup {
     html! {
         (form.field("username", "Name").autocomplete("username").required().autofocus().text())
         (form.field("password", "Password").autocomplete("current-password").required().password())
+        (form.field("code", "One-time code").hint("Only if you have set one up.").autocomplete("one-time-code").text())
     }
 }
 

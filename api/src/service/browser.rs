@@ -113,6 +113,7 @@ impl Service {
         &self,
         name: &str,
         password: &str,
+        code: &str,
         source: Option<SocketAddr>,
         lifetime: Duration,
     ) -> Result<String, ApiError> {
@@ -121,6 +122,9 @@ impl Service {
             Err(error) if error.code == Code::Unavailable => {
                 let applied_index = self.applied_index();
                 let caller = self.check_password(name, password.to_owned(), source, true).await?;
+                if self.has_totp(&caller) {
+                    return Err(ApiError::new(Code::Unavailable, "a login with a one-time code needs a quorum"));
+                }
                 let until = Instant::now() + LOCAL_LOGIN_LIFETIME;
                 requests::record_caller(&caller.name);
                 let ip = source.map(|source| source.ip().to_canonical().to_string()).unwrap_or_default();
@@ -131,6 +135,7 @@ impl Service {
             }
             caller => {
                 let caller = caller?;
+                self.check_code(&caller, code).await?;
                 requests::record_caller(&caller.name);
                 self.log_in_for(&caller, None, &hash(&token), lifetime).await?;
             }

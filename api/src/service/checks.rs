@@ -17,17 +17,6 @@ pub(crate) use password::{Password, is_lock, password, password_length};
 
 /// The largest uid or gid, as in SFTPGo.
 const MAX_ID: u32 = i32::MAX as u32;
-pub(super) const LOGIN_METHODS: [&str; 2] = ["password", "publickey"];
-const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
-/// SFTPGo's protocols and login methods that this server does not offer. Denying them to a user has no effect.
-const NOT_OFFERED: [&str; 6] = [
-    "DAV",
-    "keyboard-interactive",
-    "publickey+password",
-    "publickey+keyboard-interactive",
-    "TLSCertificate",
-    "TLSCertificate+password",
-];
 const PROTOCOLS: [&str; 3] = ["SSH", "FTP", "HTTP"];
 
 pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
@@ -93,39 +82,17 @@ pub(super) fn folder(path: &str) -> Result<String, ApiError> {
     Ok(format!("/{}", names.join("/")))
 }
 
-pub(crate) fn filters(mut filters: Filters) -> Result<Filters, ApiError> {
-    let methods = &mut filters.denied_login_methods;
-    // This also denies passwords over FTP. Older nodes would ignore the narrower name.
-    methods.iter_mut().filter(|name| *name == "password-over-SSH").for_each(|name| *name = "password".into());
-    // These methods distinguish a user who may not log in at all from one who needs two steps.
-    let is_closed = denies_all(methods, &LOGIN_METHODS) && denies_all(methods, &OTHER_SSH_METHODS);
-    for denied in [methods, &mut filters.denied_protocols] {
-        denied.retain(|name| !NOT_OFFERED.contains(&name.as_str()));
-    }
+pub(crate) fn filters(mut filters: Filters, feature_level: u32) -> Result<Filters, ApiError> {
+    // This server has no WebDAV, so denying it has no effect.
+    filters.denied_protocols.retain(|name| name != "DAV");
     let allowed_ip = networks("filters.allowed_ip", &filters.allowed_ip)?;
     let denied_ip = networks("filters.denied_ip", &filters.denied_ip)?;
-    one_of("filters.denied_login_methods", &filters.denied_login_methods, &LOGIN_METHODS)?;
+    let denied_login_methods = super::login_methods::normalize(filters.denied_login_methods, feature_level)?;
     one_of("filters.denied_protocols", &filters.denied_protocols, &PROTOCOLS)?;
-    if is_closed {
-        filters.denied_login_methods.extend(OTHER_SSH_METHODS.map(String::from));
-    }
-    Ok(Filters { allowed_ip, denied_ip, ..filters })
+    Ok(Filters { allowed_ip, denied_ip, denied_login_methods, ..filters })
 }
 
-/// Returns whether the filters allow SSH logins only by two-step or keyboard-interactive methods, which this server
-/// does not support.
-pub(super) fn needs_two_steps(filters: &Filters) -> bool {
-    let methods = &filters.denied_login_methods;
-    denies_all(methods, &LOGIN_METHODS)
-        && !denies_all(methods, &OTHER_SSH_METHODS)
-        && !denies_all(&filters.denied_protocols, &["SSH"])
-}
-
-fn denies_all(denied: &[String], names: &[&str]) -> bool {
-    names.iter().all(|name| denied.iter().any(|denied| denied == name))
-}
-
-fn one_of(field: &str, given: &[String], known: &[&str]) -> Result<(), ApiError> {
+pub(super) fn one_of(field: &str, given: &[String], known: &[&str]) -> Result<(), ApiError> {
     match given.iter().find(|name| !known.contains(&name.as_str())) {
         Some(name) => Err(ApiError::field(field, format_args!("{name:?} is none of {}", known.join(", ")))),
         None => Ok(()),

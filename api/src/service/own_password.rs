@@ -42,7 +42,7 @@ impl Service {
 }
 
 /// Reports a wrong password as invalid input, because the caller's token is still valid.
-fn at_current_password(error: ApiError) -> ApiError {
+pub(super) fn at_current_password(error: ApiError) -> ApiError {
     if error.code == Code::Unauthenticated { ApiError::field("current_password", "it is wrong") } else { error }
 }
 

@@ -100,5 +100,8 @@ async fn what_sftpgo_denies_is_taken_in_its_own_words() {
     let user = json!({"username": "ann", "permissions": {"/": ["*"]}, "filters": filters});
     server.call(axum::http::Method::POST, "/loaddata", &[], json!({"users": [user]}).to_string()).await;
     let stored = server.get("/users/ann").await.json()["filters"].take();
-    assert_eq!(json!([stored["denied_login_methods"], stored["denied_protocols"]]), json!([["password"], ["FTP"]]));
+    assert_eq!(
+        json!([stored["denied_login_methods"], stored["denied_protocols"]]),
+        json!([["keyboard-interactive", "password-over-SSH"], ["FTP"]])
+    );
 }

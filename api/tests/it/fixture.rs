@@ -108,7 +108,11 @@ async fn bind_with(
         (StorageName::parse("cold").expect("a name"), "/srv/files/cold".into()),
     ];
     let service = Arc::new(
-        archive.into_iter().fold(Service::new(cluster, storages), Service::with_archive).with_vault(Arc::new(Keys)),
+        archive
+            .into_iter()
+            .fold(Service::new(cluster, storages), Service::with_archive)
+            .with_vault(Arc::new(Keys))
+            .with_codes(flotilla_session::login::Codes::new(Arc::new(InTheClear))),
     );
     let readiness = Arc::new(Reasons::default());
     let config = Config { tls, ..Config::new(listen) };
@@ -269,5 +273,17 @@ pub fn user(username: &str) -> v1::User {
         username: username.into(),
         permissions: [("/".into(), v1::Permissions { names: vec!["*".into()] })].into(),
         ..Default::default()
+    }
+}
+
+#[derive(Debug)]
+struct InTheClear;
+
+impl flotilla_session::login::Sealer for InTheClear {
+    fn seal(&self, _: &str, plain: &flotilla_auth::Secret) -> Result<Vec<u8>, String> {
+        Ok(plain.expose().to_vec())
+    }
+    fn unseal(&self, secret: &flotilla_model::SealedSecret) -> Result<flotilla_auth::Secret, String> {
+        Ok(flotilla_auth::Secret::new(secret.sealed.clone()))
     }
 }

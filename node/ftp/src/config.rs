@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 /// The settings of the `[ftp]` section.
 pub struct Config {
     pub listen: Vec<Listen>,
+    /// The lines above the greeting.
+    pub login_banner: String,
     /// The source of the certificate, which is asked at each full handshake. Only listeners without TLS need none.
     pub certificate: Option<Arc<dyn ResolvesServerCert>>,
     /// Whether a data connection must resume the TLS session of its control connection.

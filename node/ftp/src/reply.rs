@@ -34,6 +34,12 @@ impl Reply {
         Reply::new(257, [b"\"", &quoted[..], b"\" ", remark.as_bytes()].concat())
     }
 
+    /// Puts the lines of `text` before this reply.
+    pub fn below(self, text: &str) -> Self {
+        let above = text.lines().flat_map(|text| line(&format!("{}-", self.code), text.as_bytes()));
+        Reply { bytes: above.chain(self.bytes).collect(), ..self }
+    }
+
     pub fn then_close(self) -> Self {
         Reply { is_last: true, ..self }
     }

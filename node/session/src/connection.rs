@@ -11,6 +11,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::gate::Gate;
+use crate::login::LoginProgress;
 use crate::login_monitor::KeyOffers;
 
 /// A client silent for this long is probed.
@@ -79,6 +80,7 @@ pub struct Connection {
     probe: OnceLock<Box<dyn Fn() + Send + Sync>>,
     client: OnceLock<String>,
     pub(crate) offers: KeyOffers,
+    pub login: LoginProgress,
 }
 
 impl Connection {
@@ -101,6 +103,7 @@ impl Connection {
             probe: OnceLock::new(),
             client: OnceLock::new(),
             offers: KeyOffers::default(),
+            login: LoginProgress::default(),
         })
     }
 

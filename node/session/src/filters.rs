@@ -3,10 +3,11 @@
 use std::net::IpAddr;
 
 use flotilla_auth::Cidr;
-use flotilla_model::{Filters, Status, User};
+use flotilla_model::{Filters, LoginMethods, Status, User};
 
 use crate::connection::Protocol;
 use crate::login_monitor::{RefusalCause, RefusalReason};
+use crate::rules::LocalTime;
 use crate::text::utc;
 
 /// The reason why a user may not log in, even with a valid credential. Only operators see it. Clients get the same
@@ -18,12 +19,18 @@ pub enum LoginForbidden {
     /// The user expired at this time, in milliseconds since the Unix epoch.
     #[error("user expired on {}", utc(*.0))]
     Expired(u64),
+    #[error("user may not log in on {0}")]
+    AccessTime(LocalTime),
     #[error("user may not come from {0}")]
     Address(IpAddr),
     #[error("user may not use {0}")]
     Method(&'static str),
     #[error("user may not use {}", .0.filter_name())]
     Protocol(Protocol),
+    #[error("user may use FTP only with TLS")]
+    Tls,
+    #[error("user needs a one-time code, which cannot be asked for behind sshd")]
+    CodeBehindSshd,
 }
 
 impl LoginForbidden {
@@ -31,9 +38,12 @@ impl LoginForbidden {
         let cause = match self {
             LoginForbidden::Disabled => RefusalCause::Disabled,
             LoginForbidden::Expired(_) => RefusalCause::Expired,
+            LoginForbidden::AccessTime(_) => RefusalCause::AccessTime,
             LoginForbidden::Address(_) => RefusalCause::Address,
             LoginForbidden::Method(_) => RefusalCause::Method,
             LoginForbidden::Protocol(_) => RefusalCause::Protocol,
+            LoginForbidden::Tls => RefusalCause::Tls,
+            LoginForbidden::CodeBehindSshd => RefusalCause::Code,
         };
         cause.because(self.to_string())
     }
@@ -47,6 +57,7 @@ pub struct LoginAttempt {
     pub method: &'static str,
     /// Milliseconds since the Unix epoch. Expiry dates are set by people, so they use the wall clock.
     pub wall_ms: u64,
+    pub local_time: LocalTime,
 }
 
 pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbidden> {
@@ -56,10 +67,13 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
     if user.expiration_date != 0 && user.expiration_date <= attempt.wall_ms {
         return Err(LoginForbidden::Expired(user.expiration_date));
     }
+    if !attempt.local_time.is_within(&user.rules.access_times) {
+        return Err(LoginForbidden::AccessTime(attempt.local_time));
+    }
     if !address_allowed(&user.filters, attempt.address) {
         return Err(LoginForbidden::Address(attempt.address.to_canonical()));
     }
-    if user.filters.denied_login_methods.iter().any(|denied| denied == attempt.method) {
+    if !method_allowed(&user.filters, attempt) {
         return Err(LoginForbidden::Method(attempt.method));
     }
     if user.filters.denied_protocols.iter().any(|denied| denied == attempt.protocol.filter_name()) {
@@ -71,6 +85,17 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
 /// Returns the first range that contains `address`. A range that does not parse matches no address.
 pub fn matching_range(ranges: &[String], address: IpAddr) -> Option<&String> {
     ranges.iter().find(|range| range.parse::<Cidr>().is_ok_and(|range| range.contains(address)))
+}
+
+/// Returns whether the method may be a step of a login.
+fn method_allowed(filters: &Filters, attempt: LoginAttempt) -> bool {
+    let ssh = LoginMethods::over_ssh(filters);
+    match (attempt.protocol, attempt.method) {
+        (Protocol::Ssh, "publickey") => ssh.key || ssh.has_two_steps(),
+        (Protocol::Ssh, "password") => ssh.password,
+        (Protocol::Ssh, "keyboard-interactive") => ssh.prompt,
+        (_, method) => !filters.denied_login_methods.iter().any(|denied| denied == method),
+    }
 }
 
 fn address_allowed(filters: &Filters, address: IpAddr) -> bool {

@@ -2,15 +2,22 @@
 
 mod admit;
 mod authenticate;
+mod codes;
 mod external;
 mod offers;
-mod owner;
+pub(crate) mod owner;
+mod progress;
+mod steps;
 mod upgrade;
 mod verify;
 
 use std::sync::Arc;
 
+pub use flotilla_auth::certificate::Certificate;
 pub use flotilla_auth::{PublicKey, Secret};
+
+pub use self::codes::{CodeError, Codes, Sealer};
+pub use self::progress::{LoginProgress, NextStep, Prompt};
 
 use crate::session::Session;
 
@@ -22,6 +29,9 @@ pub enum Credential {
     PublicKeyOffer(PublicKey),
     /// A key whose signature the front end has verified.
     PublicKey(PublicKey),
+    Certificate(Box<Certificate>),
+    /// The answer to a keyboard-interactive [`Prompt`].
+    Answer(Secret),
     /// The kernel reports that the peer of a local socket runs as this user.
     System,
 }
@@ -31,7 +41,8 @@ impl Credential {
     pub fn method(&self) -> &'static str {
         match self {
             Credential::Password(_) => "password",
-            Credential::PublicKeyOffer(_) | Credential::PublicKey(_) => "publickey",
+            Credential::PublicKeyOffer(_) | Credential::PublicKey(_) | Credential::Certificate(_) => "publickey",
+            Credential::Answer(_) => "keyboard-interactive",
             Credential::System => "system",
         }
     }
@@ -42,6 +53,11 @@ pub enum AuthOutcome {
     Accepted(AdmittedSession),
     /// The offered key will be accepted if the client signs with it.
     KeyAcceptable,
+    /// The credential is right, and [`LoginProgress::next_step`] says what must follow.
+    More,
+    /// A key or certificate is rejected, but it was no guess: the server had asked for that signature, or no directory
+    /// could check the offer.
+    Declined,
     /// The credential is valid, but no session can be opened. The text gives the reason, in at most 400 bytes.
     ///
     /// Send it as a disconnect after an authentication success. After a failure, clients show "Permission denied"

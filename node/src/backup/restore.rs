@@ -142,7 +142,14 @@ fn reseal(
             }
         }
         None => {
-            if let lost @ 1.. = state.filesystems().count() {
+            let enrolled = state.totps().filter(|row| state.secret(&row.owner.secret_name()).is_some()).count();
+            if enrolled > 0 {
+                notes.push(format!(
+                    "{enrolled} users and admins have lost their secret for one-time codes, and cannot log in until \
+                     `flotilla user totp` or `flotilla admin totp` sets or removes it"
+                ));
+            }
+            if let lost @ 1.. = state.filesystems().count() - enrolled {
                 let users = state.users_after(None).filter(|user| state.filesystem(&user.username).is_some());
                 let names = Vec::from_iter(users.take(10).map(|user| user.username.as_str())).join(", ");
                 confirm(&format!(

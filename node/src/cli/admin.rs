@@ -59,6 +59,8 @@ pub enum AdminsCommand {
     },
     /// Changes your own password. Asks for the current one, and needs no token.
     ChangePassword(ChangePasswordArgs),
+    /// Sets a secret for one-time codes, prints its otpauth: address, and ends the admin's logins.
+    Totp(super::totp::TotpArgs),
     /// Sets the password and revokes the admin's login tokens. Lists their API keys, which stay valid.
     Passwd {
         username: String,
@@ -172,6 +174,7 @@ pub(super) async fn run(client: &Client, command: AdminsCommand) -> Result<Outpu
             let answer = client.changed(client.admins().delete_admin(request).await)?;
             Ok(Output::changed(&format!("admin {username} is deleted"), answer.result))
         }
+        AdminsCommand::Totp(arguments) => super::totp::admin(client, arguments).await,
         AdminsCommand::ChangePassword(_) => unreachable!("it makes its own connection"),
         AdminsCommand::Passwd { username, password, password_kind } => {
             let password = password.read(&username)?;

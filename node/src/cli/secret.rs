@@ -22,7 +22,7 @@ pub(super) fn current(file: Option<&Path>) -> Result<String, CliError> {
     }
 }
 
-fn read_file(flag: &str, path: &Path) -> Result<String, CliError> {
+pub(super) fn read_file(flag: &str, path: &Path) -> Result<String, CliError> {
     let bad = |why: String| CliError::usage(format!("{flag} {}: {why}", path.display()));
     let read = |from: &mut dyn Read| {
         let mut bytes = Vec::new();

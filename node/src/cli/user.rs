@@ -5,6 +5,7 @@ mod folders;
 mod history;
 mod key;
 mod list;
+pub(super) mod shown;
 
 use std::path::PathBuf;
 
@@ -14,11 +15,14 @@ use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
 
 use self::key::KeyCommand;
+use self::shown::to_json;
 use super::connect::Client;
 use super::failure::CliError;
+use super::mounts::{MountCommand, forget_quotas};
 use super::output::{Data, Format, Output};
+use super::rule_fields::dropped_by_old_node;
 use super::secret;
-use super::user_fields::{UserFields, to_json};
+use super::user_fields::UserFields;
 use crate::confirm::confirm;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -57,7 +61,7 @@ pub enum UserCommand {
         #[arg(long)]
         stale: bool,
     },
-    /// Shows a user.
+    /// Shows a user's values in force, and the groups that they come from.
     Show {
         username: String,
         /// Shows the settings as they were at this time, or at the end of this day: 2027-01-31, yesterday, 2h.
@@ -108,6 +112,16 @@ pub enum UserCommand {
     /// Manages a user's public keys.
     #[command(subcommand)]
     Key(KeyCommand),
+    #[command(flatten)]
+    Mounts(MountCommand),
+    /// Sets a secret for one-time codes, prints its otpauth: address, and ends the user's sessions.
+    Totp {
+        #[command(flatten)]
+        arguments: super::totp::TotpArgs,
+        /// Asks for a code only over this protocol. Default: both.
+        #[arg(long, value_parser = ["SSH", "FTP"], conflicts_with = "remove")]
+        protocol: Vec<String>,
+    },
 }
 
 /// The format of a given password.
@@ -178,12 +192,13 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
         UserCommand::Watchlist { stale } => list::watchlist(client, stale).await,
         UserCommand::History(arguments) => history::list(client, arguments, format).await,
         UserCommand::Show { username, at: Some(time) } => history::show_at(client, username, time).await,
-        UserCommand::Show { username, at: None } => Ok(Output::one(to_json(&get(client, username).await?))),
+        UserCommand::Show { username, at: None } => Ok(shown::show(&get(client, username).await?)),
         UserCommand::Update { username, fields, enable, disable, dry_run, expected_revision } => {
             let mut change = UserEdit { expected_revision, ..UserEdit::of(&username) };
-            if fields.has_filters() {
+            if fields.needs_current() {
                 let current = get(client, username.clone()).await?;
-                change.user.filters = current.filters;
+                (change.user.filters, change.user.rules, change.user.groups) =
+                    (current.filters, current.rules, current.groups);
                 change.expected_revision.get_or_insert(current.revision);
             }
             fields.apply(&mut change.user, &mut change.mask)?;
@@ -208,6 +223,8 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
             change.user.password_kind = password_kind.wire();
             update(client, change, &format!("password of {username} is changed")).await
         }
+        UserCommand::Totp { arguments, protocol } => super::totp::user(client, arguments, protocol).await,
+        UserCommand::Mounts(command) => change_mounts(client, command).await,
         UserCommand::Key(command) => key::run(client, command).await,
     }
 }
@@ -235,13 +252,27 @@ async fn add(
     }
     let (make_folders, preset) = (make_folders || preset.is_some(), preset.unwrap_or_default());
     let request_id = client.request_id.clone();
+    let has_rules = user.rules.is_some() || !user.virtual_folders.is_empty();
     let request = v1::CreateUserRequest { user: Some(user), password, request_id, preset, make_folders };
     let answer = client.users().create_user(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
+    if has_rules && answer.user.as_ref().is_some_and(|user| user.rules.is_none()) {
+        return Err(dropped_by_old_node(&format!("user {username}")));
+    }
     if make_folders {
         folders::require_made(&username, &answer)?;
     }
     Ok(with_user(Output::changed(&format!("user {username} is created"), answer.result), answer.user))
+}
+
+async fn change_mounts(client: &Client, command: MountCommand) -> Result<Output, CliError> {
+    let v1::User { username, mut virtual_folders, revision, .. } = get(client, command.name().to_owned()).await?;
+    forget_quotas(&mut virtual_folders);
+    command.apply(&mut virtual_folders)?;
+    let mask = vec!["virtual_folders".to_owned()];
+    let mut change = UserEdit { mask, expected_revision: Some(revision), ..UserEdit::of(&username) };
+    change.user.virtual_folders = virtual_folders;
+    update(client, change, &format!("mounts of {username} are changed")).await
 }
 
 /// Asks for confirmation if the update would erase the address and credentials of the user's own object store.

@@ -19,6 +19,10 @@ pub struct SftpSection {
     /// The key exchanges and MACs to offer. `default` offers those for older clients last, and `strict` omits them.
     pub algorithms: Algorithms,
     pub login_grace_seconds: u64,
+    /// A text of at most 4,096 bytes that SSH and FTP clients get before the login.
+    pub login_banner: String,
+    /// Whether a login may begin with a keyboard-interactive prompt for the password. Later steps may always use one.
+    pub keyboard_interactive: bool,
     /// Minutes without a request or a transfer after which a session ends. 0: never.
     pub idle_timeout: u32,
     pub max_connections: usize,
@@ -78,6 +82,8 @@ impl Default for SftpSection {
             listen: Vec::new(),
             trusted_proxies: Vec::new(),
             algorithms: Algorithms::default(),
+            login_banner: String::new(),
+            keyboard_interactive: limits.keyboard_interactive,
             login_grace_seconds: limits.login_grace.as_secs(),
             idle_timeout: (limits.idle.as_secs() / 60) as u32,
             max_connections: limits.connections,
@@ -148,6 +154,7 @@ impl SftpSection {
             penalties: self.penalties.rules()?,
             drain: Duration::from_secs(self.drain_seconds.into()),
             commands: self.commands.clone(),
+            keyboard_interactive: self.keyboard_interactive,
             ..Limits::default()
         })
     }

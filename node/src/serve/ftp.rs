@@ -24,6 +24,7 @@ pub(super) fn start(
     let Some(ftp) = config.served_ftp() else { return Ok(()) };
     let settings = flotilla_ftp::Config {
         listen: ftp.listen.clone(),
+        login_banner: config.sftp.login_banner.clone(),
         certificate: certificate.map(|certificate| certificate as _),
         require_reuse: ftp.tls.require_reuse,
         passive_ports: ftp.passive_ports.0.clone(),

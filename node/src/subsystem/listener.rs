@@ -84,7 +84,9 @@ impl Listener {
         {
             AuthOutcome::Accepted(admitted) => Ok(admitted),
             AuthOutcome::AcceptedButRefused(why) | AuthOutcome::Unavailable(why) => bail!(why),
-            AuthOutcome::Rejected | AuthOutcome::KeyAcceptable => bail!("{} may not log in", user.name),
+            AuthOutcome::Rejected | AuthOutcome::More | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
+                bail!("{} may not log in", user.name)
+            }
         }
     }
 

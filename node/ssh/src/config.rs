@@ -71,6 +71,8 @@ pub struct Limits {
     pub handshake_bytes: usize,
     pub password_attempts: usize,
     pub key_offers: usize,
+    /// Whether a login may begin with a keyboard-interactive prompt for the password.
+    pub keyboard_interactive: bool,
     pub channels_per_connection: usize,
     /// The commands that clients may run.
     pub commands: Vec<Program>,
@@ -124,6 +126,7 @@ impl Default for Limits {
             handshake_bytes: 64 * 1024,
             password_attempts: 6,
             key_offers: 20,
+            keyboard_interactive: false,
             channels_per_connection: 10,
             commands: Program::ALL.into(),
             rekey_bytes: 1 << 30,

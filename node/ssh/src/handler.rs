@@ -6,19 +6,23 @@
 mod channels;
 mod data;
 mod exec;
+mod keys;
 mod links;
 mod login;
 mod outlet;
 mod peer;
+mod prompts;
 mod refuse;
 mod running;
 mod subsystem;
 mod unavailable;
 
 use flotilla_auth::Secret;
+use flotilla_session::Credential;
 use russh::client::GexParams;
 use russh::kex::dh::groups::DhGroup;
-use russh::server::{Auth, ChannelOpenHandle, Msg, PublicKeyOffer, Session, VerifiedPublicKey};
+use russh::keys::Certificate;
+use russh::server::{Auth, ChannelOpenHandle, Msg, PublicKeyOffer, Response, Session, VerifiedPublicKey};
 use russh::{Channel, ChannelId, ChannelOpenFailure, Pty};
 use tracing::{Instrument, Span};
 
@@ -107,7 +111,7 @@ impl russh::server::Handler for Handler {
 
     async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, HandlerError> {
         let span = self.span();
-        self.login_password(user, Secret::from(password)).instrument(span).await
+        self.login_secret(user, Credential::Password(Secret::from(password))).instrument(span).await
     }
 
     async fn auth_publickey_offered(&mut self, user: &str, offer: PublicKeyOffer<'_>) -> Result<Auth, HandlerError> {
@@ -117,7 +121,23 @@ impl russh::server::Handler for Handler {
 
     async fn auth_publickey(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, HandlerError> {
         let span = self.span();
-        self.login_key(user, key).instrument(span).await
+        let key = keys::usable_key(key.public_key, key.algorithm);
+        self.login_signed(user, key.map(Credential::PublicKey)).instrument(span).await
+    }
+
+    async fn auth_openssh_certificate(&mut self, user: &str, certificate: &Certificate) -> Result<Auth, HandlerError> {
+        let span = self.span();
+        self.login_signed(user, keys::usable_certificate(certificate)).instrument(span).await
+    }
+
+    async fn auth_keyboard_interactive<'a>(
+        &'a mut self,
+        user: &str,
+        _: &str,
+        response: Option<Response<'a>>,
+    ) -> Result<Auth, HandlerError> {
+        let (span, answer) = (self.span(), response.map(|mut answers| Secret::new(answers.next().unwrap_or_default())));
+        self.login_interactive(user, answer).instrument(span).await
     }
 
     async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), HandlerError> {

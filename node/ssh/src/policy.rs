@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use flotilla_session::login::{NextStep, Prompt};
 use russh::client::GexParams;
 use russh::kex::dh::groups::{DH_GROUP14, DH_GROUP15, DH_GROUP16, DhGroup};
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg};
@@ -66,10 +67,19 @@ const KEYS: &[Algorithm] = &[
     Algorithm::Rsa { hash: Some(HashAlg::Sha256) },
 ];
 
-/// Returns the supported authentication methods. Every login rejection must list them, or russh would stop offering the
-/// method that just failed.
-pub(crate) fn methods() -> MethodSet {
-    MethodSet::from(&[MethodKind::PublicKey, MethodKind::Password][..])
+/// Returns the authentication methods that can begin a login, or continue it with `next`.
+pub(crate) fn methods(limits: &Limits, next: Option<NextStep>) -> MethodSet {
+    let offered = [
+        next.is_none().then_some(MethodKind::PublicKey),
+        next.is_none_or(|next| next.password).then_some(MethodKind::Password),
+        prompt(limits, next).map(|_| MethodKind::KeyboardInteractive),
+    ];
+    MethodSet::from(&Vec::from_iter(offered.into_iter().flatten())[..])
+}
+
+/// Returns what keyboard-interactive asks for now, if it is offered.
+pub(crate) fn prompt(limits: &Limits, next: Option<NextStep>) -> Option<Prompt> {
+    next.map_or(limits.keyboard_interactive.then_some(Prompt::Password), |next| next.prompt)
 }
 
 /// Returns the algorithms in order of preference. Those that only older clients need come last.
@@ -107,7 +117,7 @@ pub(crate) fn russh_config(config: &Config, host_keys: &HostKeys) -> server::Con
     let limits = &config.limits;
     let mut russh = server::Config::default();
     russh.server_id = SshId::Standard(Cow::Borrowed(IDENTIFICATION));
-    russh.methods = methods();
+    russh.methods = methods(limits, None);
     // A delay would also apply to each unknown offered key. The verifier equalizes the time of password checks.
     russh.auth_rejection_time = Duration::ZERO;
     russh.auth_rejection_time_initial = Some(Duration::ZERO);

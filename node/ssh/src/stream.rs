@@ -68,6 +68,9 @@ impl SshStream {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, reason.to_string()));
         }
         let Some(grace) = self.grace.as_mut() else { return Ok(()) };
+        if grace.deadline() < self.state.login_deadline() {
+            grace.as_mut().reset(self.state.login_deadline());
+        }
         if self.state.is_logged_in() {
             self.grace = None;
         } else if grace.as_mut().poll(cx).is_ready() {

@@ -19,4 +19,6 @@ pub enum Effect {
     Storage(StorageName),
     /// Secrets, tokens, settings or administrative records changed.
     Settings,
+    /// Certificates were revoked, so a session of any user may be cut.
+    CertificatesRevoked,
 }

@@ -21,12 +21,12 @@ fn mask(fields: &[&str]) -> Option<FieldMask> {
     Some(FieldMask { paths: fields.iter().map(|field| (*field).to_owned()).collect() })
 }
 
-fn done(result: Option<v1::ChangeResult>) -> Value {
+pub(super) fn done(result: Option<v1::ChangeResult>) -> Value {
     let result = result.expect("a result");
     json!({"log_index": result.log_index, "unconfirmed": result.unconfirmed_nodes})
 }
 
-fn with<T>(message: T, credential: &str) -> Request<T> {
+pub(super) fn with<T>(message: T, credential: &str) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("authorization", credential.parse().expect("ASCII"));
     request
@@ -136,6 +136,19 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let answer = server.logins().list_held_addresses(v1::ListHeldAddressesRequest::default()).await;
             answer.map(|answer| answer.into_inner()).map(|told| row!(told; unanswered_nodes))
         }
+        ListBans => {
+            let answer = server.logins().list_bans(v1::ListBansRequest::default()).await;
+            answer.map(|answer| answer.into_inner().bans.iter().map(|ban| row!(ban; description, updated_at)).collect())
+        }
+        PutBan => {
+            let ban = Some(v1::Ban { address: "203.0.113.0/24".into(), safe: true, ..Default::default() });
+            let request = v1::PutBanRequest { ban, request_id: once.into() };
+            server.logins().put_ban(request).await.map(|answer| done(answer.into_inner().result))
+        }
+        DeleteBan => {
+            let request = v1::DeleteBanRequest { address: super::listed(name).into(), request_id: once.into() };
+            server.logins().delete_ban(request).await.map(|answer| done(answer.into_inner().result))
+        }
         ReleaseAddress => {
             let request = v1::ReleaseAddressRequest { address: super::address(name).into(), request_id: once.into() };
             server.logins().release_address(request).await.map(|answer| done(answer.into_inner().result))
@@ -182,6 +195,8 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let request = v1::ChangeActionsRequest { ids: Vec::new(), all: name == THERE, request_id: once.into() };
             server.actions().dismiss_actions(request).await.map(|answer| done(answer.into_inner().result))
         }
+        SetUserTotp | SetAdminTotp | SetOwnTotp | ListAuthorities | AddAuthority | RemoveAuthority
+        | RevokeCertificates => super::credentials::say(server, verb, name, once).await,
         ListUploads => {
             let answer = server.uploads().list_uploads(v1::ListUploadsRequest::default()).await;
             let upload = |row: &v1::Upload| row!(row; username, id, name, kept_size, in_use, modified_at);
@@ -396,6 +411,6 @@ async fn record(
                 update_api_key UpdateApiKeyRequest, delete_api_key DeleteApiKeyRequest;
                 hash: Sha256::digest("another text").to_vec())
         }
-        RecordKind::User | RecordKind::Token => return None,
+        RecordKind::User | RecordKind::Token | RecordKind::IpListEntry => return None,
     })
 }

@@ -5,6 +5,7 @@ use flotilla_api::access::{RecordAction, Verb};
 use flotilla_model::RecordKind;
 use serde_json::{Value, json};
 
+use super::credentials::{KEY, TOTP, code};
 use super::{AFTER, LOGIN, SECRET};
 
 /// A REST request. Paths are relative to `/api/v2`, and the credential defaults to the root token.
@@ -37,6 +38,10 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         KillSession => call(Method::DELETE, "/connections/{id}", session, none),
         ListRefusedLogins => call(get, "/logins/refused", name, none),
         ListHeldAddresses => call(get, "/logins/held", name, none),
+        ListBans => call(get, "/iplists/{type}", "2", none),
+        PutBan => call(Method::POST, "/iplists/{type}", "2", json!({"ipornet": "203.0.113.0/24", "mode": 1})),
+        DeleteBan => call(Method::DELETE, "/iplists/{type}/{ipornet}", "2", none)
+            .map(|call| Call { path: call.path.replace("{ipornet}", super::listed(name)), ..call }),
         ReleaseAddress => call(Method::DELETE, "/logins/held/{address}", super::address(name), none),
         ScanQuota => call(Method::POST, "/quotas/users/{username}/scan", name, none),
         ListScans => call(get, "/quotas/users/scans", name, none),
@@ -49,6 +54,17 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ListActions => call(get, "/actions", name, none),
         ResendActions => call(Method::POST, "/actions/resend", name, json!({"all": name == super::THERE})),
         DismissActions => call(Method::POST, "/actions/dismiss", name, json!({"all": name == super::THERE})),
+        SetUserTotp => call(Method::PUT, "/users/{username}/totp", name, json!({"secret": TOTP})),
+        SetAdminTotp => call(Method::PUT, "/admins/{username}/totp", name, json!({"secret": TOTP})),
+        SetOwnTotp => {
+            let body = json!({"current_password": SECRET, "secret": TOTP, "code": code()});
+            let credential = (name == super::THERE).then(|| format!("Bearer {LOGIN}"));
+            call(Method::PUT, "/admin/totp", name, body).map(|call| Call { credential, ..call })
+        }
+        ListAuthorities => call(get, "/authorities", name, none),
+        AddAuthority => call(Method::POST, "/authorities", name, json!({"name": "new", "public_key": KEY})),
+        RemoveAuthority => call(Method::DELETE, "/authorities/{name}", name, none),
+        RevokeCertificates => call(Method::POST, "/authorities/{name}/revoke", name, json!({"certificates": ["7"]})),
         ListUploads => call(get, "/uploads", name, none),
         RemoveUpload => call(Method::DELETE, "/uploads/{username}/{id}", name, none)
             .map(|call| Call { path: format!("/uploads/{name}/part"), ..call }),
@@ -99,7 +115,7 @@ fn record(act: RecordAction, kind: RecordKind, name: &str) -> Option<Call> {
         Folder => ("/folders", "/folders/{name}", json!({"name": name})),
         Role => ("/roles", "/roles/{name}", json!({"name": name})),
         ApiKey => ("/apikeys", "/apikeys/{id}", json!({"name": "a key", "scope": 1, "admin": "there"})),
-        User | Token => return None,
+        User | Token | IpListEntry => return None,
     };
     body["description"] = AFTER.into();
     match act {

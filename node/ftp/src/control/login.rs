@@ -51,7 +51,7 @@ impl Control<'_> {
             self.start_tls().await?;
             self.protects_data = true;
         }
-        self.channel.queue(&Reply::new(220, "Flotilla is ready"));
+        self.channel.queue(&Reply::new(220, "Flotilla is ready").below(&self.shared.config.login_banner));
         for _ in 0..MAX_COMMANDS {
             let next = self.next_command().await;
             self.refuse_proxy_header()?;
@@ -109,6 +109,7 @@ impl Control<'_> {
             self.record_tls_refusal(format!("the TLS handshake failed: {error}"));
         }
         self.tls = Some(started.map_err(|_| channel::closed())?);
+        self.connection.login.note_tls();
         Ok(())
     }
 
@@ -141,7 +142,7 @@ impl Control<'_> {
                 login.is_blameless = true;
                 Err(Reply::new(421, why))
             }
-            AuthOutcome::Rejected | AuthOutcome::KeyAcceptable => {
+            AuthOutcome::Rejected | AuthOutcome::More | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
                 login.rejected.push(user);
                 Err(Reply { is_last: login.rejected.len() >= MAX_PASSWORDS, ..Reply::new(530, "Login incorrect") })
             }

@@ -49,7 +49,7 @@ impl Control<'_> {
     }
 
     pub(super) fn requires_tls(&self) -> bool {
-        matches!(self.listen.tls, TlsMode::Required | TlsMode::Implicit)
+        matches!(self.listen.tls, TlsMode::Required | TlsMode::Implicit) || self.connection.login.requires_tls()
     }
 
     fn protect(&mut self, level: &str) -> Outcome {

@@ -4,20 +4,19 @@
 //! quota account.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_cluster::Lease;
 use flotilla_model::command::OpenSession;
-use flotilla_model::level::PRECISE_CUTS;
-use flotilla_model::{Epoch, Refusal, SessionId, User, method_of_key};
+use flotilla_model::{Epoch, Refusal, SessionId, User};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::owner::{self, OpenReport};
+use super::progress::Proof;
 use super::verify::{Login, unknown_user};
 use crate::connection::Job;
-use crate::filters;
-use crate::login::{Credential, PublicKey};
 use crate::login_monitor::{RefusalCause, RefusalReason};
 use crate::session::{Lifecycle, Session};
 use crate::slot::{self, SlotError, SlotRequest};
@@ -61,7 +60,7 @@ impl Drop for PendingLogin {
     }
 }
 
-pub(super) async fn run(login: &Login<'_>, user: &Arc<User>) -> Admission {
+pub(super) async fn run(login: &Login<'_>, user: &Arc<User>, proof: &Proof) -> Admission {
     let asker = SlotRequest {
         cluster: &*login.core.services.cluster,
         connection: login.connection,
@@ -70,8 +69,8 @@ pub(super) async fn run(login: &Login<'_>, user: &Arc<User>) -> Admission {
         gone: CancellationToken::new(),
         latest: login.deadline - ANSWER_TIME,
     };
-    match slot::take(&asker, || open(login, user)).await {
-        Ok(open) => finish(login, user, open).await,
+    match slot::take(&asker, || open(login, user, proof)).await {
+        Ok(open) => finish(login, user, proof, open).await,
         Err(SlotError::Full(text)) => Admission::Refused(RefusalCause::SessionLimit.because(text)),
         Err(SlotError::Unavailable(why)) => Admission::Unavailable(why),
         Err(SlotError::Refused(refusal)) => refused(refusal),
@@ -90,7 +89,7 @@ fn refused(refusal: Refusal) -> Admission {
 
 /// Proposes `OpenSession` to the Raft log under this node's lease. If the cluster has already ended that lease, waits
 /// for a new lease and retries.
-async fn open(login: &Login<'_>, user: &User) -> Result<GrantedSlot, SlotError> {
+async fn open(login: &Login<'_>, user: &User, proof: &Proof) -> Result<GrantedSlot, SlotError> {
     let until = (Instant::now() + LEASE_WAIT).min(login.deadline - ANSWER_TIME);
     let mut over = None;
     loop {
@@ -101,7 +100,7 @@ async fn open(login: &Login<'_>, user: &User) -> Result<GrantedSlot, SlotError> 
             };
             return Err(SlotError::Unavailable(why.into()));
         };
-        let (pending, report) = propose(login, user, &lease).await.map_err(SlotError::Unavailable)?;
+        let (pending, report) = propose(login, user, proof, &lease).await.map_err(SlotError::Unavailable)?;
         match report {
             OpenReport::Opened(id) => return Ok(GrantedSlot { pending, lease, id }),
             OpenReport::Unavailable(why) => return Err(SlotError::Unavailable(why)),
@@ -125,14 +124,19 @@ async fn living_lease(login: &Login<'_>, over: Option<Epoch>) -> Option<Arc<Leas
 
 /// Spawns the task that proposes `OpenSession` and later closes the session, even if this login is dropped. Waits up to
 /// [`Login::election_wait`] for the proposal's outcome.
-async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(PendingLogin, OpenReport), String> {
+async fn propose(
+    login: &Login<'_>,
+    user: &User,
+    proof: &Proof,
+    lease: &Arc<Lease>,
+) -> Result<(PendingLogin, OpenReport), String> {
     let open = OpenSession {
         username: user.username.clone(),
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
         remote: login.connection.remote().to_string(),
         protocol: login.connection.protocol().name().into(),
-        method: method(login, user),
+        method: proof.method(),
         ahead: login.core.services.ledger.wanted_at_open(user),
     };
     let wait = login.election_wait();
@@ -145,32 +149,25 @@ async fn propose(login: &Login<'_>, user: &User, lease: &Arc<Lease>) -> Result<(
     }
 }
 
-/// Returns the login method to record. It identifies the key, so that revoking another credential does not end the
-/// session.
-fn method(login: &Login<'_>, user: &User) -> String {
-    let state = login.core.services.cluster.state();
-    let says_key = state.settings().is_some_and(|settings| settings.feature_level >= PRECISE_CUTS);
-    let key = match login.credential {
-        Credential::PublicKey(key) if says_key => user.public_keys.iter().find(|line| is_key(line, key)),
-        _ => None,
-    };
-    key.map_or_else(|| login.credential.method().into(), |line| method_of_key(line))
-}
-
-fn is_key(line: &str, key: &PublicKey) -> bool {
-    PublicKey::parse_line(line).is_ok_and(|known| known == *key)
-}
-
 /// Checks the user's login restrictions again after `OpenSession` is applied, and creates the session. This check sees
 /// every earlier revocation, and a later revocation ends the connection.
-async fn finish(login: &Login<'_>, user: &User, open: GrantedSlot) -> Admission {
+async fn finish(login: &Login<'_>, user: &User, proof: &Proof, open: GrantedSlot) -> Admission {
     let GrantedSlot { mut pending, lease, id } = open;
     let current = login.core.services.cluster.state().user(&user.username).cloned();
     let Some(current) = current.filter(|now| now.incarnation == user.incarnation) else {
         return Admission::Rejected(unknown_user());
     };
-    if let Err(forbidden) = filters::check_login(&current, login.attempt()) {
+    if let Err(forbidden) = login.check(&current) {
         return Admission::Rejected(forbidden.reason());
+    }
+    if !login.has_current_code(&current, proof) {
+        return Admission::UserChanged;
+    }
+    login.connection.login.requires_tls.store(current.rules.require_ftp_tls, Ordering::Relaxed);
+    // The listeners check the lists too, but not for sshd's clients or for connections that are older than the entry.
+    let (address, protocol) = (login.connection.remote().ip(), login.connection.protocol().filter_name());
+    if let Some(range) = login.core.services.cluster.state().blocking_range(address, protocol) {
+        return Admission::Rejected(RefusalReason::blocked(range));
     }
     match Session::enter(&login.core.services, login.connection, &pending.lifecycle, lease, id, &current).await {
         Ok(session) => {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::admit::{self, Admission};
+use super::steps;
 use super::verify::{Login, LoginVerdict};
-use crate::connection::Connection;
+use crate::connection::{Connection, Protocol};
 use crate::core::Core;
 use crate::login::{AdmittedSession, AuthOutcome, Credential};
 use crate::login_monitor::{RefusalCause, RefusalReason, RefusedClient};
@@ -18,9 +19,13 @@ const MAX_ROUNDS: usize = 4;
 /// The refusal reason for a client that offers a valid key and never signs with it.
 const UNSIGNED: &str = "the client offered a key of the user's and gave no valid signature by it";
 
+/// The refusal reason for a client that leaves between two steps.
+const UNFINISHED: &str = "the first credential was right, but the client gave no password or one-time code after it";
+
 /// An [`AuthOutcome`] with the detailed reasons that only operators see.
-enum Decision {
+pub(super) enum Decision {
     Accepted(AdmittedSession),
+    More,
     KeyAcceptable,
     Rejected(RefusalReason),
     AcceptedButRefused(RefusalReason),
@@ -32,6 +37,7 @@ impl From<Decision> for AuthOutcome {
         match decision {
             Decision::Accepted(admitted) => AuthOutcome::Accepted(admitted),
             Decision::KeyAcceptable => AuthOutcome::KeyAcceptable,
+            Decision::More => AuthOutcome::More,
             Decision::Rejected(_) => AuthOutcome::Rejected,
             Decision::AcceptedButRefused(why) => AuthOutcome::AcceptedButRefused(bounded_text(why.text.into_owned())),
             Decision::Unavailable(why) => AuthOutcome::Unavailable(bounded_text(why)),
@@ -51,11 +57,50 @@ impl Core {
         credential: Credential,
         deadline: Instant,
     ) -> AuthOutcome {
-        let login = Login { core: self, connection, username, credential: &credential, deadline };
-        let decision = tokio::time::timeout_at(deadline, decide(&login)).await;
+        let (before, next) = connection.login.partial.lock().clone().unzip();
+        let Some(method) = steps::method_of(&credential, next) else { return AuthOutcome::Rejected };
+        let credential = match credential {
+            Credential::Answer(password) if method != steps::CODE => Credential::Password(password),
+            other => other,
+        };
+        let code = if let Credential::Answer(code) = &credential { Some(code) } else { None };
+        let before = before.as_ref();
+        let login = Login { core: self, connection, username, credential: &credential, method, before, code, deadline };
+        let decision = tokio::time::timeout_at(deadline, decide_with_ftp_code(&login)).await;
         let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
         record(&login, &decision);
-        decision.into()
+        match decision {
+            Decision::Rejected(why) if is_invited(&login) || why.cause == RefusalCause::Unavailable => {
+                AuthOutcome::Declined
+            }
+            decision => decision.into(),
+        }
+    }
+}
+
+/// Returns whether the client signed because an offer was accepted that could not be checked.
+fn is_invited(login: &Login<'_>) -> bool {
+    match login.credential {
+        Credential::Certificate(_) => true,
+        Credential::PublicKey(_) => login.record().is_some_and(|user| user.rules.allow_certificates),
+        _ => false,
+    }
+}
+
+/// Takes the one-time code from the end of an FTP password, if the user needs one.
+async fn decide_with_ftp_code(login: &Login<'_>) -> Decision {
+    let (Credential::Password(both), Protocol::Ftp) = (login.credential, login.connection.protocol()) else {
+        return decide(login).await;
+    };
+    let (password, code) = steps::split_code(both);
+    let split = Login { credential: &password, code: Some(&code), ..*login };
+    let needs_code = || login.record().is_some_and(|user| login.needs_code(&user));
+    let needed = needs_code();
+    let (likely, other) = if needed { (&split, login) } else { (login, &split) };
+    match decide(likely).await {
+        // The rejection's read barrier has brought a changed enrolment.
+        Decision::Rejected(_) if needs_code() != needed => decide(other).await,
+        decision => decision,
     }
 }
 
@@ -65,7 +110,10 @@ async fn decide(login: &Login<'_>) -> Decision {
     }
     let mut verdict = login.verify_fresh().await;
     for _ in 0..MAX_ROUNDS {
-        let user = match login.or_external(verdict).await {
+        if login.method != steps::CODE {
+            verdict = login.or_external(verdict).await;
+        }
+        let user = match verdict {
             LoginVerdict::Valid(user) => user,
             LoginVerdict::Rejected(why) => return Decision::Rejected(why),
             LoginVerdict::Unavailable(why) => return Decision::Unavailable(why),
@@ -73,7 +121,15 @@ async fn decide(login: &Login<'_>) -> Decision {
         if matches!(login.credential, Credential::PublicKeyOffer(_)) {
             return Decision::KeyAcceptable;
         }
-        match admit::run(login, &user).await {
+        let proof = match login.complete(&user).await {
+            Ok(proof) => proof,
+            Err(Decision::More) => {
+                super::upgrade::begin(login, &user);
+                return Decision::More;
+            }
+            Err(decision) => return decision,
+        };
+        match admit::run(login, &user, &proof).await {
             Admission::Admitted(session) => {
                 super::upgrade::begin(login, &user);
                 return Decision::Accepted(AdmittedSession::new(session));
@@ -94,6 +150,11 @@ fn record(login: &Login<'_>, decision: &Decision) {
     let result = match decision {
         Decision::KeyAcceptable => {
             return offers.note(login.username, true, RefusalCause::NoKeyTaken.because(UNSIGNED));
+        }
+        Decision::More => return offers.note(login.username, true, RefusalCause::NothingTried.because(UNFINISHED)),
+        Decision::Rejected(why) if is_invited(login) => {
+            refused(login, why);
+            return offers.forget();
         }
         Decision::Rejected(why) if matches!(login.credential, Credential::PublicKeyOffer(_)) => {
             return offers.note(login.username, login.record().is_some(), why.clone());
@@ -116,7 +177,7 @@ fn record(login: &Login<'_>, decision: &Decision) {
         }
     };
     offers.forget();
-    metrics::counter!("flotilla_logins_total", "result" => result, "method" => login.credential.method()).increment(1);
+    metrics::counter!("flotilla_logins_total", "result" => result, "method" => login.method).increment(1);
 }
 
 fn refused(login: &Login<'_>, why: &RefusalReason) {
@@ -125,9 +186,9 @@ fn refused(login: &Login<'_>, why: &RefusalReason) {
         address: connection.remote().ip(),
         client: connection.client(),
         username: login.username,
-        method: login.credential.method(),
+        method: login.method,
         is_user: login.record().is_some(),
-        guessed_nothing: false,
+        guessed_nothing: is_invited(login),
     };
     login.core.services.login_monitor.refused(&visitor, connection.protocol().name(), why);
 }
@@ -137,7 +198,7 @@ fn log_success(login: &Login<'_>, admitted: &AdmittedSession) {
         sender = "login",
         ip = %login.connection.remote().ip(),
         username = login.username,
-        method = login.credential.method(),
+        method = login.method,
         protocol = login.connection.protocol().name(),
         connection_id = %admitted.session().id(),
         "login"

@@ -2,16 +2,18 @@
 //! 3.4).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_auth::{PublicKey, Secret, Verdict, name};
-use flotilla_model::{LogIndex, User};
+use flotilla_model::{CertificateId, LogIndex, User};
 use tokio::time::Instant;
 
-use crate::connection::Connection;
+use super::progress::Proof;
+use crate::connection::{Connection, Protocol};
 use crate::core::Core;
-use crate::filters::{self, LoginAttempt};
-use crate::login::Credential;
+use crate::filters::{self, LoginAttempt, LoginForbidden};
+use crate::login::{Certificate, Credential};
 use crate::login_monitor::{RefusalCause, RefusalReason};
 
 /// The longest wait for a quorum at a login.
@@ -31,18 +33,44 @@ pub(super) struct Login<'a> {
     pub connection: &'a Arc<Connection>,
     pub username: &'a str,
     pub credential: &'a Credential,
+    /// The name of this step, as `denied_login_methods` spells it.
+    pub method: &'static str,
+    /// The earlier steps.
+    pub before: Option<&'a Proof>,
+    /// The one-time code that came with this step.
+    pub code: Option<&'a Secret>,
     pub deadline: Instant,
 }
 
 impl Login<'_> {
     pub fn attempt(&self) -> LoginAttempt {
-        let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         LoginAttempt {
             address: self.connection.remote().ip(),
             protocol: self.connection.protocol(),
-            method: self.credential.method(),
-            wall_ms: since_epoch.map_or(0, |since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX)),
+            method: self.method,
+            wall_ms: crate::rules::wall_time().0,
+            local_time: self.core.local_time(),
         }
+    }
+
+    /// Checks the user's restrictions, including those that depend on the connection.
+    pub fn check(&self, user: &User) -> Result<(), LoginForbidden> {
+        filters::check_login(user, self.attempt())?;
+        let is_plain_ftp =
+            self.connection.protocol() == Protocol::Ftp && !self.connection.login.has_tls.load(Ordering::Relaxed);
+        if is_plain_ftp && user.rules.require_ftp_tls {
+            return Err(LoginForbidden::Tls);
+        }
+        if matches!(self.credential, Credential::System) && self.needs_code(user) {
+            return Err(LoginForbidden::CodeBehindSshd);
+        }
+        Ok(())
+    }
+
+    pub fn check_certificate(&self, user: &User, certificate: &Certificate) -> Result<CertificateId, RefusalReason> {
+        let (state, attempt) = (self.core.services.cluster.state(), self.attempt());
+        let checked = certificate.check(&state, user, attempt.address, attempt.wall_ms / 1_000);
+        checked.map_err(|refusal| RefusalCause::NoKeyTaken.because(refusal.to_string()))
     }
 
     /// Returns the time to wait for an election, capped by the login's deadline.
@@ -61,7 +89,8 @@ impl Login<'_> {
         if let Err(error) = self.core.services.cluster.refusal_barrier(self.election_wait()).await {
             return LoginVerdict::Unavailable(error.to_string());
         }
-        if self.record().as_deref().map(identity) == seen {
+        // Only a password is costly to verify again. A certificate depends on more than the user's record.
+        if matches!(self.credential, Credential::Password(_)) && self.record().as_deref().map(identity) == seen {
             LoginVerdict::Rejected(why)
         } else {
             self.verify_local().await.1
@@ -69,7 +98,9 @@ impl Login<'_> {
     }
 
     pub fn record(&self) -> Option<Arc<User>> {
-        name::find_login_user(&self.core.services.cluster.state(), self.username).cloned()
+        // A directory may have given the user another name than the client did.
+        let username = self.before.map_or(self.username, |proof| proof.username.as_str());
+        name::find_login_user(&self.core.services.cluster.state(), username).cloned()
     }
 
     /// Verifies the credential against this node's copy of the replicated state.
@@ -79,12 +110,12 @@ impl Login<'_> {
     pub async fn verify_local(&self) -> (Option<(LogIndex, LogIndex)>, LoginVerdict) {
         let record = self.record();
         let seen = record.as_deref().map(identity);
-        let forbidden = record.as_deref().map(|user| filters::check_login(user, self.attempt()));
+        let forbidden = record.as_deref().map(|user| self.check_terms(user));
         let usable = record.clone().filter(|_| matches!(forbidden, Some(Ok(()))));
         let why = match forbidden {
             None => unknown_user(),
             Some(Ok(())) => RefusalCause::WrongCredential.because(self.rejection_text(record.as_deref())),
-            Some(Err(forbidden)) => forbidden.reason(),
+            Some(Err(why)) => why,
         };
         let verdict = match (self.verify(usable.as_deref()).await, usable) {
             (Verdict::Right, Some(user)) => LoginVerdict::Valid(user),
@@ -92,6 +123,15 @@ impl Login<'_> {
             _ => LoginVerdict::Rejected(why),
         };
         (seen, verdict)
+    }
+
+    /// Checks the user's restrictions and those of a certificate.
+    fn check_terms(&self, user: &User) -> Result<(), RefusalReason> {
+        self.check(user).map_err(LoginForbidden::reason)?;
+        match self.credential {
+            Credential::Certificate(certificate) => self.check_certificate(user, certificate).map(|_| ()),
+            _ => Ok(()),
+        }
     }
 
     fn rejection_text(&self, user: Option<&User>) -> &'static str {
@@ -107,6 +147,10 @@ impl Login<'_> {
     async fn verify(&self, user: Option<&User>) -> Verdict {
         match self.credential {
             Credential::Password(password) => self.verify_password(user, password).await,
+            // An offered certificate arrives as its bare key, so only the signed request can be checked.
+            Credential::PublicKeyOffer(_) if user.is_some_and(|user| user.rules.allow_certificates) => Verdict::Right,
+            // `Login::complete` has the last word on these.
+            Credential::Certificate(_) | Credential::Answer(_) => Verdict::Right,
             Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => verify_key(user, key),
             // System usernames are case-sensitive, so `Bob` must not log in as `bob`.
             Credential::System if user.is_some_and(|user| user.username.as_str() == self.username) => Verdict::Right,

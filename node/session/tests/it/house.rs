@@ -176,6 +176,8 @@ impl House {
 pub fn told(outcome: &AuthOutcome) -> String {
     match outcome {
         AuthOutcome::Accepted(admitted) => format!("accepted {}", admitted.session().id()),
+        AuthOutcome::More => "more".into(),
+        AuthOutcome::Declined => "declined".into(),
         AuthOutcome::KeyAcceptable => "key acceptable".into(),
         AuthOutcome::AcceptedButRefused(text) => format!("refused: {text}"),
         AuthOutcome::Rejected => "rejected".into(),

@@ -4,13 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_auth::{PublicKey, Secret};
 use flotilla_session::{AdmittedSession, AuthOutcome, Credential};
 use russh::Disconnect;
-use russh::keys::{Algorithm, PublicKeyBase64};
-use russh::server::{Auth, PublicKeyOffer, Session, VerifiedPublicKey};
+use russh::server::{Auth, PublicKeyOffer, Session};
 use tokio::time::Instant;
 
+use super::keys::usable_key;
 use super::{AttemptOutcome, Handler, HandlerError};
 use crate::policy;
 
@@ -20,7 +19,9 @@ const DEADLINE_SLACK: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct Login {
     user: Option<String>,
-    passwords: usize,
+    /// The number of wrong passwords and codes.
+    wrong_secrets: usize,
+    pub(super) prompts: usize,
     offers: usize,
     /// The message for a client whose credential was correct but whose session was refused.
     refused: Option<String>,
@@ -33,7 +34,7 @@ impl Login {
     }
 
     /// Checks that another login attempt is allowed. All attempts on a connection must use the same user name.
-    fn check_attempt(&mut self, user: &str) -> Result<(), HandlerError> {
+    pub(super) fn check_attempt(&mut self, user: &str) -> Result<(), HandlerError> {
         if self.refused.is_some() || self.admitted.is_some() {
             return Err(HandlerError::TooManyAttempts);
         }
@@ -48,13 +49,17 @@ impl Login {
     }
 }
 
-/// Returns a login rejection that lists all supported authentication methods. Without the list, russh would stop
-/// offering the method that just failed.
-fn rejection() -> Auth {
-    Auth::Reject { proceed_with_methods: Some(policy::methods()), partial_success: false }
-}
-
 impl Handler {
+    pub(super) fn rejection(&self) -> Auth {
+        self.next_methods(false)
+    }
+
+    /// Lists the methods that can continue. Without the list, russh would stop offering the method that just failed.
+    fn next_methods(&self, partial_success: bool) -> Auth {
+        let methods = policy::methods(&self.peer.shared.config.limits, self.peer.connection.login.next_step());
+        Auth::Reject { proceed_with_methods: Some(methods), partial_success }
+    }
+
     /// Disconnects the client if the node has become unavailable since the connection began.
     pub(super) async fn disconnect_if_unavailable(&self) {
         if let Some(reason) = self.peer.unavailable().await {
@@ -69,14 +74,15 @@ impl Handler {
         if self.peer.tried() == AttemptOutcome::Nothing {
             self.peer.shared.core.begin_login(&self.peer.connection, user);
         }
-        Ok(rejection())
+        Ok(self.rejection())
     }
 
-    pub(super) async fn login_password(&mut self, user: &str, password: Secret) -> Result<Auth, HandlerError> {
+    /// Authenticates with a password or a one-time code.
+    pub(super) async fn login_secret(&mut self, user: &str, secret: Credential) -> Result<Auth, HandlerError> {
         self.login.check_attempt(user)?;
-        self.login.passwords += 1;
-        let auth = self.decide(user, Credential::Password(password)).await?;
-        if auth != Auth::Accept && self.login.passwords >= self.peer.shared.config.limits.password_attempts {
+        let auth = self.decide(user, secret).await?;
+        self.login.wrong_secrets += usize::from(matches!(auth, Auth::Reject { partial_success: false, .. }));
+        if self.login.wrong_secrets >= self.peer.shared.config.limits.password_attempts {
             self.peer
                 .disconnect(Disconnect::NoMoreAuthMethodsAvailable, "Too many authentication failures".into())
                 .await;
@@ -97,24 +103,24 @@ impl Handler {
         let Some(key) = usable_key(offer.public_key, offer.algorithm) else {
             let text = format!("the client offered a key to sign with as {}, which is not taken", offer.algorithm);
             self.peer.shared.core.refuse_kind_of_key(&self.peer.connection, user, text);
-            return Ok(rejection());
+            return Ok(self.rejection());
         };
         match self.authenticate(user, Credential::PublicKeyOffer(key)).await? {
             AuthOutcome::KeyAcceptable => Ok(Auth::Accept),
-            AuthOutcome::Rejected => Ok(rejection()),
+            AuthOutcome::Rejected | AuthOutcome::Declined => Ok(self.rejection()),
             AuthOutcome::Unavailable(reason) => Err(HandlerError::Unavailable(reason)),
-            AuthOutcome::Accepted(_) | AuthOutcome::AcceptedButRefused(_) => {
+            AuthOutcome::Accepted(_) | AuthOutcome::AcceptedButRefused(_) | AuthOutcome::More => {
                 Err(HandlerError::Unavailable("an offered key was taken for a signature".into()))
             }
         }
     }
 
-    /// Authenticates with a key whose signature russh has verified. Only that proves that the client owns the key.
-    pub(super) async fn login_key(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, HandlerError> {
+    /// Authenticates with a key or certificate whose signature russh has verified. `None` stands for an unusable one.
+    pub(super) async fn login_signed(&mut self, user: &str, key: Option<Credential>) -> Result<Auth, HandlerError> {
         self.login.check_attempt(user)?;
-        match usable_key(key.public_key, key.algorithm) {
-            Some(key) => self.decide(user, Credential::PublicKey(key)).await,
-            None => Ok(rejection()),
+        match key {
+            Some(key) => self.decide(user, key).await,
+            None => Ok(self.rejection()),
         }
     }
 
@@ -144,8 +150,12 @@ impl Handler {
                 self.login.refused = Some(text);
                 Ok(Auth::Accept)
             }
-            AuthOutcome::Rejected => Ok(rejection()),
+            AuthOutcome::Rejected | AuthOutcome::Declined => Ok(self.rejection()),
             AuthOutcome::Unavailable(reason) => Err(HandlerError::Unavailable(reason)),
+            AuthOutcome::More => {
+                self.peer.stream.note_first_step();
+                Ok(self.next_methods(true))
+            }
             AuthOutcome::KeyAcceptable => Err(HandlerError::Unavailable("a signature was taken for an offer".into())),
         }
     }
@@ -167,21 +177,15 @@ impl Handler {
         match &outcome {
             // This is no offence, because clients offer their keys in turn until one is acceptable.
             AuthOutcome::Rejected if is_offer => {}
+            // A guesser must not clear its record by making a directory fail.
+            AuthOutcome::Declined | AuthOutcome::Unavailable(_) if peer.tried() == AttemptOutcome::WrongCredential => {}
+            AuthOutcome::Declined if is_offer => peer.note_tried(AttemptOutcome::Blameless),
             AuthOutcome::Rejected => peer.note_tried(AttemptOutcome::WrongCredential),
             AuthOutcome::AcceptedButRefused(_) | AuthOutcome::Unavailable(_) => {
                 peer.note_tried(AttemptOutcome::Blameless)
             }
-            AuthOutcome::KeyAcceptable | AuthOutcome::Accepted(_) => {}
+            AuthOutcome::KeyAcceptable | AuthOutcome::Accepted(_) | AuthOutcome::More | AuthOutcome::Declined => {}
         }
         Ok(outcome)
     }
-}
-
-/// Converts a client's key from russh's type to ours. Returns `None` for a key that we do not accept, and for the
-/// algorithm `ssh-rsa`, which signs with SHA-1.
-fn usable_key(key: &russh::keys::PublicKey, algorithm: &Algorithm) -> Option<PublicKey> {
-    if matches!(algorithm, Algorithm::Rsa { hash: None }) {
-        return None;
-    }
-    PublicKey::from_blob(&key.public_key_bytes()).ok()
 }

@@ -11,11 +11,14 @@ pub(super) fn logged_in(scope: &mut Scope<'_>, user: &User, session: &Session) -
     if !scope.has_full_history() {
         return Vec::new();
     }
-    let line = user.public_keys.iter().find(|line| method_of_key(line) == session.method);
+    let suffix = session.method.split_once(':').map(|(_, suffix)| suffix);
+    let first_step = suffix.map_or_else(|| session.method.clone(), |suffix| format!("publickey:{suffix}"));
+    let line = user.public_keys.iter().find(|line| method_of_key(line) == first_step);
     let key = line.and_then(|line| KeyFingerprint::of(line));
     let mut activity = Activity { last_login: scope.wall.0, ..scope.state.activity(&user.username) };
     activity.keys.extend(key.map(|key| (key, scope.wall.0)));
     scope.put(activity);
+    let key = key.or(crate::CertificateId::in_method(&session.method).map(|id| id.key));
     [Detail::Method(session.login_method().to_owned())].into_iter().chain(key.map(Detail::Key)).collect()
 }
 

@@ -14,11 +14,15 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession)
     };
     validate::text("remote", &command.remote, 0, 256)?;
     validate::text("protocol", &command.protocol, 0, 32)?;
-    validate::text("method", &command.method, 0, 64)?;
+    let longest_method = if scope.state.feature_level() >= crate::level::ACCOUNTS { 160 } else { 64 };
+    validate::text("method", &command.method, 0, longest_method)?;
     if command.ahead.is_negative() {
         return Err(Refusal::Invalid("ahead: an amount must not be negative".into()));
     }
     let session = SessionId { node, epoch, number };
+    if command.protocol == crate::RetentionRun::PROTOCOL {
+        return super::rules::open_runner(scope, session, command);
+    }
     match admit(scope, session, command) {
         Ok(user) => {
             open(scope, session, command, &user);
@@ -32,7 +36,7 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     let username = &command.username;
     let user =
         scope.state.user(username).cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
-    if is_stale(&user, command, scope.index) {
+    if is_stale(&user, command, scope.index) || scope.state.is_certificate_revoked(&command.method) {
         return Err(Refusal::UserChanged { username: username.clone() });
     }
     if user.status == crate::Status::Disabled {
@@ -78,8 +82,8 @@ pub(super) fn check_session_limit(state: &State, user: &User) -> Result<(), Refu
     })
 }
 
-fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User) {
-    let mut session = Session {
+pub(super) fn new_row(scope: &Scope<'_>, id: SessionId, command: &OpenSession, user: &User) -> Session {
+    Session {
         id,
         username: command.username.clone(),
         incarnation: user.incarnation,
@@ -94,7 +98,11 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
         slots: 1,
         cut: None,
         first_grant: None,
-    };
+    }
+}
+
+fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User) {
+    let mut session = new_row(scope, id, command, user);
     session.first_grant = account::session_opened(scope, &session, command.ahead);
     let details = [super::activity::logged_in(scope, user, &session), protocol_details(command)].concat();
     scope.put(session);

@@ -80,11 +80,13 @@ impl EventKind {
             | ActionsResent { .. }
             | ActionsDismissed { .. }
             | UploadRemoved { .. }
+            | Login(_)
             | Noted(_) => true,
             // The run's own events stand for these, so that a large import does not evict all other changes.
             UserImported { .. } | UserImportUndone { .. } => false,
             // A logout is not a change, because any admin can cause one per login.
             RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_generated_name(name),
+            Rules { event, .. } => !matches!(event, crate::command::RulesEvent::RetentionFinished { .. }),
             SessionCut { reason, .. } => *reason == CutReason::Killed,
             NodeUp { .. }
             | NodeDown { .. }

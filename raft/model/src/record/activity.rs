@@ -26,10 +26,20 @@ pub struct Activity {
 pub struct KeyFingerprint([u8; 32]);
 
 impl KeyFingerprint {
+    /// Parses the displayed form.
+    pub fn parse(text: &str) -> Option<Self> {
+        Base64Unpadded::decode_vec(text.strip_prefix("SHA256:")?).ok()?.try_into().ok().map(KeyFingerprint)
+    }
+
+    /// Computes the fingerprint of a key in wire format.
+    pub fn of_blob(blob: &[u8]) -> Self {
+        KeyFingerprint(Sha256::digest(blob).into())
+    }
+
     /// Computes the fingerprint of the key in an `authorized_keys` line.
     pub fn of(line: &str) -> Option<Self> {
         let key = Base64Unpadded::decode_vec(key_text(line).trim_end_matches('=')).ok()?;
-        Some(KeyFingerprint(Sha256::digest(key).into()))
+        Some(Self::of_blob(&key))
     }
 }
 

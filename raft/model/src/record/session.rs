@@ -37,6 +37,8 @@ pub struct Session {
     pub protocol: String,
     /// The login method: `password` or `publickey`. From feature level [`PRECISE_CUTS`] on, a key login is
     /// `publickey:SUFFIX`, where the end of the key's base64 text identifies the key. See [`Session::login_method`].
+    ///
+    /// Steps are joined by `+`, as in `publickey+password:SUFFIX`. A certificate's suffix is its `CertificateId`.
     pub method: String,
     /// How much the session counts against `max_sessions`: 1, plus one for each additional file-transfer channel that
     /// was open concurrently.
@@ -59,8 +61,7 @@ pub struct FirstGrant {
 const KEY_SUFFIX_LEN: usize = 43;
 
 impl Session {
-    /// Returns the login method, `password` or `publickey`, without the suffix that identifies the key.
-    /// `Filters::denied_login_methods` uses the same names.
+    /// Returns the login method, such as `publickey+password`, without the suffix that identifies the key.
     pub fn login_method(&self) -> &str {
         self.method.split_once(':').map_or(&self.method, |(method, _)| method)
     }
@@ -70,6 +71,7 @@ impl Session {
     pub(crate) fn is_opened_by(&self, password: bool, keys: &[&str]) -> bool {
         match self.method.split_once(':') {
             Some(("publickey", mark)) => keys.iter().any(|line| key_suffix(line).is_none_or(|taken| taken == mark)),
+            Some((crate::CERTIFICATE_METHOD, _)) => false,
             _ if self.method == "password" => password,
             _ if self.method == "publickey" => !keys.is_empty(),
             _ => true,

@@ -124,6 +124,7 @@ async fn edit_page(cx: &Context, values: &Fields, error: Option<&ApiError>, chan
             "Delete",
         ),
     };
+    let button = html! { (crate::pages::totp::link("/admins/totp", name)) (button) };
     let title = format!("Admin {name}");
     let heading = ui::heading(ui::text(&title), "A change also applies to open logins and API keys.", button);
     Page::new(title, html! { (heading) (form_card(cx, &form, fields, "Save")) }).with_error(error)

@@ -1,6 +1,7 @@
 //! The rules for admins. Disabling or deleting an admin, or changing its password, revokes its login tokens.
 
 use super::RecordRules;
+use crate::apply::login::totp;
 use crate::apply::{Scope, tokens, validate};
 use crate::{AdminSpec, Name, Refusal, Role, Status};
 
@@ -27,7 +28,10 @@ impl RecordRules for AdminSpec {
 
     fn cascade(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
         match after {
-            None => tokens::remove_all(scope, name),
+            None => {
+                tokens::remove_all(scope, name);
+                totp::store(scope, &crate::TotpOwner::Admin(name.clone()), None);
+            }
             Some(after) if after.status == Status::Disabled || after.password_hash != before.password_hash => {
                 tokens::remove_logins(scope, name);
             }

@@ -1,0 +1,86 @@
+//! The gRPC service `Credentials`: secrets for one-time codes, and SSH authorities.
+
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::credentials_server::Credentials;
+use tonic::{Request, Response, Status};
+
+use super::GrpcAdapter;
+use super::reply::{answer, caller, request_id, result};
+use crate::error::ApiError;
+
+#[tonic::async_trait]
+impl Credentials for GrpcAdapter {
+    async fn set_user_totp(
+        &self,
+        request: Request<v1::SetUserTotpRequest>,
+    ) -> Result<Response<v1::SetUserTotpResponse>, Status> {
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let (id, secret) = (request_id(&message.request_id)?, new_secret(&message.secret, message.remove)?);
+        let changed = self.service.set_user_totp(&caller, id, &message.username, secret, message.protocols).await?;
+        Ok(answer(changed.index, v1::SetUserTotpResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn set_admin_totp(
+        &self,
+        request: Request<v1::SetAdminTotpRequest>,
+    ) -> Result<Response<v1::SetAdminTotpResponse>, Status> {
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let (id, secret) = (request_id(&message.request_id)?, new_secret(&message.secret, message.remove)?);
+        let changed = self.service.set_admin_totp(&caller, id, &message.username, secret).await?;
+        Ok(answer(changed.index, v1::SetAdminTotpResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn set_own_totp(
+        &self,
+        request: Request<v1::SetOwnTotpRequest>,
+    ) -> Result<Response<v1::SetOwnTotpResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::SetOwnTotpRequest { current_password, secret, code, request_id: id } = request.into_inner();
+        let changed = self.service.set_own_totp(&caller, request_id(&id)?, current_password, &secret, &code).await?;
+        Ok(answer(changed.index, v1::SetOwnTotpResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn list_authorities(
+        &self,
+        request: Request<v1::ListAuthoritiesRequest>,
+    ) -> Result<Response<v1::ListAuthoritiesResponse>, Status> {
+        let (log_index, authorities) = self.service.authorities(&caller(&request)?).await?;
+        Ok(answer(log_index, v1::ListAuthoritiesResponse { authorities, log_index }))
+    }
+
+    async fn add_authority(
+        &self,
+        request: Request<v1::AddAuthorityRequest>,
+    ) -> Result<Response<v1::AddAuthorityResponse>, Status> {
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let id = request_id(&message.request_id)?;
+        let changed = self.service.add_authority(&caller, id, &message.name, &message.public_key).await?;
+        Ok(answer(changed.index, v1::AddAuthorityResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn remove_authority(
+        &self,
+        request: Request<v1::RemoveAuthorityRequest>,
+    ) -> Result<Response<v1::RemoveAuthorityResponse>, Status> {
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let changed = self.service.remove_authority(&caller, request_id(&message.request_id)?, &message.name).await?;
+        Ok(answer(changed.index, v1::RemoveAuthorityResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn revoke_certificates(
+        &self,
+        request: Request<v1::RevokeCertificatesRequest>,
+    ) -> Result<Response<v1::RevokeCertificatesResponse>, Status> {
+        let (caller, message) = (caller(&request)?, request.into_inner());
+        let id = request_id(&message.request_id)?;
+        let changed = self.service.revoke_certificates(&caller, id, &message.authority, &message.certificates).await?;
+        Ok(answer(changed.index, v1::RevokeCertificatesResponse { result: Some(result(&changed)) }))
+    }
+}
+
+fn new_secret(secret: &str, remove: bool) -> Result<Option<&str>, ApiError> {
+    if remove && !secret.is_empty() {
+        return Err(ApiError::field("secret", "it must be empty with remove"));
+    }
+    Ok((!remove).then_some(secret))
+}

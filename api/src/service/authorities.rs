@@ -1,0 +1,76 @@
+//! Manages the authorities of SSH user certificates, and their revocations.
+
+use flotilla_auth::{PublicKey, name};
+use flotilla_model::command::LoginCommand;
+use flotilla_model::{Command, KeyFingerprint, LogIndex, Name, RequestId, Revocation, SshAuthority};
+use flotilla_proto::admin::v1;
+
+use super::{AppliedChange, Caller, Service};
+use crate::access::Verb;
+use crate::error::ApiError;
+
+impl Service {
+    pub async fn authorities(&self, caller: &Caller) -> Result<(LogIndex, Vec<v1::Authority>), ApiError> {
+        caller.authorize(Verb::ListAuthorities)?;
+        let state = self.state(false).await?;
+        Ok((state.applied_index(), state.ssh_authorities().map(|row| describe(row)).collect()))
+    }
+
+    pub async fn add_authority(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        name: &str,
+        public_key: &str,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::AddAuthority)?;
+        let (name, public_key) = (parse_name(name)?, public_key.trim().to_owned());
+        if public_key.lines().count() > 1 {
+            return Err(ApiError::field("public_key", "it must be one line with one public key"));
+        }
+        PublicKey::parse_line(&public_key).map_err(|error| ApiError::field("public_key", error))?;
+        self.change(caller, id, Command::Login(LoginCommand::AddAuthority { name, public_key })).await
+    }
+
+    pub async fn remove_authority(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        name: &str,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::RemoveAuthority)?;
+        self.change(caller, id, Command::Login(LoginCommand::RemoveAuthority { name: parse_name(name)? })).await
+    }
+
+    /// Revokes certificates by their serial numbers or the fingerprints of their keys.
+    pub async fn revoke_certificates(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        authority: &str,
+        certificates: &[String],
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::RevokeCertificates)?;
+        let certificates = certificates.iter().map(|text| revocation(text)).collect::<Result<_, _>>()?;
+        let revoke = LoginCommand::Revoke { authority: parse_name(authority)?, certificates };
+        self.change(caller, id, Command::Login(revoke)).await
+    }
+}
+
+fn parse_name(text: &str) -> Result<Name, ApiError> {
+    name::record_name(text).map_err(|error| ApiError::field("name", error.reason))
+}
+
+fn revocation(text: &str) -> Result<Revocation, ApiError> {
+    let parsed = text.parse().ok().map(Revocation::Serial).or(KeyFingerprint::parse(text).map(Revocation::Key));
+    parsed.ok_or_else(|| ApiError::field("certificates", "each must be a serial number or a fingerprint like SHA256:…"))
+}
+
+fn describe(row: &SshAuthority) -> v1::Authority {
+    v1::Authority {
+        name: row.name.to_string(),
+        public_key: row.public_key.clone(),
+        fingerprint: KeyFingerprint::of(&row.public_key).map(|key| key.to_string()).unwrap_or_default(),
+        revoked: row.revoked.iter().map(ToString::to_string).collect(),
+    }
+}

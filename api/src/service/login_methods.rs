@@ -1,0 +1,87 @@
+//! Validates `denied_login_methods`, and explains the steps of a user's login.
+
+use flotilla_model::level::ACCOUNTS;
+use flotilla_model::{Filters, LoginMethods, State, TotpOwner, User, Username};
+use flotilla_session::{HomeStorage, Protocol};
+
+use super::checks;
+use crate::error::ApiError;
+
+const FIELD: &str = "filters.denied_login_methods";
+const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
+const SSH_PASSWORD: &str = "password-over-SSH";
+/// SFTPGo's methods that this server does not offer.
+const TLS_METHODS: [&str; 2] = ["TLSCertificate", "TLSCertificate+password"];
+
+/// Returns the list to store at this feature level.
+pub(crate) fn normalize(mut denied: Vec<String>, feature_level: u32) -> Result<Vec<String>, ApiError> {
+    let known = [&LoginMethods::BASIC[..], &[SSH_PASSWORD], &OTHER_SSH_METHODS, &TLS_METHODS].concat();
+    checks::one_of(FIELD, &denied, &known)?;
+    if feature_level >= ACCOUNTS {
+        return Ok(denied);
+    }
+    // Older nodes would ignore the narrower name.
+    denied.iter_mut().filter(|name| *name == SSH_PASSWORD).for_each(|name| *name = "password".into());
+    let is_closed = has_all(&denied, &LoginMethods::BASIC) && has_all(&denied, &OTHER_SSH_METHODS);
+    denied.retain(|name| LoginMethods::BASIC.contains(&name.as_str()));
+    if is_closed {
+        denied.extend(OTHER_SSH_METHODS.map(String::from));
+    }
+    Ok(denied)
+}
+
+/// Refuses a list that seems to leave two steps open, but closes SSH. A user who has such a list may keep it.
+pub(crate) fn check_logins(state: &State, username: &Username, filters: &Filters) -> Result<(), ApiError> {
+    if !is_ambiguous(filters) || state.user(username).is_some_and(|user| is_ambiguous(&user.spec().filters)) {
+        return Ok(());
+    }
+    let remedy = match state.feature_level() >= ACCOUNTS {
+        true => "To demand a key and then a password, deny keyboard-interactive too",
+        false => "Logins in two steps need all nodes upgraded",
+    };
+    Err(ApiError::field(FIELD, format_args!("{username} could not log in. {remedy}. To lock the user, set status 0")))
+}
+
+/// Says what must follow the first credential, if anything. The error means that the user cannot give it.
+pub(super) fn later_steps(
+    state: &State,
+    user: &User,
+    protocol: Protocol,
+    home: HomeStorage,
+) -> Option<Result<String, String>> {
+    let (methods, code) = (LoginMethods::over_ssh(&user.filters), state.needs_code(user, protocol.filter_name()));
+    let password = protocol == Protocol::Ssh && methods.has_two_steps() && !(code && methods.key_then_prompt);
+    let has_password = user.password_hash.is_some() || home.checks_password || !user.rules.checked_by.is_empty();
+    let has_secret = state.secret(&TotpOwner::User(user.username.clone()).secret_name()).is_some();
+    Some(match (password, code) {
+        (false, false) => return None,
+        (true, _) if !has_password => Err("a password must follow the key, but user has none".into()),
+        (_, true) if !has_secret => Err("a one-time code must follow, but user has no secret for it".into()),
+        (true, true) => Ok("a password and a one-time code must follow the key".into()),
+        (true, false) => Ok("a password must follow the key".into()),
+        (false, true) => Ok("a one-time code must follow".into()),
+    })
+}
+
+fn is_ambiguous(filters: &Filters) -> bool {
+    let denied = &filters.denied_login_methods;
+    has_all(denied, &LoginMethods::BASIC)
+        && denied.iter().all(|name| LoginMethods::BASIC.contains(&name.as_str()))
+        && !has_all(&filters.denied_protocols, &["SSH"])
+}
+
+fn has_all(list: &[String], names: &[&str]) -> bool {
+    names.iter().all(|name| list.iter().any(|listed| listed == name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_older_nodes_enforce_is_stored_beside_them() {
+        let given = Vec::from(["publickey", SSH_PASSWORD, "keyboard-interactive", "TLSCertificate"].map(String::from));
+        assert_eq!(normalize(given.clone(), ACCOUNTS - 1).unwrap(), ["publickey", "password"]);
+        assert_eq!(normalize(given.clone(), ACCOUNTS).unwrap(), given);
+    }
+}

@@ -1,0 +1,74 @@
+//! What a connection has proved so far, and what it may present next.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use flotilla_model::{LogIndex, User, Username};
+use parking_lot::Mutex;
+
+/// What a keyboard-interactive prompt asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prompt {
+    Password,
+    Code,
+}
+
+/// The methods that can continue a login.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NextStep {
+    pub password: bool,
+    pub prompt: Option<Prompt>,
+}
+
+/// The credentials that were right for one version of a user.
+#[derive(Clone)]
+pub(super) struct Proof {
+    pub username: Username,
+    version: (LogIndex, LogIndex),
+    pub steps: Vec<&'static str>,
+    /// Identifies the key or the certificate, so that revoking another one does not end the session.
+    pub key: Option<String>,
+    /// The revision of the enrolment whose code was spent.
+    pub enrolment: Option<LogIndex>,
+}
+
+impl Proof {
+    pub fn new(user: &User) -> Proof {
+        let version = (user.incarnation, user.credential_revision);
+        Proof { username: user.username.clone(), version, steps: Vec::new(), key: None, enrolment: None }
+    }
+
+    pub fn is_for(&self, user: &User) -> bool {
+        self.username == user.username && self.version == (user.incarnation, user.credential_revision)
+    }
+
+    /// Returns the `method` of the session's record.
+    pub fn method(&self) -> String {
+        let steps = self.steps.join("+");
+        self.key.as_ref().map(|key| format!("{steps}:{key}")).unwrap_or(steps)
+    }
+}
+
+/// The login state of one connection.
+#[derive(Default)]
+pub struct LoginProgress {
+    pub(super) partial: Mutex<Option<(Proof, NextStep)>>,
+    pub(super) has_tls: AtomicBool,
+    pub(super) requires_tls: AtomicBool,
+}
+
+impl LoginProgress {
+    /// Returns `None` before the first right credential, and if the login has to start again.
+    pub fn next_step(&self) -> Option<NextStep> {
+        self.partial.lock().as_ref().map(|(_, next)| *next)
+    }
+
+    /// Records that an FTP control connection uses TLS.
+    pub fn note_tls(&self) {
+        self.has_tls.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the logged-in user's FTP data connections must use TLS.
+    pub fn requires_tls(&self) -> bool {
+        self.requires_tls.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,64 @@
+//! The commands and events for one-time codes and SSH certificate authorities.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{LogIndex, Name, Revocation, TotpOwner};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LoginCommand {
+    SetTotp(SetTotp),
+    /// Spends the code of `step`, which was verified against the enrolment `revision`.
+    UseCode {
+        owner: TotpOwner,
+        revision: LogIndex,
+        step: u64,
+    },
+    AddAuthority {
+        name: Name,
+        public_key: String,
+    },
+    RemoveAuthority {
+        name: Name,
+    },
+    Revoke {
+        authority: Name,
+        certificates: Vec<Revocation>,
+    },
+}
+
+/// Replaces or removes an enrolment, and ends the owner's sessions or logins.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetTotp {
+    pub owner: TotpOwner,
+    pub new: Option<NewTotp>,
+    /// The revision of the owner's record that the caller was authorized against.
+    pub owner_revision: LogIndex,
+    /// The name of the caller's token, which stays valid.
+    pub keep_token: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewTotp {
+    pub sealed: Vec<u8>,
+    pub protocols: Vec<String>,
+    /// The step of the code that confirmed the enrolment, or 0.
+    pub used_step: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LoginEvent {
+    TotpSet(TotpOwner),
+    TotpRemoved(TotpOwner),
+    AuthorityAdded { name: Name, public_key: String },
+    AuthorityRemoved { name: Name },
+    Revoked { authority: Name, certificates: Vec<Revocation> },
+}
+
+impl LoginEvent {
+    pub(crate) fn username(&self) -> Option<&crate::Username> {
+        match self {
+            LoginEvent::TotpSet(TotpOwner::User(name)) | LoginEvent::TotpRemoved(TotpOwner::User(name)) => Some(name),
+            _ => None,
+        }
+    }
+}
