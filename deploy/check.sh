@@ -56,7 +56,7 @@ rotation() { # Checks the logrotate file with root as its user, because only the
 }
 unit() { # Fails on any output except a missing binary, because an unknown key is only a warning with status 0.
   local out
-  out=$(systemd-analyze verify systemd/flotilla.service 2>&1 | grep -vE 'is not executable: No such file|Transport endpoint|^$')
+  out=$(systemd-analyze verify systemd/*.service 2>&1 | grep -vE 'is not executable: No such file|Transport endpoint|^$')
   [ -z "$out" ] || { echo "$out"; return 1; }
 }
 exposure() { # Checks the unit's hardening: its exposure score must be below 2 of 10.

@@ -16,6 +16,7 @@ doc=$root/usr/share/doc/flotilla
 install -D -m 755 "$binary" "$root/usr/bin/flotilla"
 strip --strip-unneeded --remove-section=.comment --remove-section=.note "$root/usr/bin/flotilla"
 install -D -m 644 "$here/../systemd/flotilla.service" "$root/usr/lib/systemd/system/flotilla.service"
+install -D -m 644 "$here/../systemd/flotilla-import@.service" "$root/usr/lib/systemd/system/flotilla-import@.service"
 install -D -m 644 "$here/../systemd/home.conf" "$root/usr/share/doc/flotilla/examples/home.conf"
 install -D -m 644 "$here/../logrotate/flotilla" "$root/etc/logrotate.d/flotilla"
 install -D -m 644 "$here/flotilla.toml" "$doc/examples/flotilla.toml"

@@ -22,6 +22,10 @@ pub(crate) enum CellType {
     Filters,
     Addresses,
     Text,
+    Groups,
+    Mounts,
+    Created,
+    Directory,
 }
 
 pub(crate) struct Field {
@@ -36,7 +40,7 @@ const fn field(name: &'static str, read_as: CellType, other_names: &'static str)
 }
 
 /// All user fields that an import can fill, in the order in which each row's cells are parsed.
-pub(crate) static FIELDS: [Field; 28] = [
+pub(crate) static FIELDS: [Field; 35] = [
     field("username", CellType::Name, "login loginname user userid account name"),
     field("deleted", CellType::Deleted, "deletedat isdeleted"),
     field(
@@ -69,13 +73,23 @@ pub(crate) static FIELDS: [Field; 28] = [
     field("description", CellType::Text, "comment fullname gecos"),
     field("additional_info", CellType::Text, "notes"),
     field("role", CellType::Text, ""),
+    field("groups", CellType::Groups, ""),
+    field("virtual_folders", CellType::Mounts, ""),
+    field("upload_data_transfer", CellType::Count, ""),
+    field("download_data_transfer", CellType::Count, ""),
+    field("total_data_transfer", CellType::Count, ""),
+    field("created_at", CellType::Created, ""),
+    field("checked_by", CellType::Directory, ""),
 ];
 
 impl Field {
     /// Returns whether this field is imported only if the operator maps it explicitly. That applies to the shell and
     /// the password expiry, because they disable an account only under some settings of the old server.
+    /// It also applies to fields whose names mean something else in other products.
     pub fn is_never_guessed(&self) -> bool {
         matches!(self.name, "shell" | "password_expires")
+            || self.name.ends_with("_data_transfer")
+            || matches!(self.read_as, CellType::Groups | CellType::Mounts | CellType::Created | CellType::Directory)
     }
     /// Returns the column that most likely holds this field.
     pub fn guess<'a>(&self, columns: &'a [String]) -> Option<&'a String> {

@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::catalog::Catalog;
 use crate::fields::{self, CellType, FIELDS, Field};
 use crate::mapping::{Mapping, Rule};
 use crate::row::{BoundField, Mapper, Outcome, Row};
@@ -24,6 +25,8 @@ pub struct Layout {
     pub doubtful_quota: Option<u64>,
     /// Notes about data in the source that is not imported.
     pub notes: Vec<String>,
+    /// The source's other records, if it is SFTPGo.
+    pub catalog: Option<Catalog>,
 }
 
 /// The error returned if no column is recognized as the user name. It holds the names of all columns.
@@ -83,6 +86,10 @@ impl<'a> Intake<'a> {
         Ok(())
     }
 
+    pub fn name_column(&self) -> Option<usize> {
+        self.mapper.fields[0].at
+    }
+
     /// Converts a row to a user and passes the result to the callback. `cells` has one entry per column, which is empty
     /// for NULL.
     pub fn row(&mut self, number: u64, cells: &[impl AsRef<[u8]>]) -> Result<()> {
@@ -125,8 +132,13 @@ fn is_excluded(mapping: &Mapping, columns: &[String], column: &String) -> bool {
 /// Checks that each name in `mapping.without` is a field, a filter or a column. With a misspelt name, the import would
 /// include data that the operator meant to exclude.
 fn check_exclusions(mapping: &Mapping, columns: &[String]) -> Result<()> {
-    let known =
-        Vec::from_iter(FIELDS.iter().map(|field| field.name).chain(mapping.unserved.iter().map(String::as_str)));
+    let known = Vec::from_iter(
+        FIELDS
+            .iter()
+            .map(|field| field.name)
+            .chain(["ip_lists", "folder_quotas"])
+            .chain(mapping.unserved.iter().map(String::as_str)),
+    );
     match mapping
         .without
         .iter()

@@ -3,8 +3,9 @@
 //!
 //! Each [`source`] is read as a table. A [`mapping`] assigns columns to user fields, and [`row`] converts each row to a
 //! user. [`survey`] finds rows that conflict with each other. The caller sends the remaining rows to a node for
-//! validation. The [`plan`] records the decision on each row.
+//! validation. The [`plan`] records the decision on each row. The [`catalog`] holds SFTPGo's other records.
 
+pub mod catalog;
 mod fields;
 mod intake;
 pub mod mapping;

@@ -23,6 +23,9 @@ pub struct Mapping {
     pub password_formats: Vec<PasswordFormat>,
     /// Whether to import a user without a password if the password cannot be imported.
     pub no_password_for_unknown: bool,
+    pub blank_keys: Option<BlankKeys>,
+    /// The URL of the Tahoe-LAFS gateway on which an account file's root capabilities are opened.
+    pub gateway: Option<String>,
     /// The source columns that hold settings which Flotilla does not support. A row is refused if it uses such a
     /// setting.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -71,6 +74,16 @@ pub enum PasswordFormat {
     Sha512,
 }
 
+/// What an S3 store without keys uses instead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum BlankKeys {
+    /// The cloud identity of each node
+    Node,
+    /// No identity
+    Anonymous,
+}
+
 /// The order of day and month in dates such as 01/02/2027.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
@@ -100,6 +113,8 @@ impl Mapping {
             encoding: self.encoding.or(defaults.encoding),
             date_order: self.date_order.or(defaults.date_order),
             keys: self.keys.or(defaults.keys),
+            blank_keys: self.blank_keys.or(defaults.blank_keys),
+            gateway: self.gateway.or(defaults.gateway),
             password_formats: [defaults.password_formats, self.password_formats].concat(),
             no_password_for_unknown: self.no_password_for_unknown || defaults.no_password_for_unknown,
             unserved: [defaults.unserved, self.unserved].concat(),
@@ -117,7 +132,10 @@ impl Mapping {
             "permissions" => &["permissions", "writable", "read_only"],
             "expiration_date" => &["expiration_date", "password_expires"],
             "status" => &["status", "disabled", "shell"],
-            _ => &[field],
+            "data_transfer" => &["upload_data_transfer", "download_data_transfer", "total_data_transfer"],
+            _ if crate::fields::FIELDS.iter().any(|known| known.name == field) => &[field],
+            // The other rules are filters.
+            _ => &["filters"],
         };
         let is_covered = |name: &&str| self.fields.contains_key(*name) || self.excludes(name);
         feeding.iter().any(is_covered) || field == "public_keys" && self.keys.is_some()

@@ -14,10 +14,13 @@ use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 use tempfile::NamedTempFile;
 
+use crate::catalog::Kind;
 use crate::summary::Summary;
 
 /// The first line of every plan file. It holds the format version.
-const MAGIC_LINE: &str = "{\"flotilla_plan\":1}\n";
+const MAGIC_LINE: &str = "{\"flotilla_plan\":2}\n";
+/// The first line of a plan from before the entries had kinds. Such a plan is still valid.
+const USERS_ONLY_LINE: &str = "{\"flotilla_plan\":1}\n";
 /// The prefix that identifies a line of the plan file as an [`Entry`].
 const ENTRY_PREFIX: &str = "{\"row\":";
 
@@ -46,11 +49,17 @@ pub enum Verdict {
     Unchanged,
 }
 
-/// The planned action for one user.
+/// The planned action for one user or other record. The other records come first.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Entry {
     /// The row number, or `None` if the source has no row for this user.
     pub row: Option<u64>,
+    /// `None` for a user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<Kind>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub depth_in_home: Option<u32>,
+    /// The user's name, or `KIND:NAME`.
     pub username: String,
     pub verdict: Verdict,
     pub reason: String,
@@ -58,13 +67,23 @@ pub struct Entry {
     pub revision: u64,
     #[serde(with = "hex")]
     pub password_mark: Vec<u8>,
-    /// The user record to write.
+    /// The record to write. Its secrets are sealed with the cluster key.
     pub user: Option<Box<RawValue>>,
 }
 
 impl Entry {
     pub fn new(row: Option<u64>, username: String, verdict: Verdict, reason: String) -> Entry {
-        Entry { row, username, verdict, reason, revision: 0, password_mark: Vec::new(), user: None }
+        Entry {
+            row,
+            kind: None,
+            depth_in_home: None,
+            username,
+            verdict,
+            reason,
+            revision: 0,
+            password_mark: Vec::new(),
+            user: None,
+        }
     }
 }
 
@@ -102,7 +121,8 @@ impl Writer {
     }
 
     pub fn add(&mut self, entry: &Entry, summary: &mut Summary) -> Result<()> {
-        *summary.counts.entry(entry.verdict).or_default() += 1;
+        let counts = entry.kind.map_or(&mut summary.counts, |kind| summary.records.entry(kind).or_default());
+        *counts.entry(entry.verdict).or_default() += 1;
         write_line(&mut self.out, entry).map(|line| self.digest.update(line))
     }
 
@@ -168,7 +188,7 @@ impl Plan {
 fn open_after_magic(path: &Path) -> Result<File> {
     let (mut file, mut mark) = (File::open(path)?, [0; MAGIC_LINE.len()]);
     ensure!(
-        file.read_exact(&mut mark).is_ok() && mark == MAGIC_LINE.as_bytes(),
+        file.read_exact(&mut mark).is_ok() && [MAGIC_LINE, USERS_ONLY_LINE].iter().any(|line| mark == line.as_bytes()),
         "it is not a plan of this version of `flotilla import`"
     );
     Ok(file)

@@ -1,16 +1,19 @@
 //! Converts a row to a user in the REST API's format, or gives the reason for refusing it.
 
 mod access;
+mod builder;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use flotilla_auth::name;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use self::builder::UserBuilder;
+use crate::catalog::Key;
 use crate::fields::{CellType, Field};
 use crate::mapping::{Mapping, Rule};
-use crate::value::{self, date, home, keys, number, password, sftpgo};
+use crate::value::{self, number};
 
 pub use self::access::Access;
 
@@ -39,9 +42,17 @@ pub enum Outcome {
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct User {
     /// The user's fields as a JSON object, without the password.
-    json: String,
+    pub(crate) json: String,
+    /// Whether the JSON has a store's settings or a secret for one-time codes.
+    pub has_secrets: bool,
+    /// The user's role, folders and groups.
+    pub needs: Vec<Key>,
+    /// The place of a home in an object store.
+    pub(crate) store: Option<String>,
+    /// Unix milliseconds.
+    pub(crate) created_at: Option<u64>,
     pub password: Option<Password>,
-    /// The home folder. `None` means the cluster's default.
+    /// The home folder. `None` means the cluster's default, or an object store.
     pub home: Option<String>,
     pub(crate) has_quota: bool,
     /// Whether the source gave the size quota as a number without a unit, so that bytes were assumed.
@@ -80,6 +91,19 @@ impl Password {
 }
 
 impl User {
+    /// Returns the home's path, as the survey compares it.
+    pub(crate) fn place(&self) -> Option<&str> {
+        self.store.as_deref().or(self.home.as_deref())
+    }
+
+    /// Replaces all fields but the password with those of a JSON object.
+    pub fn set_json(&mut self, text: &str) -> Result<()> {
+        let mut fields = value::sftpgo::object(text)?;
+        fields.remove("password");
+        self.json = serde_json::to_string(&fields)?;
+        Ok(())
+    }
+
     /// Returns the user as JSON. It includes the password only if that is a hash.
     pub fn json(&self) -> String {
         match &self.password {
@@ -137,15 +161,7 @@ impl Mapper {
     }
 
     fn outcome(&self, mapping: &Mapping, cells: &[&[u8]]) -> Result<Outcome> {
-        let record = json!({"permissions": {"/": ["*"]}});
-        let mut draft = UserBuilder {
-            mapping,
-            name: String::new(),
-            record,
-            keys: Vec::new(),
-            is_deleted: false,
-            user: User::default(),
-        };
+        let mut draft = UserBuilder::new(mapping);
         for bound in &self.fields {
             draft.take(bound, bound.cell(cells)).context(bound.field.name)?;
             if draft.is_deleted {
@@ -164,115 +180,4 @@ impl Mapper {
 fn shortened(mut reason: String) -> String {
     reason.truncate(reason.floor_char_boundary(500));
     reason
-}
-
-struct UserBuilder<'a> {
-    mapping: &'a Mapping,
-    name: String,
-    record: Value,
-    keys: Vec<String>,
-    is_deleted: bool,
-    user: User,
-}
-
-impl UserBuilder<'_> {
-    fn take(&mut self, bound @ BoundField { field, rule, .. }: &BoundField, cell: &[u8]) -> Result<()> {
-        ensure!(cell.len() <= MAX_USER_BYTES, "it is longer than 256 KiB");
-        let text = || std::str::from_utf8(cell).map(str::trim).ok().context("it is not UTF-8");
-        let unit = rule.unit.as_deref();
-        match field.read_as {
-            CellType::Name => {
-                self.name = name::username(text()?).map_err(|error| anyhow::anyhow!(error.reason))?.into()
-            }
-            CellType::Deleted if rule.yes.is_empty() => self.is_deleted = value::is_set(text()?),
-            CellType::Deleted => self.is_deleted = value::is_yes(text()?, &rule.yes)?,
-            CellType::Password => self.password(cell)?,
-            CellType::Keys => self.keys = keys::split_cell(text()?)?,
-            CellType::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
-            CellType::Enabled | CellType::Disabled | CellType::Shell => self.disable_if(bound.disables(text()?)?),
-            CellType::Date => self.expire_by(date::read(text()?, unit, self.mapping.date_order)?),
-            CellType::Count => self.set(field, number::count(text()?)?),
-            CellType::Size => self.set(field, number::size(text()?, unit)?),
-            CellType::Rate => self.set(field, number::rate(text()?, unit)?),
-            CellType::Permissions => self.set(field, sftpgo::permissions(text()?)?),
-            CellType::Writable => self.read_only_if(!value::is_yes(text()?, &rule.yes)?),
-            CellType::ReadOnly => self.read_only_if(!text()?.is_empty() && value::is_yes(text()?, &rule.yes)?),
-            CellType::Filesystem => sftpgo::local_only(text()?)?,
-            CellType::Filters => self.set(field, sftpgo::filters(text()?, self.mapping)?),
-            CellType::Addresses => self.addresses(field, value::words(text()?)?),
-            CellType::Text => self.set(field, text()?),
-        }
-        Ok(())
-    }
-
-    fn set(&mut self, field: &Field, value: impl Into<Value>) {
-        let value = value.into();
-        if !(value.is_null() || value == 0 || value == "") {
-            self.record[field.name] = value;
-        }
-    }
-
-    fn disable_if(&mut self, is_disabled: bool) {
-        if is_disabled {
-            self.user.is_disabled = true;
-            self.record["status"] = 0.into();
-        }
-    }
-
-    /// Sets the user's expiry to `ms`, unless the user already expires sooner. 0 means never and is ignored.
-    fn expire_by(&mut self, ms: u64) {
-        if ms != 0 && self.record["expiration_date"].as_u64().is_none_or(|other| ms < other) {
-            self.user.is_expired = date::has_passed(ms);
-            self.record["expiration_date"] = ms.into();
-        }
-    }
-
-    fn read_only_if(&mut self, is_read_only: bool) {
-        if is_read_only {
-            sftpgo::make_read_only(&mut self.record["permissions"]);
-        }
-    }
-
-    fn addresses(&mut self, field: &Field, networks: Vec<String>) {
-        let allows_all = field.name == "allowed_ip" && networks == ["*"];
-        if !networks.is_empty() && !allows_all {
-            self.record["filters"][field.name] = networks.into();
-        }
-    }
-
-    fn password(&mut self, cell: &[u8]) -> Result<()> {
-        match password::read(cell, &self.mapping.password_formats) {
-            Ok(password) => self.user.password = password,
-            Err(why) if self.mapping.no_password_for_unknown => {
-                self.user.notes.push(format!("password left behind: {why}"))
-            }
-            Err(why) => bail!("{why} (--no-password-for-unknown brings the user without it)"),
-        }
-        Ok(())
-    }
-
-    fn finish(self) -> Result<User> {
-        let UserBuilder { mapping, name, mut record, mut keys, mut user, .. } = self;
-        if let Some(template) = &mapping.keys {
-            keys.extend(keys::read_path(template.replace("%username%", &name).as_ref())?);
-        }
-        let keys = keys::usable(&keys, &mut user.notes);
-        if !keys.is_empty() {
-            record["public_keys"] = keys.into();
-        } else if user.password.is_none() {
-            user.notes.push("cannot log in: neither password nor key".into());
-        }
-        if let Some(home) = &user.home {
-            record["home_dir"] = home.as_str().into();
-        }
-        record["username"] = name.into();
-        let json = record.to_string();
-        ensure!(json.len() <= MAX_USER_BYTES, "the user is longer than 256 KiB");
-        let has_quota = record.get("quota_size").or(record.get("quota_files")).is_some();
-        user.is_limited = has_quota
-            || ["max_sessions", "upload_bandwidth", "download_bandwidth"]
-                .iter()
-                .any(|field| record.get(field).is_some());
-        Ok(User { json, has_quota, writes: sftpgo::allow_changes(&record["permissions"]), ..user })
-    }
 }

@@ -11,12 +11,12 @@ mod users_conf;
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 pub use self::sql::Preset;
 use crate::intake::{Intake, Layout};
 use crate::mapping::Mapping;
-use crate::row::Row;
+use crate::row::{Outcome, Row};
 
 pub enum Source {
     Sql { url: String, preset: Option<Preset> },
@@ -42,7 +42,7 @@ impl Source {
     pub async fn read(&self, mapping: Mapping, take: &mut dyn FnMut(Row) -> Result<()>) -> Result<Layout> {
         let mut intake = Intake::new(mapping, take);
         match self {
-            Source::Sql { url, preset } => sql::read(url, *preset, &mut intake).await?,
+            Source::Sql { url, preset } => sql::read(url, *preset, None, &mut intake).await?,
             Source::File(path, format) => {
                 let read = match format {
                     Format::Csv => csv::read(path, &mut intake),
@@ -57,4 +57,20 @@ impl Source {
         }
         Ok(intake.finish())
     }
+}
+/// Returns a database's row for one user, unless there is none or it is marked as deleted.
+pub async fn look_up(url: &str, preset: Option<Preset>, mapping: Mapping, username: &str) -> Result<Option<Row>> {
+    let mut found = None;
+    let mut take = |row: Row| {
+        // A database may ignore case and trailing blanks.
+        if row.username == username && !matches!(row.outcome, Outcome::Skipped(_)) {
+            ensure!(found.replace(row).is_none(), "several rows have this name");
+        }
+        Ok(())
+    };
+    let mut intake = Intake::new(mapping, &mut take);
+    sql::read(url, preset, Some(username), &mut intake).await?;
+    let layout = intake.finish();
+    ensure!(layout.questions.is_empty(), "a restriction might be lost: {}", layout.questions.join("; "));
+    Ok(found)
 }

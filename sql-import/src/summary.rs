@@ -8,6 +8,7 @@ use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{self, HashKind, PasswordForm};
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::Kind;
 use crate::fields::normalize;
 use crate::mapping::Mapping;
 use crate::plan::Verdict;
@@ -45,6 +46,9 @@ const UNITS: [(&str, &str); 4] = [
 pub struct Summary {
     pub rows_read: u64,
     pub counts: BTreeMap<Verdict, u64>,
+    /// The counts of the records other than users.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub records: BTreeMap<Kind, BTreeMap<Verdict, u64>>,
     /// The counts of newly imported passwords, by kind.
     pub passwords: BTreeMap<String, Passwords>,
     /// Counts of the users' home folders, grouped by parent folder.
@@ -122,6 +126,10 @@ impl Summary {
 
     pub fn count(&self, verdicts: &[Verdict]) -> u64 {
         verdicts.iter().filter_map(|verdict| self.counts.get(verdict)).sum()
+    }
+
+    pub fn count_records(&self, verdicts: &[Verdict]) -> u64 {
+        self.records.values().flat_map(|counts| verdicts.iter().filter_map(|verdict| counts.get(verdict))).sum()
     }
 
     pub fn note_password(&mut self, password: Option<&Password>) {

@@ -1,23 +1,25 @@
 //! Finds rows of an import source whose user names or home folders conflict with each other.
 //!
 //! All rows are read before any is checked, so their order does not matter. They are buffered in an unnamed temporary
-//! file. Memory holds only hashes of names and homes, and the clear-text passwords, which never reach a disk.
+//! file. Memory holds only hashes of names and homes, and the secrets, which never reach a disk.
 //!
 //! Conflicts with the cluster's existing users are checked separately, by a node. A conflict always involves just two
 //! users, so rows that pass both checks can be imported in any order.
 
-use std::collections::{HashMap, VecDeque};
-use std::fs::File;
-use std::hash::{BuildHasher, RandomState};
-use std::io::{BufRead, BufReader, BufWriter, Seek};
-use std::path::Path;
+mod folders;
+mod spool;
 
-use anyhow::{Context, Result, ensure};
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
 use flotilla_auth::name;
 
+use self::spool::Spool;
 use crate::Layout;
-use crate::plan::write_line;
-use crate::row::{Outcome, Password, Row, User};
+use crate::catalog::{Catalog, Kind};
+use crate::row::{Outcome, Row, User};
 use crate::value::number::UNIT_HINT;
 
 /// The maximum number of rows in an import source. A node could not hold this many users in memory anyway.
@@ -26,8 +28,10 @@ const MAX_ROWS: u64 = 20_000_000;
 /// Collects the rows of an import source in a temporary file, and indexes their names and homes for the later conflict
 /// check.
 pub struct Survey {
-    spool: BufWriter<File>,
-    clear_passwords: VecDeque<String>,
+    spool: Spool,
+    folder: PathBuf,
+    /// Whether a row refers to a group or a folder.
+    has_references: bool,
     default_parent: String,
     index: RowIndex,
 }
@@ -39,8 +43,8 @@ pub struct RowIndex {
     digests: RandomState,
     /// The hash of each user name, with its row number. The list is sorted once all rows have been read.
     names: Vec<NameDigest>,
-    /// Pairs of a home path's hash and its row number. The list is sorted once all rows have been read.
-    homes: Vec<(u64, u32)>,
+    /// The list is sorted once all rows have been read.
+    homes: Vec<Home>,
     doubtful_quota: Option<u64>,
     /// For each folder that contains a user's home at any depth, one such user's row. The key is the hash of the
     /// folder's path.
@@ -54,6 +58,15 @@ struct NameDigest {
     exact: u32,
 }
 
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Home {
+    /// The hash of the path.
+    path: u64,
+    row: u32,
+    has_quota: bool,
+    writes: bool,
+}
+
 /// One example of a row whose home is inside a given folder, used to detect nested homes. If any such row has a quota,
 /// the example is one that does.
 struct NestedHome {
@@ -65,10 +78,10 @@ impl Survey {
     /// Creates an empty survey that buffers rows in a temporary file in `folder`. A user whose row gives no home folder
     /// gets the home `default_parent/USERNAME`.
     pub fn new(folder: &Path, default_parent: String) -> Result<Survey> {
-        let spool = tempfile::tempfile_in(folder).with_context(|| format!("writing in {}", folder.display()))?;
         Ok(Survey {
-            spool: BufWriter::new(spool),
-            clear_passwords: VecDeque::new(),
+            spool: Spool::new(folder)?,
+            folder: folder.into(),
+            has_references: false,
             default_parent,
             index: RowIndex::default(),
         })
@@ -78,33 +91,44 @@ impl Survey {
     pub fn take(&mut self, mut row: Row) -> Result<u64> {
         ensure!(row.number <= MAX_ROWS, "more than {MAX_ROWS} rows");
         if let Outcome::User(user) = &mut row.outcome {
-            user.home.get_or_insert_with(|| format!("{}/{}", self.default_parent, row.username));
-            if let Some(Password::Clear(text)) = &mut user.password {
-                self.clear_passwords.push_back(std::mem::take(text));
+            self.has_references |= user.needs.iter().any(|key| key.kind != Kind::Role);
+            if user.place().is_none() {
+                user.home = Some(format!("{}/{}", self.default_parent, row.username));
             }
         }
         self.index.note(&row);
-        write_line(&mut self.spool, &row)?;
+        self.spool.push(row)?;
         Ok(self.index.rows)
     }
 
     /// Ends the collection of rows. Returns the index of their user names and homes, and the rows themselves in their
-    /// original order.
-    pub fn finish(self, layout: &Layout) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
-        let Survey { spool, mut clear_passwords, mut index, .. } = self;
+    /// original order. The folders in the layout's catalog get their quotas and places.
+    pub fn finish(self, layout: &mut Layout) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
+        let Survey { spool, mut index, .. } = match &mut layout.catalog {
+            Some(catalog) => self.resolved(catalog)?,
+            None => self,
+        };
         index.names.sort_unstable();
         index.homes.sort_unstable();
         index.doubtful_quota = layout.doubtful_quota;
-        let mut spool = spool.into_inner()?;
-        spool.rewind()?;
-        let rows = BufReader::new(spool).lines().map(move |line| {
-            let mut row: Row = serde_json::from_str(&line?)?;
-            if let Outcome::User(User { password: Some(Password::Clear(text)), .. }) = &mut row.outcome {
-                *text = clear_passwords.pop_front().context("a password was lost")?;
-            }
-            Ok(row)
-        });
-        Ok((index, rows))
+        let records = layout.catalog.iter_mut().flat_map(|catalog| &mut catalog.records);
+        records.filter(|(key, _)| key.kind == Kind::Folder).for_each(|(_, folder)| index.place_folder(folder));
+        Ok((index, spool.into_rows()?))
+    }
+
+    /// Surveys the rows again with the homes that their groups give them. A dump has its groups after its users.
+    fn resolved(self, catalog: &mut Catalog) -> Result<Survey> {
+        catalog.resolve_groups();
+        if !self.has_references {
+            return Ok(self);
+        }
+        let mut again = Survey::new(&self.folder, self.default_parent)?;
+        for row in self.spool.into_rows()? {
+            let mut row = row?;
+            catalog.resolve(&mut row);
+            again.take(row)?;
+        }
+        Ok(again)
     }
 }
 
@@ -115,8 +139,14 @@ impl RowIndex {
         if !matches!(outcome, Outcome::Skipped(_)) {
             self.names.push(self.name_digest(username, row));
         }
-        let Outcome::User(User { home: Some(home), has_quota, .. }) = outcome else { return };
-        self.homes.push((self.digests.hash_one(Path::new(home)), row));
+        let Outcome::User(user @ User { has_quota, writes, .. }) = outcome else { return };
+        let Some(home) = user.place() else { return };
+        self.homes.push(Home {
+            path: self.digests.hash_one(Path::new(home)),
+            row,
+            has_quota: *has_quota,
+            writes: *writes,
+        });
         for above in Path::new(home).ancestors().skip(1) {
             let below = self.below.entry(self.digests.hash_one(above)).or_insert(NestedHome { row, has_quota: false });
             if *has_quota && !below.has_quota {
@@ -139,11 +169,15 @@ impl RowIndex {
             .take_while(move |other| other.folded == folded)
     }
 
-    /// Returns the number of a row other than `row` whose home is also `home`, if there is one.
-    fn sharing(&self, home: &str, row: u64) -> Option<u32> {
-        let own = self.digests.hash_one(Path::new(home));
-        let from = &self.homes[self.homes.partition_point(|(other, _)| *other < own)..];
-        from.iter().take_while(|(other, _)| *other == own).map(|(_, row)| *row).find(|other| u64::from(*other) != row)
+    fn homes_at<'a>(&'a self, path: &Path) -> impl Iterator<Item = &'a Home> + use<'a> {
+        let path = self.digests.hash_one(path);
+        self.homes[self.homes.partition_point(|home| home.path < path)..]
+            .iter()
+            .take_while(move |home| home.path == path)
+    }
+
+    fn nested_in(&self, path: &Path) -> Option<&NestedHome> {
+        self.below.get(&self.digests.hash_one(path))
     }
 
     /// Returns whether the source has a user with this name, even in a refused row.
@@ -158,14 +192,15 @@ impl RowIndex {
     /// refused. Otherwise one user with a top-level home would block the import of every user below it.
     pub fn check_conflicts(&self, mut row: Row) -> Row {
         let Outcome::User(user) = &mut row.outcome else { return row };
-        if let Some(home) = &user.home
-            && let Some(other) = self.sharing(home, row.number)
+        if let Some(home) = user.place()
+            && let Some(other) =
+                self.homes_at(home.as_ref()).map(|home| home.row).find(|at| u64::from(*at) != row.number)
         {
             user.notes.push(format!("shares the home {home} with row {other}"));
         }
         let own = self.name_digest(&row.username, row.number as u32);
         let twin = self.alike(own.folded).find(|other| other.row != own.row);
-        let below = user.home.as_ref().and_then(|home| self.below.get(&self.digests.hash_one(Path::new(home))));
+        let below = user.place().and_then(|home| self.nested_in(home.as_ref()));
         let why = match (twin, below) {
             (Some(twin), _) if twin.exact == own.exact => format!("username: row {} has the same name", twin.row),
             (Some(twin), _) => format!("username: that of row {} differs only by case", twin.row),

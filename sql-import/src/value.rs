@@ -7,6 +7,7 @@ pub(crate) mod keys;
 pub(crate) mod number;
 pub(crate) mod password;
 pub(crate) mod sftpgo;
+pub(crate) mod store;
 
 use anyhow::{Context, Result, bail};
 

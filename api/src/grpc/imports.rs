@@ -1,21 +1,23 @@
 //! The gRPC service `Imports`, which plans, runs and undoes imports of users from other servers.
 
+mod verdicts;
+
+use std::sync::Arc;
+
 use flotilla_auth::name;
-use flotilla_model::command::{ImportedUser, RunStep};
-use flotilla_model::{Name, Origin, Phase, Source, State, check_plain_name};
+use flotilla_model::command::{ImportedUser, RunStep, UserSecrets};
+use flotilla_model::level::ACCOUNTS;
+use flotilla_model::{Name, Origin, Phase, Source, State, User, check_plain_name};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::imports_server::Imports;
-use flotilla_proto::admin::v1::row_verdict::Kind;
 use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_token};
 use crate::error::ApiError;
-use crate::rest::json::user_of_json;
-use crate::service::imports::{PlanBase, StepsOutcome, Verdict, stale, verdict};
+use crate::service::imports::{PlanBase, StepsOutcome, stale};
 use crate::service::logins::numbers;
-use crate::service::vault::PasswordMarker;
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
@@ -45,7 +47,8 @@ impl Imports for GrpcAdapter {
             self.service.plan_base(&state, source(&request.get_ref().source)?)?;
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
-        Ok(answer(state.applied_index(), v1::PreparePlanResponse { base, default_parent }))
+        let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
+        Ok(answer(log_index, v1::PreparePlanResponse { base, default_parent, takes_records, log_index }))
     }
 
     async fn judge_rows(
@@ -53,20 +56,7 @@ impl Imports for GrpcAdapter {
         request: Request<v1::JudgeRowsRequest>,
     ) -> Result<Response<v1::JudgeRowsResponse>, Status> {
         let state = self.service.import_state(&caller(&request)?)?;
-        let request = request.into_inner();
-        let base = plan_base(request.base)?;
-        let marker = self.service.marker(&base)?;
-        let refused = |error: ApiError| v1::RowVerdict {
-            kind: Kind::Refused.into(),
-            reason: error.message,
-            ..Default::default()
-        };
-        let mut verdicts = Vec::new();
-        for row in bounded("rows", request.rows)? {
-            verdicts.push(self.evaluate_row(&state, &base.source, &marker, row).await.unwrap_or_else(refused));
-            tokio::task::consume_budget().await;
-        }
-        Ok(answer(state.applied_index(), v1::JudgeRowsResponse { verdicts }))
+        Ok(answer(state.applied_index(), self.verdicts(State::clone(&state), request.into_inner()).await?))
     }
 
     async fn list_imported(
@@ -77,15 +67,20 @@ impl Imports for GrpcAdapter {
         let source = source(&request.get_ref().source)?;
         let after = page_after(LIST, &request.get_ref().page_token, name::username)?;
         let page: Vec<&Origin> = state.origins_after(after.as_ref()).take(PAGE).map(AsRef::as_ref).collect();
-        let users = page.iter().filter(|origin| origin.source == source).filter_map(|origin| {
-            let user = state.user(&origin.username).filter(|user| user.status == flotilla_model::Status::Enabled)?;
-            let (username, revision) = (user.username.to_string(), user.revision);
-            Some(v1::list_imported_response::Imported {
-                username,
-                revision,
-                edited_by_hand: revision != origin.revision,
-            })
-        });
+        let imported =
+            page.iter().filter(|origin| origin.source == source).filter_map(|origin| state.user(&origin.username));
+        let is_due = |user: &&Arc<User>| {
+            user.revision <= request.get_ref().added_by_index && state.origin(&user.username).is_none()
+        };
+        let added = state.awaiting_import(&source).filter(is_due).take(if after.is_none() { PAGE } else { 0 });
+        let users =
+            imported.chain(added).filter(|user| user.spec().status == flotilla_model::Status::Enabled).map(|user| {
+                v1::list_imported_response::Imported {
+                    username: user.username.to_string(),
+                    revision: user.revision,
+                    edited_by_hand: state.origin(&user.username).is_some_and(|origin| origin.revision != user.revision),
+                }
+            });
         let next_page_token =
             page.get(PAGE - 1).map(|last| page_token(&state, LIST, &last.username)).unwrap_or_default();
         Ok(answer(state.applied_index(), v1::ListImportedResponse { users: users.collect(), next_page_token }))
@@ -126,6 +121,11 @@ impl Imports for GrpcAdapter {
                 misfits: steps.iter().filter_map(|step| stale(&state, step)).collect(),
                 ..StepsOutcome::default()
             },
+            Step::Records => {
+                self.service
+                    .import_records(&caller, &source, request.run, &bounded("records", request.records)?)
+                    .await?
+            }
             _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
         };
         Ok(self.run(&source, advanced))
@@ -133,33 +133,6 @@ impl Imports for GrpcAdapter {
 }
 
 impl GrpcAdapter {
-    async fn evaluate_row(
-        &self,
-        state: &State,
-        source: &Name,
-        marker: &PasswordMarker,
-        row: v1::judge_rows_request::Row,
-    ) -> Result<v1::RowVerdict, ApiError> {
-        let (username, input) = user_of_json(&row.user_json)?;
-        // Include the name, so that two users with the same password get different marks.
-        let mark = (!row.password_digest.is_empty())
-            .then(|| marker(&[&row.password_digest, username.as_str().as_bytes()].concat()));
-        let user = self.service.imported_user(username, input, mark).await?;
-        let of = |kind: Kind| v1::RowVerdict {
-            kind: kind.into(),
-            password_mark: mark.map(Vec::from).unwrap_or_default(),
-            ..Default::default()
-        };
-        Ok(match verdict(state, source, &user, row.overwrite)? {
-            Verdict::Create => of(Kind::Create),
-            Verdict::Unchanged => of(Kind::Unchanged),
-            Verdict::Conflict(reason) => v1::RowVerdict { reason, ..of(Kind::Conflict) },
-            Verdict::Change { difference, revision } => {
-                v1::RowVerdict { fields: difference.fields, cuts: difference.cuts, revision, ..of(Kind::Change) }
-            }
-        })
-    }
-
     async fn steps(&self, source: &Name, step: Step, rows: Vec<v1::PlannedRow>) -> Result<Vec<RunStep>, ApiError> {
         use futures::future::try_join_all;
         Ok(match step {
@@ -168,6 +141,7 @@ impl GrpcAdapter {
                 self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?)
             }
             Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
+            Step::Records => Vec::new(),
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
@@ -175,15 +149,18 @@ impl GrpcAdapter {
     }
 
     async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
-        Ok(match row.user_json.as_str() {
-            "" => RunStep::Disable { username: name::username(&row.username)?, revision: row.revision },
-            _ => RunStep::Change { user: Box::new(self.planned_user(row).await?), revision: row.revision },
+        let revision = row.revision;
+        if row.user_json.is_empty() {
+            return Ok(RunStep::Disable { username: name::username(&row.username)?, revision });
+        }
+        Ok(match self.planned_user(row).await? {
+            (user, secrets) if secrets == *UserSecrets::NONE => RunStep::Change { user: user.into(), revision },
+            (user, secrets) => RunStep::ChangeWith { user: user.into(), revision, secrets },
         })
     }
 
-    async fn planned_user(&self, row: &v1::PlannedRow) -> Result<ImportedUser, ApiError> {
-        let (username, input) = user_of_json(&row.user_json)?;
-        self.service.imported_user(username, input, row.password_mark[..].try_into().ok()).await
+    async fn planned_user(&self, row: &v1::PlannedRow) -> Result<(ImportedUser, UserSecrets), ApiError> {
+        self.service.imported_user(&row.user_json, |_| row.password_mark[..].try_into().ok()).await
     }
 
     fn run(&self, source: &Name, advanced: StepsOutcome) -> Response<v1::RunResponse> {
@@ -214,12 +191,13 @@ fn source_message(state: &State, source: &Source) -> v1::ImportSource {
         Phase::Staging => Shown::Staging,
         Phase::Changing => Shown::Changing,
         Phase::Done => Shown::Done,
-        Phase::Undoing { .. } => Shown::Undoing,
+        Phase::Undoing { .. } | Phase::UndoingRecords { .. } => Shown::Undoing,
         Phase::Undone => Shown::Undone,
     };
     v1::ImportSource {
         name: source.name.to_string(),
         users: state.imported_count(&source.name).into(),
+        records: state.imported_record_count(&source.name) as u64,
         run: source.run,
         plan: source.plan.into(),
         begun_at: source.begun_at,

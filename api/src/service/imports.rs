@@ -3,21 +3,24 @@
 
 mod folders;
 mod plan;
+mod records;
 mod run;
+mod secrets;
 
 use std::sync::Arc;
 
-use flotilla_model::command::ImportedUser;
-use flotilla_model::level::IMPORTS;
-use flotilla_model::{LogIndex, Name, PasswordDigest, State, Username};
+use flotilla_model::command::{ImportedUser, UserSecrets};
+use flotilla_model::level::{ACCOUNTS, IMPORTS};
+use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
-pub(crate) use self::plan::{Verdict, verdict};
+pub(crate) use self::plan::{Verdict, is_adopted, verdict};
 pub(crate) use self::run::{StepsOutcome, stale};
 use super::checks::PasswordKind;
 use super::input::UserInput;
 use super::{Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
+use crate::rest::json::user_of_json;
 
 /// The preconditions of a plan for importing users. The plan is valid only for this cluster and this import source, and
 /// only while `follows` identifies the latest import from that source.
@@ -41,16 +44,20 @@ impl Service {
     /// hash, because hashing a whole import would occupy the node for minutes.
     pub(crate) async fn imported_user(
         &self,
-        username: Username,
-        input: UserInput,
-        password: Option<PasswordDigest>,
-    ) -> Result<ImportedUser, ApiError> {
-        if !super::filesystem::is_local(&input.filesystem) {
-            return Err(ApiError::field("filesystem.provider", "an import takes only 0 (local): use loaddata"));
+        json: &str,
+        mark: impl FnOnce(&str) -> Option<PasswordDigest>,
+    ) -> Result<(ImportedUser, UserSecrets), ApiError> {
+        let mut json = self.unsealed_row(json)?;
+        let totp = json.pointer_mut(secrets::TOTP).map(serde_json::Value::take).unwrap_or_default();
+        let (username, input) = user_of_json(&json.to_string())?;
+        let made = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
+        let (spec, secrets) =
+            (made.record, UserSecrets { filesystem: made.sealed, totp: self.imported_totp(&username, &totp)? });
+        if !spec.rules.is_empty() || spec.home.is_on_own_store() || secrets != *UserSecrets::NONE {
+            self.require_feature_level(ACCOUNTS, "an import of rules, stores or one-time codes")?;
         }
-        let spec = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?.record;
-        super::unsupported::check_logins(&self.local_state(), &username, &spec.filters)?;
-        Ok(ImportedUser { username, spec, password })
+        super::login_methods::check_logins(&self.local_state(), &username, &spec.filters)?;
+        Ok((ImportedUser { password: mark(username.as_str()), username, spec }, secrets))
     }
 }
 

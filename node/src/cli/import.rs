@@ -2,13 +2,18 @@
 
 mod apply;
 mod closed;
+mod follow;
 mod link;
+mod lookup;
 mod missing;
 mod options;
 mod plan;
+mod records;
 mod report;
+mod secrets;
 mod spot_checks;
 mod undo;
+mod verdicts;
 
 use std::path::{Path, PathBuf};
 
@@ -19,7 +24,8 @@ use flotilla_sql_import::source::{Format, Source};
 use flotilla_sql_import::suggest;
 
 use self::link::RetryingClient;
-use self::options::{FileSourceArgs, PlanOptions, SqlSourceArgs};
+use self::options::{FileSourceArgs, LookupArgs, PlanOptions, SqlSourceArgs};
+use self::plan::Job;
 use super::Globals;
 use super::failure::CliError;
 use super::output::Output;
@@ -49,7 +55,15 @@ pub enum ImportCommand {
     Keys(FileSourceArgs),
     /// Plans an import from an account file of Tahoe-LAFS.
     #[command(alias = "tahoe")]
-    Accounts(FileSourceArgs),
+    Accounts {
+        /// The URL of a Tahoe-LAFS gateway. Each user's root capability then becomes its home.
+        #[arg(long, value_name = "URL")]
+        gateway: Option<String>,
+        #[command(flatten)]
+        from: FileSourceArgs,
+    },
+    /// Prints a database's row for the user in SFTPGO_LOGIND_USER. It is the program of a pre-login directory.
+    Lookup(LookupArgs),
     /// Lists the verdict on every row of a plan.
     Show {
         /// The plan file.
@@ -79,6 +93,7 @@ pub enum ImportCommand {
 }
 
 pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Output, CliError> {
+    let mut mapping = Mapping::default();
     let (from, format) = match command {
         ImportCommand::Show { plan, verdict } => {
             return Ok(report::all_rows(&Plan::open(&plan)?, &verdict, globals.output)?);
@@ -96,23 +111,23 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
         ImportCommand::Passwd { shadow, min_uid, from } => (from, Format::Passwd { shadow, min_uid }),
         ImportCommand::UsersConf(from) => (from, Format::UsersConf),
         ImportCommand::Keys(from) => (from, Format::KeyFolder),
-        ImportCommand::Accounts(from) => (from, Format::TahoeAccounts),
+        ImportCommand::Accounts { gateway, from } => {
+            mapping.gateway = gateway;
+            (from, Format::TahoeAccounts)
+        }
+        ImportCommand::Lookup(args) => return lookup::run(args).await,
     };
-    let mapping = from.options.mapping(Mapping { encoding: from.encoding, ..Mapping::default() })?;
+    let mapping = from.options.mapping.read(Mapping { encoding: from.encoding, ..mapping })?;
     from_source(name_of(&from.path), Source::File(from.path, format), mapping, &from.options, globals).await
 }
 
-async fn from_sql(
-    SqlSourceArgs { url_file, preset, table, query, options }: SqlSourceArgs,
-    globals: &Globals,
-) -> Result<Output, CliError> {
-    let url =
-        flotilla_auth::text::read_small(&url_file).map_err(|error| CliError::usage(format!("--url-file: {error}")))?;
+async fn from_sql(SqlSourceArgs { database, options }: SqlSourceArgs, globals: &Globals) -> Result<Output, CliError> {
+    let (url, preset) = (database.url()?, database.preset);
     let name = preset
         .and_then(|preset| preset.to_possible_value())
-        .map_or_else(|| name_of(&url_file), |preset| preset.get_name().into());
-    let mapping = options.mapping(Mapping { table, query, ..Mapping::default() })?;
-    from_source(name, Source::Sql { url: url.trim().to_owned(), preset }, mapping, &options, globals).await
+        .map_or_else(|| name_of(&database.url_file), |preset| preset.get_name().into());
+    let mapping = options.mapping.read(database.rows())?;
+    from_source(name, Source::Sql { url, preset }, mapping, &options, globals).await
 }
 
 async fn from_source(
@@ -127,17 +142,21 @@ async fn from_source(
     }
     let name = options.source.clone().unwrap_or(name);
     let path = options.plan.clone().unwrap_or_else(|| format!("{name}.plan").into());
+    let job = Job { name, path, source, mapping, options };
+    if let Some(pause) = options.every {
+        follow::run(&job, pause, globals).await;
+    }
     let mut link = RetryingClient::connect(globals).await?;
     if options.apply {
-        apply::finish_open_run(&mut link, &name, &path).await?;
+        apply::finish_open_run(&mut link, &job.name, &job.path).await?;
     }
-    let plan = plan::make(&mut link, &name, &path, (source, mapping), options).await?;
-    report::summary(&plan, &path)?.print(globals.output);
+    let plan = job.plan(&mut link).await?;
+    report::summary(&plan, &job.path)?.print(globals.output);
     if options.apply {
         return Ok(Output::from_notes(apply::run(&plan, &mut link, false).await?.notes));
     }
     apply::check_refused(&plan, false)?;
-    Ok(Output::done(format!("nothing is changed yet; next: flotilla import apply {}", path.display())))
+    Ok(Output::done(format!("nothing is changed yet; next: flotilla import apply {}", job.path.display())))
 }
 
 /// Derives a source name from a file name.

@@ -11,14 +11,24 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 use serde_json::{Map, Value};
 
 use super::{Preset, file};
+use crate::catalog::{Catalog, Kind};
 use crate::fields::FIELDS;
 use crate::intake::Intake;
+use crate::value::sftpgo::cell;
 
 /// The importable user fields that do not occur in an SFTPGo dump.
-const NON_SFTPGO_FIELDS: [&str; 8] =
-    ["deleted", "disabled", "shell", "password_expires", "writable", "read_only", "allowed_ip", "denied_ip"];
+const NON_SFTPGO_FIELDS: [&str; 9] = [
+    "deleted",
+    "disabled",
+    "shell",
+    "password_expires",
+    "writable",
+    "read_only",
+    "allowed_ip",
+    "denied_ip",
+    "checked_by",
+];
 const MAX_USER_BYTES: usize = 16 << 20;
-const OTHER_RECORDS: [&str; 4] = ["admins", "roles", "groups", "folders"];
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let mut known = Preset::Sftpgo.mapping();
@@ -26,14 +36,15 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     known.password_formats.push(crate::mapping::PasswordFormat::Clear);
     let fields =
         FIELDS.iter().map(|field| field.name).filter(|name| !NON_SFTPGO_FIELDS.contains(name)).chain(["deleted_at"]);
-    let columns: Vec<String> = fields.map(Into::into).chain(known.unserved.clone()).collect();
+    let columns: Vec<String> = fields.map(Into::into).collect();
     intake.begin(&columns, known)?;
     let remaining = Rc::new(Cell::new(usize::MAX));
     let file = BoundedReader { inner: file::open(path, &intake.layout.mapping)?, remaining: remaining.clone() };
     let mut json = serde_json::Deserializer::from_reader(BufReader::new(file));
-    let mut dump = Dump { intake, columns, has_users: false, remaining };
+    let mut dump = Dump { intake, columns, has_users: false, remaining, section: None, catalog: Catalog::default() };
     dump.deserialize(&mut json)?;
     ensure!(dump.has_users, "it has no list \"users\": is it a dump of SFTPGo?");
+    dump.intake.layout.catalog = Some(dump.catalog);
     Ok(json.end()?)
 }
 
@@ -59,6 +70,21 @@ struct Dump<'a, 'b> {
     intake: &'a mut Intake<'b>,
     columns: Vec<String>,
     has_users: bool,
+    /// The kind of the records that are being read, or `None` for users.
+    section: Option<Kind>,
+    catalog: Catalog,
+}
+
+impl Dump<'_, '_> {
+    fn take(&mut self, number: u64, mut record: Map<String, Value>) -> Result<()> {
+        if let Some(kind) = self.section {
+            return self.catalog.add(kind, record.into(), &self.intake.layout.mapping);
+        }
+        // The first versions had no status.
+        record.entry("status").or_insert(1.into());
+        let cells = self.columns.iter().map(|column| record.get(column).map(cell).unwrap_or_default());
+        self.intake.row(number, &Vec::from_iter(cells))
+    }
 }
 
 impl<'de> DeserializeSeed<'de> for &mut Dump<'_, '_> {
@@ -76,11 +102,16 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
         f.write_str("a dump, or its list of users")
     }
 
+    fn visit_unit<E: Error>(self) -> Result<(), E> {
+        Ok(())
+    }
+
     fn visit_map<A: MapAccess<'de>>(self, mut sections: A) -> Result<(), A::Error> {
         while let Some(section) = sections.next_key::<String>()? {
-            if section == "users" {
+            self.section = Kind::ALL.into_iter().find(|kind| kind.table() == section);
+            if section == "users" || self.section.is_some() {
                 sections.next_value_seed(&mut *self)?;
-            } else if !OTHER_RECORDS.contains(&section.as_str()) {
+            } else if section != "admins" {
                 sections.next_value::<IgnoredAny>()?;
             } else if sections.next_value::<Option<Vec<IgnoredAny>>>()?.is_some_and(|rows| !rows.is_empty()) {
                 self.intake
@@ -92,21 +123,14 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
         Ok(())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut users: A) -> Result<(), A::Error> {
-        self.has_users = true;
+    fn visit_seq<A: SeqAccess<'de>>(self, mut records: A) -> Result<(), A::Error> {
+        self.has_users |= self.section.is_none();
         let mut number = 0;
         self.remaining.set(MAX_USER_BYTES);
-        while let Some(mut user) = users.next_element::<Map<String, Value>>()? {
+        while let Some(record) = records.next_element()? {
             number += 1;
             self.remaining.set(MAX_USER_BYTES);
-            // The first versions had no status.
-            user.entry("status").or_insert(1.into());
-            let cells = self.columns.iter().map(|column| match user.remove(column) {
-                None | Some(Value::Null) => String::new(),
-                Some(Value::String(text)) => text,
-                Some(other) => other.to_string(),
-            });
-            self.intake.row(number, &Vec::from_iter(cells)).map_err(A::Error::custom)?;
+            self.take(number, record).map_err(A::Error::custom)?;
         }
         self.remaining.set(usize::MAX);
         Ok(())

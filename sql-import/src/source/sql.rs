@@ -1,9 +1,9 @@
-//! Reads a table, view or query from PostgreSQL, MySQL, MariaDB or SQLite. All rows come from one statement, and thus
-//! from one snapshot.
+//! Reads a table, view or query from PostgreSQL, MySQL, MariaDB or SQLite. All rows come from one snapshot.
 
 mod database;
 mod dialect;
 mod preset;
+mod sftpgo;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::TryStreamExt;
@@ -12,9 +12,14 @@ use self::database::{Database, with_timeout};
 pub use self::preset::Preset;
 use crate::intake::Intake;
 
-pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<'_>) -> Result<()> {
+/// Reads all users, or `only` the rows with one name.
+pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, intake: &mut Intake<'_>) -> Result<()> {
     let mut database = Database::connect(url).await?;
     let mapping = &mut intake.layout.mapping;
+    let mut tables = None;
+    if preset == Some(Preset::Sftpgo) && mapping.query.is_none() && only.is_none() {
+        tables = Some(sftpgo::Tables::find(&mut database, mapping).await?);
+    }
     let query = match (mapping.query.take(), mapping.table.take(), preset) {
         (Some(query), ..) => query,
         (None, table, Some(preset)) => preset.query(&mut database, table.as_deref()).await?,
@@ -26,17 +31,30 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, intake: &mut Intake<
     mapping.query = Some(query.clone());
     intake.layout.notes.extend(preset.and_then(Preset::note).map(Into::into));
     intake.begin(&columns, preset.map(Preset::mapping).unwrap_or_default())?;
+    let query = match only {
+        Some(_) => database.dialect.by_name(&query, &columns[intake.name_column().context("no column has the names")?]),
+        None => query,
+    };
     let query = database.bounded(&query).await?;
     database.begin_snapshot().await?;
-    let (mut rows, mut number) = (database.rows(&query), 0);
+    let mut links = match tables {
+        Some(tables) => Some(tables.read(&mut database, &mut intake.layout).await?),
+        None => None,
+    };
+    let mut rows = match only {
+        Some(name) => database.rows_named(&query, name).await?,
+        None => database.rows(&query),
+    };
+    let mut number = 0;
     let broke = |number| {
         format!(
             "reading ended with an error after {number} rows, so nothing is planned: run it again once that is fixed"
         )
     };
-    while let Some(cells) = with_timeout(rows.try_next()).await?.with_context(|| broke(number))? {
+    while let Some(mut cells) = with_timeout(rows.try_next()).await?.with_context(|| broke(number))? {
         number += 1;
         ensure!(cells.len() == columns.len(), "row {number} has other columns than the first: give one statement");
+        links.iter_mut().for_each(|links| links.fill(&columns, &mut cells));
         intake.row(number, &cells)?;
     }
     Ok(())

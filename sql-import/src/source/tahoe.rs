@@ -1,11 +1,12 @@
 //! Reads Tahoe-LAFS's account file. A user has any number of lines, each `NAME PASSWORD ROOTCAP` or
-//! `NAME KEYTYPE KEY ROOTCAP`. `ROOTCAP` is the secret that grants access to the user's files, and the import never
-//! stores it.
+//! `NAME KEYTYPE KEY ROOTCAP`. `ROOTCAP` is the secret that grants access to the user's files. It is imported only
+//! if the mapping names a gateway.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
+use serde_json::json;
 
 use super::file;
 use crate::intake::Intake;
@@ -17,17 +18,18 @@ struct Account {
     line: u64,
     password: String,
     keys: String,
+    /// The capability on the user's last line, which is the one that Tahoe-LAFS uses.
+    root: String,
 }
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
-    intake.begin(
-        &["username", "password", "public_keys"],
-        Mapping { password_formats: vec![PasswordFormat::AllClear], ..Mapping::default() },
-    )?;
-    intake
-        .layout
-        .notes
-        .push("root capabilities are left behind: each user gets a folder, and the files stay in the grid".into());
+    let gateway = intake.layout.mapping.gateway.clone();
+    let columns = &["username", "password", "public_keys", "filesystem"][..3 + usize::from(gateway.is_some())];
+    intake.begin(columns, Mapping { password_formats: vec![PasswordFormat::AllClear], ..Mapping::default() })?;
+    if gateway.is_none() {
+        let note = "root capabilities are left behind: each user gets a folder. --gateway URL keeps them";
+        intake.layout.notes.push(note.into());
+    }
     let mut accounts = BTreeMap::<String, Account>::new();
     for entry in file::entries(path, &intake.layout.mapping)? {
         let (line, text) = entry?;
@@ -42,10 +44,15 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
             continue;
         }
         let account = accounts.entry(words[0].to_owned()).or_insert_with(|| Account { line, ..Account::default() });
+        words[words.len() - 1].clone_into(&mut account.root);
         match is_key {
             true => account.keys.extend([words[1], " ", words[2], "\n"]),
             false => words[1].clone_into(&mut account.password),
         }
     }
-    accounts.iter().try_for_each(|(name, account)| intake.row(account.line, &[name, &account.password, &account.keys]))
+    accounts.iter().try_for_each(|(name, account)| {
+        let store =
+            json!({"provider": 101, "tahoeconfig": {"endpoint": gateway, "root_cap": account.root}}).to_string();
+        intake.row(account.line, &[name, &account.password, &account.keys, &store][..columns.len()])
+    })
 }

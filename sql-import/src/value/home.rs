@@ -23,3 +23,6 @@ pub(crate) fn read(text: &str, username: &str, moved: &BTreeMap<String, String>)
     ensure!(home.as_os_str().len() <= 4096, "it is longer than 4096 bytes");
     Ok(Some(home.to_string_lossy().into_owned()))
 }
+pub(crate) fn has_placeholder(path: &str) -> bool {
+    path.contains("%username%") || path.contains("%role%")
+}

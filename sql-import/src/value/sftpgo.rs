@@ -1,6 +1,6 @@
-//! Parses the JSON cells of all SFTPGo versions: permissions, filters and file systems.
+//! Parses the JSON cells of all SFTPGo versions: permissions, filters, memberships and mounts.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use flotilla_model::{Permission, rights};
 use serde_json::{Map, Value, json};
 
@@ -38,20 +38,54 @@ pub(crate) fn filters(text: &str, mapping: &Mapping) -> Result<Option<Map<String
     Ok(Some(filters).filter(|filters| !filters.is_empty()))
 }
 
-/// Fails unless SFTPGo's `filesystem` setting describes an unencrypted local folder. A user whose files are stored any
-/// other way would have an empty home after the import.
-pub(crate) fn local_only(text: &str) -> Result<()> {
-    let place = match object(text)?.get("provider").map_or(Some(0), Value::as_u64) {
-        Some(0) => return Ok(()),
-        Some(1) => "in S3",
-        Some(2) => "in Google Cloud Storage",
-        Some(3) => "in Azure Blob Storage",
-        Some(4) => "encrypted by SFTPGo",
-        _ => "on another server",
-    };
-    bail!("the files are {place}, and an import takes only folders")
+/// Parses a user's groups: SFTPGo's JSON, or names of which the first is the primary group.
+pub(crate) fn memberships(text: &str) -> Result<Value> {
+    if !super::is_set(text) {
+        return Ok(Value::Null);
+    }
+    if let Ok(list) = serde_json::from_str::<Vec<Map<String, Value>>>(text) {
+        return Ok(list.into_iter().map(|one| pick(&one.into(), &["name", "type"])).collect());
+    }
+    ensure!(text.parse::<u64>().is_err(), "a number names no group: use --preset sftpgo without a query");
+    let names = super::words(text)?.into_iter().enumerate();
+    Ok(names.map(|(at, name)| json!({"name": name, "type": if at == 0 { 1 } else { 2 }})).collect())
 }
 
-fn object(text: &str) -> Result<Map<String, Value>> {
+/// Parses the mounts of a user or a group. A dump repeats the whole folder in each, and that copy is dropped.
+pub(crate) fn mounts(text: &str, mapping: &Mapping) -> Result<Value> {
+    if !super::is_set(text) {
+        return Ok(Value::Null);
+    }
+    let fields = ["quota_size", "quota_files", "name", "virtual_path", "subpath", "read_only"];
+    let fields = if mapping.excludes("folder_quotas") { &fields[2..] } else { &fields[..] };
+    let mount = |given: &Value| {
+        let hides = super::is_set(&cell(&given["exposed_subpaths"]));
+        ensure!(!hides, "exposed_subpaths is not served: mount each subpath by itself");
+        ensure!(given["name"].is_string(), "a folder has no name: upgrade SFTPGo to version 2 first");
+        Ok(pick(given, fields))
+    };
+    serde_json::from_str::<Vec<Value>>(text).ok().context("not a JSON list")?.iter().map(mount).collect()
+}
+
+/// Returns an object with those of the named fields that are not null.
+pub(crate) fn pick(given: &Value, names: &[&str]) -> Value {
+    names.iter().map(|name| (*name, given[name].clone())).filter(|(_, value)| !value.is_null()).collect()
+}
+
+/// Returns the items of a list. Null has none.
+pub(crate) fn entries(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Returns a value of a dump as SFTPGo's database holds it.
+pub(crate) fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+pub(crate) fn object(text: &str) -> Result<Map<String, Value>> {
     if matches!(text, "" | "null") { Ok(Map::new()) } else { serde_json::from_str(text).context("not a JSON object") }
 }

@@ -1,7 +1,7 @@
 //! The read-only queries that build an import plan.
 
 use flotilla_auth::name;
-use flotilla_model::command::ImportedUser;
+use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::{
     Difference, ImportRefusal, ImportState, LogIndex, Name, Refusal, Source, State, Username, WallTime,
 };
@@ -46,18 +46,38 @@ impl Service {
 
 /// Decides whether importing `user` would create a user, change one, do nothing, or cause a conflict. Manual edits to
 /// the existing user are a conflict, unless `overwrite` is set.
-pub(crate) fn verdict(state: &State, source: &Name, user: &ImportedUser, overwrite: bool) -> Result<Verdict, ApiError> {
+pub(crate) fn verdict(
+    state: &State,
+    source: &Name,
+    (user, secrets): &(ImportedUser, UserSecrets),
+    overwrite: bool,
+) -> Result<Verdict, ApiError> {
     let standing = state.import_state(source, &user.username);
-    let wins = overwrite && !matches!(standing, ImportState::OfSource(_));
-    if let Some(why) = standing.conflict().filter(|_| !wins) {
+    let wins =
+        (overwrite || is_adopted(state, source, &user.username)) && !matches!(standing, ImportState::OfSource(_));
+    if let Some(why) = standing.conflict("user").filter(|_| !wins) {
         return Ok(Verdict::Conflict(why));
     }
-    let difference = state.preview_import(user, WallTime(wall_ms()))?;
+    let mut difference = state.preview_import(user, WallTime(wall_ms()))?;
+    let leaves_store = state.filesystem(&user.username).is_some() && !user.spec.home.is_on_own_store();
+    if secrets.filesystem.is_some() || leaves_store {
+        difference.fields.retain(|field| field != "home_dir");
+        difference.fields.push("filesystem".into());
+    }
+    if secrets.totp.is_some() {
+        difference.fields.push("totp_config".into());
+        difference.cuts = true;
+    }
     Ok(match state.user(&user.username) {
         None => case_conflict(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
         Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
+}
+
+/// Returns whether the directory with the source's name has added the user, so that the source may take it over.
+pub(crate) fn is_adopted(state: &State, source: &Name, username: &Username) -> bool {
+    state.user(username).is_some_and(|user| state.awaits_import(source, user))
 }
 
 /// Returns a conflict message if `username` differs from an existing user's name only by case.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::SubmitOutcome;
-use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep};
+use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep, UserSecrets};
 use flotilla_model::{
     Command, CommandId, CommandOutput, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime,
 };
@@ -49,10 +49,23 @@ impl Service {
 
     /// Splits an import's new users into batches, one per Raft command. Skips users that an earlier attempt already
     /// wrote.
-    pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<ImportedUser>) -> Vec<RunStep> {
+    pub(crate) fn staging_steps(&self, source: &Name, mut users: Vec<(ImportedUser, UserSecrets)>) -> Vec<RunStep> {
         let state = self.local_state();
-        users.retain(|user| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
-        users.chunks(MAX_STAGED_USERS).map(|users| RunStep::Stage(users.to_vec())).collect()
+        users.retain(|(user, _)| !state.source(source).is_some_and(|source| state.has_written(source, &user.username)));
+        let mut room = 0;
+        let mut batches: Vec<Vec<_>> = Vec::new();
+        for user in users {
+            let weight = state.staging_weight(&user.0, &user.1);
+            match batches.last_mut().filter(|_| weight <= room) {
+                Some(batch) => batch.push(user),
+                None => {
+                    batches.push(vec![user]);
+                    room = MAX_STAGED_USERS;
+                }
+            }
+            room = room.saturating_sub(weight);
+        }
+        batches.into_iter().map(staging_step).collect()
     }
 
     /// Proposes the steps of a user import to Raft concurrently. If a step revokes sessions, also waits for the nodes
@@ -89,13 +102,12 @@ impl Service {
                 (Some(username), Err(refusal)) => _ = misfits.insert(username.into(), refusal.to_string()),
             }
         }
-        Ok(StepsOutcome {
-            misfits,
-            unconfirmed: self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await,
-        })
+        let mut unconfirmed = self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await;
+        unconfirmed.extend(self.await_restored_group(source).await?);
+        Ok(StepsOutcome { misfits, unconfirmed })
     }
 
-    async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
+    pub(super) async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
         Ok(self
             .cluster
             .submit(CommandId::Unnumbered, &caller.actor(), command, request_context::cap_timeout(DEADLINE))
@@ -105,16 +117,30 @@ impl Service {
 
 const CHANGED: &str = "it was changed or deleted here";
 
+/// Prefers the step that every feature level has.
+fn staging_step(users: Vec<(ImportedUser, UserSecrets)>) -> RunStep {
+    if users.iter().any(|(_, secrets)| secrets != UserSecrets::NONE) {
+        return RunStep::StageWith(users);
+    }
+    RunStep::Stage(users.into_iter().map(|(user, _)| user).collect())
+}
+
 /// Finds users about to be imported whose names differ from an existing user's only by case. The state machine does not
 /// check this.
 fn case_conflicts(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<String, String> {
-    let new = steps.iter().flat_map(|step| if let RunStep::Stage(users) = step { &users[..] } else { &[] });
+    let new = steps.iter().flat_map(|step| match step {
+        RunStep::Stage(users) => Vec::from_iter(users),
+        RunStep::StageWith(users) => users.iter().map(|(user, _)| user).collect(),
+        _ => Vec::new(),
+    });
     new.filter_map(|user| Some((user.username.to_string(), case_conflict(state, source, &user.username)?))).collect()
 }
 
 fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
     match step {
-        RunStep::Change { user, revision } => Some((&user.username, *revision)),
+        RunStep::Change { user, revision } | RunStep::ChangeWith { user, revision, .. } => {
+            Some((&user.username, *revision))
+        }
         RunStep::Disable { username, revision } => Some((username, *revision)),
         _ => None,
     }
@@ -126,7 +152,9 @@ pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
     let (username, revision) = changed_by(step)?;
     let why = match step {
         _ if state.user(username).is_none_or(|user| user.revision != revision) => CHANGED.to_owned(),
-        RunStep::Change { user, .. } => state.preview_import(user, WallTime(wall_ms())).err()?.to_string(),
+        RunStep::Change { user, .. } | RunStep::ChangeWith { user, .. } => {
+            state.preview_import(user, WallTime(wall_ms())).err()?.to_string()
+        }
         _ => return None,
     };
     Some((username.to_string(), why))

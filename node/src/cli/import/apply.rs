@@ -1,28 +1,33 @@
-//! Applies an import plan in five steps:
+//! Applies an import plan in six steps:
 //!
-//! 1. Stage: create the new users, hidden.
-//! 2. Check: verify that the users to update have not changed since planning.
-//! 3. Show: make all new users visible at once.
-//! 4. Change: update or disable existing users.
-//! 5. Finish: record the import as done.
+//! 1. Records: store the roles, folders, groups and address list entries.
+//! 2. Stage: create the new users, hidden.
+//! 3. Check: verify that the users to update have not changed since planning.
+//! 4. Show: make all new users visible at once.
+//! 5. Change: update or disable existing users.
+//! 6. Finish: record the import as done.
 //!
-//! If step 1 or 2 finds the plan out of date, the import is rolled back.
+//! If one of the first three steps finds the plan out of date, the import is rolled back.
 
 use std::path::Path;
 
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::import_source::Phase;
+use flotilla_sql_import::catalog::Kind;
 use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
 
 use super::link::{RetryingClient, batch};
-use super::{report, undo};
+use super::{records, report, undo};
 use crate::cli::failure::CliError;
 use crate::cli::output::Output;
 use crate::cli::progress::ProgressBar;
 
 const NEW: &[Verdict] = &[Verdict::Create];
 const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
+const WRITTEN: &[Verdict] = &[Verdict::Create, Verdict::Change];
+/// The maximum number of records in one request. Each takes a log entry of its own.
+const RECORDS_PER_CALL: usize = 50;
 /// The maximum number of users listed in an error message.
 const MAX_NAMED_USERS: usize = 10;
 
@@ -30,7 +35,8 @@ pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bo
     check_refused(plan, skip_refused)?;
     let PlanHeader { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
-    if to_create + to_change == 0 {
+    let records = plan.summary.count_records(WRITTEN);
+    if to_create + to_change + records == 0 {
         // Start no run, so that the previous one can still be undone.
         return Ok(Output::done(format!("{source}: the plan changes nothing")));
     }
@@ -45,7 +51,8 @@ pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bo
     }
     let misfits = send(plan, link, &mut run, Step::Change).await?;
     link.advance(&mut run, Step::Finish, Vec::new()).await?;
-    let done = format!("{} users created, {} changed", run.created, run.changed);
+    let others = if records > 0 { format!("; {records} other records stored") } else { String::new() };
+    let done = format!("{} users created, {} changed{others}", run.created, run.changed);
     if misfits.is_empty() {
         return Ok(report::run(link, &run, &done));
     }
@@ -57,6 +64,13 @@ pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bo
 }
 
 pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), CliError> {
+    // A refused group or folder shows in its users' rows. A refused list entry shows in no row.
+    let of_lists = plan.summary.records.get(&Kind::IpListEntry).and_then(|counts| counts.get(&Verdict::Refused));
+    if let Some(refused) = of_lists.filter(|_| !skip_refused && !plan.head.skip_refused) {
+        return Err(CliError::conflict(format!(
+            "{refused} address list entries are refused, and nothing is changed: pass --skip-refused or --without ip_lists"
+        )));
+    }
     match plan.summary.count(&[Verdict::Refused]) {
         refused if refused > 0 && refused == plan.summary.rows_read => {
             Err(CliError::conflict(format!("all {refused} rows are refused, and nothing is changed: fix them")))
@@ -81,8 +95,11 @@ pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, pat
 }
 
 async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
-    for step in [Step::Stage, Step::Check] {
-        let misfits = send(plan, link, run, step).await?;
+    for step in [Step::Records, Step::Stage, Step::Check] {
+        let misfits = match step {
+            Step::Records => send_records(plan, link, run).await?,
+            _ => send(plan, link, run, step).await?,
+        };
         // In any other phase, a second process is applying the same plan and caused these changes.
         if !misfits.is_empty() && run.phase() == Phase::Staging {
             undo::run_until_undone(link, run, Step::Undo).await?;
@@ -111,7 +128,8 @@ async fn send(
         _ => (CHANGED, "changing"),
     };
     let total = plan.summary.count(verdicts);
-    let mut rows = plan.entries(verdicts)?.take(total as usize).map(|entry| entry.map(planned));
+    let users = plan.entries(verdicts)?.skip(plan.summary.count_records(verdicts) as usize);
+    let mut rows = users.take(total as usize).map(|entry| entry.map(planned));
     let (mut bar, mut sent, mut misfits) = (ProgressBar::new(format!("import of {}", run.name)), 0, Vec::new());
     while (misfits.is_empty() || step == Step::Change)
         && let Some(rows) = batch(&mut rows, |row| row.user_json.len() + row.username.len())?
@@ -122,6 +140,36 @@ async fn send(
         bar.count(stage, sent, total, "users");
     }
     Ok(misfits)
+}
+
+/// Sends the records other than users. Returns the first that has changed in the cluster since planning.
+async fn send_records(
+    plan: &Plan,
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+) -> Result<Vec<String>, CliError> {
+    let total = plan.summary.count_records(WRITTEN);
+    let mut all = plan.entries(WRITTEN)?.take(total as usize).map(|entry| entry.map(planned_record));
+    let (mut bar, mut sent, mut misfits) = (ProgressBar::new(format!("import of {}", run.name)), 0, Vec::new());
+    while misfits.is_empty()
+        && let Some(records) = batch(&mut all.by_ref().take(RECORDS_PER_CALL), records::size)?
+    {
+        sent += records.len() as u64;
+        misfits =
+            link.send(run, v1::AdvanceRunRequest { step: Step::Records.into(), records, ..Default::default() }).await?;
+        bar.count("storing", sent, total, "records");
+    }
+    Ok(misfits)
+}
+
+fn planned_record(Entry { kind, user, depth_in_home, revision, .. }: Entry) -> v1::ImportRecord {
+    v1::ImportRecord {
+        kind: kind.map_or("", Kind::word).into(),
+        json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
+        depth_in_home: depth_in_home.unwrap_or_default(),
+        overwrite: false,
+        revision,
+    }
 }
 
 fn planned(Entry { username, user, password_mark, revision, .. }: Entry) -> v1::PlannedRow {

@@ -23,7 +23,7 @@ impl ClosedUsers {
     pub async fn overrule(
         &mut self,
         link: &mut RetryingClient,
-        source: &str,
+        source: (&str, u64),
         entry: Entry,
         access: Access,
     ) -> Result<Entry, CliError> {

@@ -66,13 +66,13 @@ impl RetryingClient {
         }
     }
 
-    /// Visits the enabled users imported from `source`.
+    /// Visits the enabled users imported from `source`, and those that its directory had added by the log index.
     pub async fn each_enabled(
         &mut self,
-        source: &str,
+        (source, added_by_index): (&str, u64),
         mut visit: impl FnMut(v1::list_imported_response::Imported) -> anyhow::Result<()>,
     ) -> Result<(), CliError> {
-        let mut request = v1::ListImportedRequest { source: source.into(), page_token: String::new() };
+        let mut request = v1::ListImportedRequest { source: source.into(), page_token: String::new(), added_by_index };
         loop {
             let page = self.call(async |mut node| node.list_imported(request.clone()).await).await?;
             page.users.into_iter().try_for_each(&mut visit)?;
@@ -95,7 +95,16 @@ impl RetryingClient {
         step: Step,
         rows: Vec<v1::PlannedRow>,
     ) -> Result<Vec<String>, CliError> {
-        let request = v1::AdvanceRunRequest { source: run.name.clone(), run: run.run, step: step.into(), rows };
+        self.send(run, v1::AdvanceRunRequest { step: step.into(), rows, ..Default::default() }).await
+    }
+
+    /// Like [`Self::advance`], for a step with any content.
+    pub async fn send(
+        &mut self,
+        run: &mut v1::ImportSource,
+        step: v1::AdvanceRunRequest,
+    ) -> Result<Vec<String>, CliError> {
+        let request = v1::AdvanceRunRequest { source: run.name.clone(), run: run.run, ..step };
         let answer = self.call(async |mut node| node.advance_run(request.clone()).await).await?;
         self.log_index = answer.log_index;
         self.unconfirmed.extend(answer.unconfirmed_nodes);
@@ -110,7 +119,7 @@ impl RetryingClient {
 /// size in bytes. Returns `None` if no items are left.
 pub(super) fn batch<T>(
     items: &mut impl Iterator<Item = anyhow::Result<T>>,
-    size: impl Fn(&T) -> usize,
+    mut size: impl FnMut(&T) -> usize,
 ) -> anyhow::Result<Option<Vec<T>>> {
     let (mut batch, mut bytes) = (Vec::new(), 0);
     while batch.len() < BATCH_ROWS

@@ -14,7 +14,7 @@ const BASE_DISABLE_LIMIT: u64 = 100;
 
 pub(super) async fn plan(
     link: &mut RetryingClient,
-    source: &str,
+    source: (&str, u64),
     seen: &RowIndex,
     in_doubt: u64,
     options: &PlanOptions,

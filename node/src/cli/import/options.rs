@@ -1,9 +1,10 @@
 //! Options of the commands that plan an import.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use flotilla_sql_import::mapping::{DateOrder, Mapping, PasswordFormat};
+use flotilla_sql_import::mapping::{BlankKeys, DateOrder, Mapping, PasswordFormat};
 use flotilla_sql_import::source::Preset;
 
 use crate::cli::failure::CliError;
@@ -13,6 +14,22 @@ const RUN: &str = "Plan and run";
 
 #[derive(Args, Clone, Debug)]
 pub struct SqlSourceArgs {
+    #[command(flatten)]
+    pub database: DatabaseArgs,
+    #[command(flatten)]
+    pub options: PlanOptions,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct LookupArgs {
+    #[command(flatten)]
+    pub database: DatabaseArgs,
+    #[command(flatten)]
+    pub mapping: MappingOptions,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct DatabaseArgs {
     /// File with the database's URL: postgres://USER:PASSWORD@HOST/DATABASE, mysql://… or sqlite:FILE.
     #[arg(long, value_name = "FILE")]
     pub url_file: PathBuf,
@@ -25,8 +42,18 @@ pub struct SqlSourceArgs {
     /// A SELECT statement that returns one row per user.
     #[arg(long)]
     pub query: Option<String>,
-    #[command(flatten)]
-    pub options: PlanOptions,
+}
+
+impl DatabaseArgs {
+    pub(super) fn url(&self) -> Result<String, CliError> {
+        let text = flotilla_auth::text::read_small(&self.url_file);
+        Ok(text.map_err(|error| CliError::usage(format!("--url-file: {error}")))?.trim().to_owned())
+    }
+
+    /// Returns the part of the mapping that selects the rows.
+    pub(super) fn rows(&self) -> Mapping {
+        Mapping { table: self.table.clone(), query: self.query.clone(), ..Mapping::default() }
+    }
 }
 
 #[derive(Args, Clone, Debug)]
@@ -41,10 +68,7 @@ pub struct FileSourceArgs {
 }
 
 #[derive(Args, Clone, Debug)]
-pub struct PlanOptions {
-    /// Prints a suggested mapping instead of planning. Needs no cluster.
-    #[arg(long, conflicts_with = "apply", help_heading = MAPPING)]
-    pub suggest: bool,
+pub struct MappingOptions {
     /// A mapping file in TOML. The options below override it.
     #[arg(long, value_name = "FILE", help_heading = MAPPING)]
     map: Option<PathBuf>,
@@ -57,7 +81,7 @@ pub struct PlanOptions {
     /// The unit of a field's bare numbers, such as quota_size=MiB or expiration_date=days.
     #[arg(long, value_name = "FIELD=UNIT", value_parser = pair, help_heading = MAPPING)]
     unit: Vec<(String, String)>,
-    /// Replaces the leading folder FROM with TO in home paths. No file is moved.
+    /// Replaces the leading folder FROM with TO in the paths of homes and virtual folders. No file is moved.
     #[arg(long, value_name = "FROM=TO", value_parser = pair, help_heading = MAPPING)]
     home: Vec<(String, String)>,
     /// A file or folder with further public keys, such as /home/%username%/.ssh/authorized_keys.
@@ -75,6 +99,24 @@ pub struct PlanOptions {
     /// Fields, columns and settings to ignore, such as uid,gid or filters.file_patterns.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
     without: Vec<String>,
+    /// The identity for S3 stores that have no keys. Without this option they are refused.
+    #[arg(long, value_name = "IDENTITY", help_heading = MAPPING)]
+    blank_keys: Option<BlankKeys>,
+    /// Hands the users to the `[[directory]]` of this name, which then checks their logins.
+    #[arg(long, value_name = "NAME", help_heading = MAPPING)]
+    checked_by: Option<String>,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct PlanOptions {
+    /// Prints a suggested mapping instead of planning. Needs no cluster.
+    #[arg(long, conflicts_with = "apply", help_heading = MAPPING)]
+    pub suggest: bool,
+    #[command(flatten)]
+    pub mapping: MappingOptions,
+    /// File with the master key with which SFTPGo has encrypted its secrets.
+    #[arg(long, value_name = "FILE", help_heading = MAPPING)]
+    pub master_key_file: Option<PathBuf>,
 
     /// The source name, by which later runs find these users. Default: the name of the preset, or else of the file.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
@@ -88,6 +130,9 @@ pub struct PlanOptions {
     /// Applies the plan immediately, as in a scheduled job.
     #[arg(long, help_heading = RUN)]
     pub apply: bool,
+    /// Follows the source until stopped, with this pause between runs, such as 10s or 5m. Skips refused rows.
+    #[arg(long, value_name = "TIME", value_parser = pause, requires = "apply", help_heading = RUN)]
+    pub every: Option<Duration>,
     /// Skips refused rows. Without this option, they make the command exit with code 4.
     #[arg(long, help_heading = RUN)]
     pub skip_refused: bool,
@@ -97,7 +142,7 @@ pub struct PlanOptions {
     /// How many missing users may be disabled. Default: 100 or a tenth, whichever is more, and never all.
     #[arg(long, value_name = "USERS", help_heading = RUN)]
     pub disable_at_most: Option<u64>,
-    /// Overwrites manual changes to this user with the source's data. * selects all users.
+    /// Overwrites manual changes to this user, group:NAME or folder:NAME with the source's data. * selects all.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     overwrite: Vec<String>,
 }
@@ -109,10 +154,10 @@ pub enum MissingPolicy {
     Keep,
 }
 
-impl PlanOptions {
+impl MappingOptions {
     /// Builds the column mapping from the `--map` file and the command-line options, which override the file.
     /// `of_source` holds the options that only some sources have, such as `--table`.
-    pub(super) fn mapping(&self, of_source: Mapping) -> Result<Mapping, CliError> {
+    pub(super) fn read(&self, of_source: Mapping) -> Result<Mapping, CliError> {
         let of_file = self
             .map
             .as_deref()
@@ -121,6 +166,7 @@ impl PlanOptions {
             .map_err(|error| CliError::usage(format!("--map {error:#}")))?;
         let from_options = Mapping {
             date_order: self.date_order,
+            blank_keys: self.blank_keys,
             keys: self.keys.clone(),
             password_formats: self.password_format.clone(),
             no_password_for_unknown: self.no_password_for_unknown,
@@ -129,7 +175,9 @@ impl PlanOptions {
             ..of_source
         };
         let mut mapping = from_options.with_defaults(of_file.unwrap_or_default());
-        for (field, value) in self.set.iter().cloned() {
+        for (field, value) in
+            self.set.iter().cloned().chain(self.checked_by.clone().map(|name| ("checked_by".into(), name)))
+        {
             let rule = mapping.fields.entry(field).or_default();
             (rule.column, rule.value) = (None, Some(value));
         }
@@ -141,7 +189,9 @@ impl PlanOptions {
         }
         Ok(mapping)
     }
+}
 
+impl PlanOptions {
     pub(super) fn overwrites(&self, username: &str) -> bool {
         self.overwrite.iter().any(|name| name == "*" || name == username)
     }
@@ -151,4 +201,9 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
     let pair =
         text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("expected two parts with = between them")?;
     Ok((pair.0.to_owned(), pair.1.to_owned()))
+}
+fn pause(text: &str) -> Result<Duration, &'static str> {
+    let in_unit = |(unit, seconds)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(seconds);
+    let seconds = [('s', 1), ('m', 60), ('h', 3_600)].into_iter().find_map(in_unit).filter(|seconds| *seconds > 0);
+    Ok(Duration::from_secs(seconds.ok_or("expected at least 1s, as a number with s, m or h")?.into()))
 }

@@ -1,181 +1,103 @@
-//! Plans an import. Reads the users from the source, sends each row to a node for validation, and hashes new cleartext
-//! passwords.
+//! Plans an import. Reads the source, has a node validate its records and users, and writes the plan file.
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
-use anyhow::Context;
 use flotilla_proto::admin::v1;
-use flotilla_proto::admin::v1::row_verdict::Kind;
+use flotilla_sql_import::Layout;
 use flotilla_sql_import::mapping::Mapping;
-use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict, Writer, folder_of};
-use flotilla_sql_import::row::{Outcome, Password, Row, User};
+use flotilla_sql_import::plan::{Plan, PlanHeader, Writer, folder_of};
+use flotilla_sql_import::row::Row;
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
 use flotilla_sql_import::survey::Survey;
 use futures::{StreamExt, TryStreamExt};
-use serde_json::value::RawValue;
 
 use super::closed::ClosedUsers;
 use super::link::{RetryingClient, batch};
 use super::missing;
 use super::options::PlanOptions;
+use super::records::PlannedRecords;
+use super::secrets::MasterKey;
 use super::spot_checks::SpotChecks;
+use super::verdicts::{CheckedRow, fetch_verdicts, user_of};
 use crate::cli::failure::CliError;
 use crate::cli::progress::ProgressBar;
 
-pub(super) async fn make(
-    link: &mut RetryingClient,
-    name: &str,
-    path: &Path,
-    (source, mapping): (Source, Mapping),
-    options: &PlanOptions,
-) -> Result<Plan, CliError> {
-    let (mut trials, mut closed) = (SpotChecks::new(options)?, ClosedUsers::default());
-    let prepared =
-        link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
-    let base = prepared.base.unwrap_or_default();
-    let mut bar = ProgressBar::new(format!("plan of {name}"));
-    let mut survey = Survey::new(folder_of(path), prepared.default_parent)?;
-    let layout =
-        source.read(mapping, &mut |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"))).await?;
-    if !layout.questions.is_empty() {
-        return Err(CliError::conflict(format!(
-            "nothing is planned, because a restriction might be lost: {}",
-            layout.questions.join("; ")
-        )));
-    }
-    let (seen, rows) = survey.finish(&layout)?;
+/// A source, and all that the command line says about it.
+pub(super) struct Job<'a> {
+    pub name: String,
+    /// The plan file.
+    pub path: PathBuf,
+    pub source: Source,
+    pub mapping: Mapping,
+    pub options: &'a PlanOptions,
+}
 
-    let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
-    let mut file = Writer::create(
-        path,
-        &PlanHeader { source, cluster_id, follows, sealed_key, skip_refused: options.skip_refused },
-    )?;
-    let mapping = layout.mapping.clone();
-    let mut summary = Summary::of(layout, seen.rows);
-    let mut rows = rows.map(|row| row.map(|row| seen.check_conflicts(row)));
-    while let Some(rows) = batch(&mut rows, |row| user_of(row).map_or(0, |user| user.json().len()))? {
-        rows.iter().for_each(|row| trials.note(row));
-        let checked = fetch_verdicts(link, &base, rows, options).await?;
-        checked.iter().try_for_each(|checked| checked.check_columns(&mapping, options))?;
-        checked.iter().for_each(|checked| checked.count(&mut summary));
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        let with_access = async |checked: CheckedRow| anyhow::Ok((checked.0.access, checked.entry().await?));
-        let mut entries = futures::stream::iter(checked).map(with_access).buffered(cores);
-        while let Some((access, entry)) = entries.try_next().await? {
-            file.add(&closed.overrule(link, name, entry, access).await?, &mut summary)?;
-            bar.count("judging", summary.counts.values().sum(), seen.rows, "rows");
+impl Job<'_> {
+    pub async fn plan(&self, link: &mut RetryingClient) -> Result<Plan, CliError> {
+        let (name, options) = (self.name.as_str(), self.options);
+        let (mut trials, mut closed) = (SpotChecks::new(options)?, ClosedUsers::default());
+        let master_key = MasterKey::read(options.master_key_file.as_deref())?;
+        let prepared =
+            link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
+        let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
+        let mut bar = ProgressBar::new(format!("plan of {name}"));
+        let (survey, mut layout) = self.read(prepared.default_parent, &mut bar).await?;
+        let (seen, rows) = survey.finish(&mut layout)?;
+
+        let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
+        let (mut file, mut summary) = (self.create_file(&base)?, Summary::of(layout, seen.rows));
+        if !prepared.takes_records && !catalog.records.is_empty() {
+            summary.notes.push("only users are imported until all nodes are upgraded".into());
         }
-    }
-    missing::plan(link, name, &seen, closed.in_doubt, options, |entry| file.add(&entry, &mut summary)).await?;
-    trials.finish(link, &mut summary).await?;
-    Ok(file.finish(&summary)?)
-}
-
-fn user_of(row: &Row) -> Option<&User> {
-    if let Outcome::User(user) = &row.outcome { Some(user) } else { None }
-}
-
-/// A source row and the cluster's decision on it, such as create, change or refuse. The decision is empty if the row
-/// could not be converted to a user.
-struct CheckedRow(Row, v1::RowVerdict);
-
-async fn fetch_verdicts(
-    link: &mut RetryingClient,
-    base: &v1::PlanBase,
-    rows: Vec<Row>,
-    options: &PlanOptions,
-) -> Result<Vec<CheckedRow>, CliError> {
-    let to_request = |row: &Row| {
-        let user = user_of(row)?;
-        let password_digest = user.password.as_ref().map(Password::digest).unwrap_or_default();
-        Some(v1::judge_rows_request::Row {
-            user_json: user.json(),
-            password_digest,
-            overwrite: options.overwrites(&row.username),
-        })
-    };
-    let request = v1::JudgeRowsRequest { base: Some(base.clone()), rows: rows.iter().filter_map(to_request).collect() };
-    let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
-    let checked = |row: Row| {
-        let node_verdict = user_of(&row).and_then(|_| verdicts.next());
-        CheckedRow(row, node_verdict.unwrap_or_default())
-    };
-    Ok(rows.into_iter().map(checked).collect())
-}
-
-impl CheckedRow {
-    fn has_new_password(&self) -> bool {
-        self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
-    }
-
-    /// Fails if the import would change a user field that no source column provides. Otherwise, renaming a column at
-    /// the source would clear that field for all users.
-    ///
-    /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
-    fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
-        let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
-        let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
-            return Ok(());
+        let records = match prepared.takes_records {
+            true => PlannedRecords::plan(link, &base, catalog, &master_key, options).await?,
+            false => PlannedRecords::unserved(),
         };
-        Err(CliError::conflict(format!(
-            "{field}: an earlier run imported it for {}, but no column provides it now, so nothing is planned. Pass \
-             --field {field}=COLUMN, or --without {field} to clear it",
-            self.0.username
-        )))
-    }
+        records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
 
-    fn count(&self, summary: &mut Summary) {
-        let Some(user) = user_of(&self.0) else { return };
-        summary.users.note(user);
-        user.home.iter().for_each(|home| summary.note_home(home));
-        // A first plan often refuses all homes, but should still show the kinds of hashes.
-        if self.has_new_password() || self.1.kind() == Kind::Refused {
-            summary.note_password(user.password.as_ref());
-        }
-    }
-
-    async fn entry(self) -> anyhow::Result<Entry> {
-        let has_new_password = self.has_new_password();
-        let CheckedRow(Row { number, username, outcome, .. }, node_verdict) = self;
-        let entry = |verdict, reason| Entry::new(Some(number), username, verdict, reason);
-        let (mut user, verdict) = match (outcome, node_verdict.kind()) {
-            (Outcome::Refused(why), _) => return Ok(entry(Verdict::Refused, why)),
-            (Outcome::Skipped(why), _) => return Ok(entry(Verdict::Skipped, why)),
-            (_, Kind::Refused | Kind::Unspecified) => {
-                return Ok(entry(Verdict::Refused, with_advice(node_verdict.reason)));
+        let mut rows = rows.map(|row| row.map(|row| master_key.open_row(seen.check_conflicts(records.check(row)))));
+        let mut needed = BTreeSet::new();
+        while let Some(rows) = batch(&mut rows, |row| size(row, &records, &mut needed))? {
+            rows.iter().for_each(|row| trials.note(row));
+            let checked = fetch_verdicts(link, &base, records.take_needed(&mut needed), rows, options).await?;
+            checked.iter().try_for_each(|checked| checked.check_columns(&mapping, options))?;
+            checked.iter().for_each(|checked| checked.count(&mut summary));
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let with_access = async |checked: CheckedRow| anyhow::Ok((checked.0.access, checked.entry().await?));
+            let mut entries = futures::stream::iter(checked).map(with_access).buffered(cores);
+            while let Some((access, entry)) = entries.try_next().await? {
+                file.add(&closed.overrule(link, as_of, entry, access).await?, &mut summary)?;
+                bar.count("judging", summary.counts.values().sum(), seen.rows, "rows");
             }
-            (_, Kind::Conflict) => return Ok(entry(Verdict::Conflict, node_verdict.reason)),
-            (Outcome::User(user), Kind::Unchanged) => return Ok(entry(Verdict::Unchanged, user.notes.join("; "))),
-            (Outcome::User(user), Kind::Create) => (user, Verdict::Create),
-            (Outcome::User(user), Kind::Change) => (user, Verdict::Change),
-        };
-        if let Some(Password::Clear(text)) =
-            user.password.take_if(|password| has_new_password && matches!(password, Password::Clear(_)))
-        {
-            let hash = tokio::task::spawn_blocking(move || flotilla_auth::hash_password(text.as_bytes())).await?;
-            user.password = Some(Password::Hash(hash.with_context(|| format!("row {number}"))?));
         }
-        let json = RawValue::from_string(user.json())?;
-        let changes = (!node_verdict.fields.is_empty())
-            .then(|| node_verdict.fields.join(", ") + if node_verdict.cuts { " (ends sessions)" } else { "" });
-        let reason = Vec::from_iter(changes.into_iter().chain(user.notes)).join("; ");
-        Ok(Entry {
-            revision: node_verdict.revision,
-            password_mark: node_verdict.password_mark,
-            user: Some(json),
-            ..entry(verdict, reason)
-        })
+        missing::plan(link, as_of, &seen, closed.in_doubt, options, |entry| file.add(&entry, &mut summary)).await?;
+        trials.finish(link, &mut summary).await?;
+        Ok(file.finish(&summary)?)
+    }
+
+    async fn read(&self, default_parent: String, bar: &mut ProgressBar) -> Result<(Survey, Layout), CliError> {
+        let mut survey = Survey::new(folder_of(&self.path), default_parent)?;
+        let mut take = |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"));
+        let layout = self.source.read(self.mapping.clone(), &mut take).await?;
+        if !layout.questions.is_empty() {
+            let questions = layout.questions.join("; ");
+            return Err(CliError::conflict(format!(
+                "nothing is planned, because a restriction might be lost: {questions}"
+            )));
+        }
+        Ok((survey, layout))
+    }
+
+    fn create_file(&self, base: &v1::PlanBase) -> anyhow::Result<Writer> {
+        let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
+        let skip_refused = self.options.skip_refused;
+        Writer::create(&self.path, &PlanHeader { source, cluster_id, follows, sealed_key, skip_refused })
     }
 }
 
-/// Appends a command-line hint to a node's reason for refusing a row. `reason` has the form `field: explanation`.
-fn with_advice(reason: String) -> String {
-    match reason.split_once(": ") {
-        Some(("role", _)) => format!("{reason}: make it with `flotilla role add`, or say `--without role`"),
-        Some((field, why)) if why.starts_with("not served") => {
-            format!("{reason}; `--without {field}` brings the user all the same")
-        }
-        _ => reason,
-    }
+/// Returns the bytes that a row adds to a request, and notes the records that must go with it.
+fn size(row: &Row, records: &PlannedRecords, needed: &mut BTreeSet<usize>) -> usize {
+    user_of(row).map_or(0, |user| user.json().len() + records.need(&user.needs, needed))
 }

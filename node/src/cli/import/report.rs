@@ -26,16 +26,15 @@ const SOURCE: &[&str] =
 pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     let summary = &plan.summary;
     let rows = most_urgent(plan)?;
-    let total: u64 = summary.counts.values().sum();
+    let total: u64 = summary.records.values().chain([&summary.counts]).flat_map(BTreeMap::values).sum();
     let shown: Vec<Value> = rows
         .iter()
         .filter(|row| row["verdict"] != "unchanged" || row["reason"] != "")
         .take(MAX_TABLE_ROWS)
         .cloned()
         .collect();
-    let counts = summary.counts.iter().map(|(verdict, count)| format!("{count} {}", cell("", &json!(verdict))));
-    let mut end =
-        format!("{}: {} rows read; {}\n", plan.head.source, summary.rows_read, Vec::from_iter(counts).join(", "));
+    let mut end = format!("{}: {} rows read; {}\n", plan.head.source, summary.rows_read, counted(&summary.counts));
+    end.extend(summary.records.iter().map(|(kind, counts)| format!("{} records: {}\n", kind.word(), counted(counts))));
     if (shown.len() as u64) < total {
         end += &format!("every row: flotilla import show {}\n", path.display());
     }
@@ -47,6 +46,10 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     value["rows_left_out"] = json!(total - rows.len() as u64);
     value["rows"] = rows.into();
     Ok(Output::preformatted(value, text))
+}
+
+fn counted(counts: &BTreeMap<Verdict, u64>) -> String {
+    Vec::from_iter(counts.iter().map(|(verdict, count)| format!("{count} {}", cell("", &json!(verdict))))).join(", ")
 }
 
 /// Returns up to [`MAX_JSON_ROWS`] entries of the plan, sorted by verdict with refused entries first. Within a verdict,

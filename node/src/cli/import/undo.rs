@@ -14,13 +14,15 @@ pub(super) async fn run(link: &mut RetryingClient, source: &str, all: bool) -> R
     let found = link.sources().await?.into_iter().find(|run| run.name == source);
     let mut run =
         found.ok_or_else(|| CliError::not_found(format!("there is no source {source}: see `flotilla import list`")))?;
-    if run.phase() == Phase::Undone && !(all && run.users > 0) {
-        let more = if run.users > 0 { "; --all undoes the earlier ones" } else { "" };
+    let (remaining, noun) =
+        (run.users + run.records, if run.records > 0 { "users and other records" } else { "users" });
+    if run.phase() == Phase::Undone && !(all && remaining > 0) {
+        let more = if remaining > 0 { "; --all undoes the earlier ones" } else { "" };
         return Ok(report::run(link, &run, &format!("its last run is undone already{more}")));
     }
     run_until_undone(link, &mut run, if all { Step::UndoAll } else { Step::Undo }).await?;
     let done = format!(
-        "{} users deleted or put back, {} left as they are because of changes by hand; no file was touched",
+        "{} {noun} deleted or put back, {} left as they are because of changes by hand; no file was touched",
         run.undone, run.left
     );
     Ok(report::run(link, &run, &done))

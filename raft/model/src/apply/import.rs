@@ -1,5 +1,5 @@
-//! Applies the steps of a user import: begin, create hidden users, reveal them, change existing users, and finish or
-//! undo.
+//! Applies the steps of a user import: begin, store the records that users refer to, create hidden users, reveal them,
+//! change existing users, and finish or undo.
 //!
 //! New users are written to the real table, but `State::user` hides them until one log entry reveals them all. Steps
 //! are safe to repeat, so a restarted import sends all of them again.
@@ -9,12 +9,16 @@
 
 mod change;
 mod preview;
+mod record;
+mod secret;
 mod stage;
 mod undo;
+mod undo_records;
 
 pub use self::preview::Difference;
+pub(super) use self::secret::forget_saved_secrets;
 use super::{Scope, put_secret};
-use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep};
+use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
 use crate::{CommandOutput, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
 
@@ -26,7 +30,7 @@ pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
     let name = command.source.clone();
     let last = scope.get::<Source>(&name);
     match &last {
-        Some(last) if last.plan == command.plan && !matches!(last.phase, Phase::Undoing { .. } | Phase::Undone) => {
+        Some(last) if last.plan == command.plan && !last.phase.is_withdrawn() => {
             return Ok(CommandOutput::Revision(last.run));
         }
         Some(last) if last.is_open() => return Err(ImportRefusal::RunOpen { name }.into()),
@@ -57,7 +61,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     if scope.state.sources.len() < MAX_SOURCES {
         return Ok(());
     }
-    let unused = scope.state.sources().find(|row| !row.is_open() && scope.state.imported_count(&row.name) == 0);
+    let unused = scope.state.sources().find(|row| !row.is_open() && !scope.state.has_imported(&row.name));
     let name = unused.ok_or(ImportRefusal::TooManySources { most: MAX_SOURCES as u32 })?.name.clone();
     scope.remove::<SealedSecret>(&Source::key_name(&name));
     scope.remove::<Source>(&name);
@@ -70,21 +74,33 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     let source = Source::clone(&row);
     match (&row.phase, &command.step) {
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
-        (Phase::Undoing { .. } | Phase::Undone, _) => Err(overtaken().into()),
-        (Phase::Staging, RunStep::Stage(users)) => stage::users(scope, source, users),
+        (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
+        (Phase::Staging, RunStep::Stage(users)) => {
+            stage::users(scope, source, users.iter().map(|user| (user, UserSecrets::NONE)))
+        }
+        (Phase::Staging, RunStep::StageWith(users)) => {
+            stage::users(scope, source, users.iter().map(|(user, secrets)| (user, secrets)))
+        }
+        (Phase::Staging, RunStep::Record { record, revision }) => record::import(scope, &source, record, *revision),
         (Phase::Staging, RunStep::Show) if row.counts.created == row.to_create => {
             let counts = RunCounts { hidden: 0, ..row.counts };
             store_and_report(scope, Source { phase: Phase::Changing, counts, ..source }, RunTransition::Shown)
         }
         (Phase::Staging, _) => Err(ImportRefusal::NotShown { staged: row.counts.created, of: row.to_create }.into()),
-        (Phase::Changing, RunStep::Change { user, revision }) => change::user(scope, source, user, *revision),
+        (Phase::Changing, RunStep::Change { user, revision }) => {
+            change::user(scope, source, user, *revision, UserSecrets::NONE)
+        }
+        (Phase::Changing, RunStep::ChangeWith { user, revision, secrets }) => {
+            change::user(scope, source, user, *revision, secrets)
+        }
         (Phase::Changing, RunStep::Disable { username, revision }) => {
             change::disable(scope, source, username, *revision)
         }
         (Phase::Changing, RunStep::Finish) => {
             store_and_report(scope, Source { phase: Phase::Done, ..source }, RunTransition::Finished)
         }
-        (Phase::Changing, RunStep::Stage(_) | RunStep::Show) | (Phase::Done, _) => Ok(CommandOutput::Nothing),
+        (Phase::Changing, RunStep::Record { .. } | RunStep::Stage(_) | RunStep::StageWith(_) | RunStep::Show)
+        | (Phase::Done, _) => Ok(CommandOutput::Nothing),
     }
 }
 

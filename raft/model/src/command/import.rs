@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, Name, PasswordDigest, UserSpec, Username};
+use crate::{ImportedRecord, LogIndex, Name, NewSecret, PasswordDigest, UserSpec, Username};
 
 /// The maximum number of users in one [`RunStep::Stage`]. Each touches 24 rows.
 pub const MAX_STAGED_USERS: usize = 80;
@@ -49,6 +49,19 @@ pub enum RunStep {
     Undo {
         all: bool,
     },
+    /// Like [`RunStep::Stage`], with secrets.
+    StageWith(Vec<(ImportedUser, UserSecrets)>),
+    /// Like [`RunStep::Change`], with new secrets.
+    ChangeWith {
+        user: Box<ImportedUser>,
+        revision: LogIndex,
+        secrets: UserSecrets,
+    },
+    /// Stores a record if it is still at `revision`, which is 0 for a new one. Records precede the users.
+    Record {
+        record: ImportedRecord,
+        revision: LogIndex,
+    },
 }
 
 /// A user as read from an import source.
@@ -59,4 +72,15 @@ pub struct ImportedUser {
     pub spec: UserSpec,
     /// The password's digest, or `None` if the user has no password.
     pub password: Option<PasswordDigest>,
+}
+/// The secrets of an imported user that the cluster does not have yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserSecrets {
+    pub filesystem: NewSecret,
+    /// An enrolment for one-time codes. It replaces no existing one.
+    pub totp: Option<super::NewTotp>,
+}
+
+impl UserSecrets {
+    pub const NONE: &UserSecrets = &UserSecrets { filesystem: None, totp: None };
 }

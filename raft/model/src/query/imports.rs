@@ -24,6 +24,31 @@ impl State {
         self.indices.source_users.get(source).copied().unwrap_or_default()
     }
 
+    /// Counts the other records imported from a source. This takes time in proportion to those of all sources.
+    pub fn imported_record_count(&self, source: &Name) -> usize {
+        self.record_origins.rows().filter(|origin| origin.source == *source).count()
+    }
+
+    /// Returns whether the source's last run created or changed this record.
+    pub fn has_written_record(&self, source: &Source, key: &crate::RecordKey) -> bool {
+        self.record_origins.get(key).is_some_and(|origin| origin.run == source.run && origin.source == source.name)
+    }
+
+    /// Returns whether the directory with the source's name has added the user, and left its later changes to imports.
+    pub fn awaits_import(&self, source: &Name, user: &crate::User) -> bool {
+        let is_imported = self.origin(&user.username).is_some_and(|origin| origin.revision == user.revision);
+        !is_imported && user.rules.checked_by.is_empty() && self.given_by(user) == Some(source.as_str())
+    }
+
+    pub fn awaiting_import<'a>(&'a self, source: &'a Name) -> impl Iterator<Item = &'a Arc<crate::User>> {
+        let added = self.directory_users.rows().filter(move |row| row.directory == source.as_str());
+        added.filter_map(|row| self.user(&row.username)).filter(|user| self.awaits_import(source, user))
+    }
+
+    pub(crate) fn has_imported(&self, source: &Name) -> bool {
+        self.imported_count(source) > 0 || self.record_origins.rows().any(|origin| origin.source == *source)
+    }
+
     /// Returns whether the source's last run created or changed this user.
     pub fn has_written(&self, source: &Source, username: &Username) -> bool {
         self.origin(username).is_some_and(|origin| origin.run == source.run && origin.source == source.name)

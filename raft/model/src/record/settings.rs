@@ -55,12 +55,21 @@ pub struct SealedSecret {
     pub revision: LogIndex,
 }
 
+/// The sealed settings of a group's or a folder's own store, if a command changes them. Apply moves them into a
+/// [`SealedSecret`], which lasts as long as the record stays on that store.
+pub type NewSecret = Option<Vec<u8>>;
+
 impl SealedSecret {
     /// The name prefix of users' secrets. It sorts after the names of the cluster's own secrets.
     pub(crate) const OF_USERS: &str = "~";
 
     pub fn name_for(username: &crate::Username) -> String {
         format!("{}{username}", SealedSecret::OF_USERS)
+    }
+
+    /// Returns the name of the secret for a group's or a folder's own store.
+    pub fn name_for_record(kind: crate::RecordKind, name: &Name) -> String {
+        format!("{}/{}:{name}", SealedSecret::OF_USERS, kind.word())
     }
 
     /// Returns the name of the secret for the second storage in a move of the user's files. It cannot collide with
@@ -75,7 +84,7 @@ impl SealedSecret {
     /// swaps them and cannot re-encrypt.
     pub fn sealed_as(&self) -> &str {
         let of_move = self.name.strip_suffix("/move").filter(|_| self.name.starts_with(SealedSecret::OF_USERS));
-        of_move.unwrap_or(&self.name)
+        of_move.or(crate::SavedSecret::original(&self.name)).unwrap_or(&self.name)
     }
 }
 

@@ -36,6 +36,18 @@ pub enum Phase {
         after: Option<Username>,
     },
     Undone,
+    /// The users are undone. The other records follow in descending order, and the undo has reached `reached`.
+    UndoingRecords {
+        all: bool,
+        reached: Option<crate::RecordKey>,
+    },
+}
+
+impl Phase {
+    /// Returns whether an undo of the run has begun.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        !matches!(self, Phase::Staging | Phase::Changing | Phase::Done)
+    }
 }
 
 /// The numbers of users that an import run has affected.
@@ -45,9 +57,9 @@ pub struct RunCounts {
     /// Created users that exist but are not visible yet.
     pub hidden: u64,
     pub changed: u64,
-    /// Users that an undo deleted or restored.
+    /// Users and other records that an undo deleted or restored.
     pub undone: u64,
-    /// Users that an undo skipped, because they were edited manually or their former record is no longer valid.
+    /// Those that an undo skipped, because they were edited manually or their former record is no longer valid.
     pub left: u64,
 }
 
@@ -128,14 +140,14 @@ pub enum ImportState {
 }
 
 impl ImportState {
-    /// Returns the reason why an import must skip the user, if there is one.
-    pub fn conflict(&self) -> Option<String> {
+    /// Returns the reason why an import must skip a user or another record, which `noun` names.
+    pub fn conflict(&self, noun: &str) -> Option<String> {
         match self {
             ImportState::Free | ImportState::InStep | ImportState::TakenOver(_) => None,
             ImportState::EditedByHand => Some("edited here since the last import".into()),
             ImportState::DeletedByHand => Some("deleted here since the last import".into()),
-            ImportState::MadeByHand => Some("a user of this name was made here".into()),
-            ImportState::OfSource(other) => Some(format!("a user of this name comes from the source {other}")),
+            ImportState::MadeByHand => Some(format!("a {noun} of this name was made here")),
+            ImportState::OfSource(other) => Some(format!("a {noun} of this name comes from the source {other}")),
         }
     }
 }

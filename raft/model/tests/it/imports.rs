@@ -1,5 +1,7 @@
 //! Tests that imported users appear atomically, steps are idempotent, and an undo restores the former users.
 
+mod records;
+
 use flotilla_model::command::*;
 use flotilla_model::event::EventKind;
 use flotilla_model::level::{FEATURE_LEVEL, FULL_HISTORY, IMPORTS};

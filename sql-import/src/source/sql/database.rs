@@ -170,7 +170,7 @@ impl Database {
         Ok(columns.map_err(DriverError))
     }
 
-    pub fn rows(&mut self, query: &str) -> BoxStream<'_, Result<Vec<Vec<u8>>, DriverError>> {
+    pub fn rows(&mut self, query: &str) -> Rows<'_> {
         let query = sqlx::raw_sql(AssertSqlSafe(query));
         match &mut self.driver {
             Driver::Postgres(connection) => {
@@ -196,6 +196,25 @@ impl Database {
         }
     }
 
+    /// Runs a query from [`Dialect::by_name`]. A server gets the name as a bound value of a session variable, because a
+    /// statement with parameters would answer in the binary protocol.
+    pub async fn rows_named(&mut self, query: &str, name: &str) -> Result<Rows<'_>> {
+        match self.driver {
+            Driver::Postgres(ref mut connection) => {
+                sqlx::query("SELECT set_config('flotilla.name', $1, true)").bind(name).execute(connection).await?;
+                Ok(self.rows(query))
+            }
+            Driver::MySql(ref mut connection) => {
+                sqlx::query("SET @query = ?, @name = ?").bind(query).bind(name).execute(connection).await?;
+                Ok(self.rows("PREPARE lookup FROM @query; EXECUTE lookup USING @name"))
+            }
+            Driver::Sqlite(ref mut connection) => {
+                let rows = sqlx::query(AssertSqlSafe(query)).bind(name.to_owned()).fetch(connection);
+                Ok(cells(rows, |row, at| row.try_get_unchecked(at)))
+            }
+        }
+    }
+
     async fn first_cells(&mut self, query: &str) -> Result<Vec<String>> {
         Ok(with_timeout(self.rows(query).map_ok(|cells| String::from_utf8_lossy(&cells[0]).into_owned()).try_collect())
             .await??)
@@ -216,12 +235,10 @@ fn unpadded(bytes: Vec<u8>) -> Vec<u8> {
     text.filter(|text| !text.contains(char::is_control)).map(Vec::from).unwrap_or(bytes)
 }
 
+type Rows<'a> = BoxStream<'a, Result<Vec<Vec<u8>>, DriverError>>;
 type Cell = sqlx::Result<Option<Vec<u8>>>;
 
-fn cells<R: Row>(
-    rows: BoxStream<'_, sqlx::Result<R>>,
-    cell: fn(&R, usize) -> Cell,
-) -> BoxStream<'_, Result<Vec<Vec<u8>>, DriverError>> {
+fn cells<R: Row>(rows: BoxStream<'_, sqlx::Result<R>>, cell: fn(&R, usize) -> Cell) -> Rows<'_> {
     let all = move |row: R| (0..row.len()).map(|at| Ok(cell(&row, at)?.unwrap_or_default())).collect();
     rows.map(move |row| row.and_then(all).map_err(DriverError)).boxed()
 }

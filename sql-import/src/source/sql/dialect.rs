@@ -8,6 +8,8 @@ pub(super) struct Dialect {
     /// The SQL aggregate expression that concatenates a column's values, separated by newlines. `{}` stands for the
     /// column.
     lines_of: &'static str,
+    /// The condition that the column `{}` holds the name that `Database::rows_named` binds.
+    is_named: &'static str,
     /// Returns the expression that truncates a cell of this type, or `None` if the type is always short.
     pub truncate: fn(cell: &str, kind: &str, length: usize) -> Option<String>,
     /// The connection URL parameters that the driver supports, separated by spaces. URLs are checked against this list,
@@ -20,6 +22,7 @@ pub(super) const POSTGRES: Dialect = Dialect {
     snapshot: "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL bytea_output = hex",
     tables: "SELECT table_schema || '.' || table_name FROM information_schema.tables \
         WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY 1 LIMIT 50",
+    is_named: "{}::text = current_setting('flotilla.name')",
     lines_of: "string_agg({}, chr(10))",
     truncate: |cell, kind, length| match kind {
         "BYTEA" => Some(format!("substr({cell}, 1, {length})")),
@@ -37,6 +40,7 @@ pub(super) const MYSQL: Dialect = Dialect {
     snapshot: "SET SESSION group_concat_max_len = 1048576; SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; \
         START TRANSACTION WITH CONSISTENT SNAPSHOT",
     tables: "SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() ORDER BY 1 LIMIT 50",
+    is_named: "{} = ?",
     lines_of: "GROUP_CONCAT({} SEPARATOR '\n')",
     truncate: |cell, kind, length| {
         ["TEXT", "BLOB", "JSON"].iter().any(|long| kind.ends_with(long)).then(|| format!("LEFT({cell}, {length})"))
@@ -48,6 +52,7 @@ pub(super) const SQLITE: Dialect = Dialect {
     quote: "\"",
     snapshot: "PRAGMA query_only = ON; BEGIN",
     tables: "SELECT name FROM sqlite_master WHERE type IN ('table', 'view') ORDER BY 1 LIMIT 50",
+    is_named: "{} = ?",
     lines_of: "group_concat({}, char(10))",
     // SQLite runs in this process. `octet_length` does not load the cell, and `substr` would.
     truncate: |cell, _, length| Some(format!("iif(octet_length({cell}) > {length}, zeroblob({length}), {cell})")),
@@ -60,6 +65,12 @@ impl Dialect {
         let quote = self.quote;
         Vec::from_iter(name.split('.').map(|part| [quote, &part.replace(quote, &quote.repeat(2)), quote].concat()))
             .join(".")
+    }
+
+    /// Narrows a query to the rows whose `column` holds one name. The name is not part of the text.
+    pub fn by_name(&self, query: &str, column: &str) -> String {
+        let condition = self.is_named.replace("{}", &self.quoted(column));
+        format!("SELECT * FROM ({}\n) flotilla_all WHERE {condition}", query.trim_end().trim_end_matches(';'))
     }
 
     pub fn lines_of(&self, column: &str) -> String {

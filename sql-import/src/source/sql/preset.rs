@@ -29,8 +29,15 @@ impl Preset {
     pub(crate) fn mapping(self) -> Mapping {
         Mapping::built_in(match self {
             Preset::Sftpgo => {
-                r#"unserved = ["groups", "virtual_folders", "upload_data_transfer", "download_data_transfer", "total_data_transfer"]
-                fields = { quota_size.unit = "B", expiration_date.unit = "ms" }"#
+                r#"[fields]
+                quota_size.unit = "B"
+                expiration_date.unit = "ms"
+                groups = {}
+                virtual_folders = {}
+                upload_data_transfer = {}
+                download_data_transfer = {}
+                total_data_transfer = {}
+                created_at = {}"#
             }
             Preset::Proftpd => r#"unserved = ["transfer_limits", "shared_limits"]"#,
             Preset::PureFtpd => {
@@ -87,7 +94,7 @@ impl Preset {
         let joins = match self {
             Preset::Proftpd => proftpd_joins(database, &users, schema).await?,
             Preset::Froxlor => Vec::from_iter(froxlor_join(database, schema).await?),
-            Preset::Sftpgo => sftpgo_joins(database, &users, table.strip_suffix("users").unwrap_or(schema)).await?,
+            Preset::Sftpgo => sftpgo_joins(database, &users, super::sftpgo::prefix(table)).await?,
             _ => Vec::new(),
         };
         let (columns, tables): (String, String) = joins
@@ -156,6 +163,8 @@ async fn froxlor_join(database: &mut Database, schema: &str) -> Result<Option<Jo
     }))
 }
 
+/// Joins each user's role, and the numbers of its groups and folders. A user is refused unless `Links::fill` replaces
+/// those numbers, so a copy of this query loses no restriction.
 async fn sftpgo_joins(database: &mut Database, users: &Table, prefix: &str) -> Result<Vec<Join>> {
     let mut joins = Vec::new();
     if users.columns.iter().any(|column| column == "role_id") {

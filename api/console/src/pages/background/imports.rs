@@ -41,7 +41,7 @@ fn row(source: &Source, users: u32) -> Markup {
             @match source.phase {
                 Phase::Staging | Phase::Changing => (ui::pill(Tone::Warn, "Not finished")),
                 Phase::Done => (ui::pill(Tone::Good, "Done")),
-                Phase::Undoing { .. } => (ui::pill(Tone::Warn, "Undoing")),
+                Phase::Undoing { .. } | Phase::UndoingRecords { .. } => (ui::pill(Tone::Warn, "Undoing")),
                 Phase::Undone => (ui::pill(Tone::Soft, "Undone")),
             }
         }

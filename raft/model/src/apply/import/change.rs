@@ -1,14 +1,22 @@
 //! Changes an existing user during an import, as an administrator would, and stores an undo record.
 
 use super::preview::spec_to_store;
+use super::secret;
 use crate::apply::{Scope, change_user, validate};
-use crate::command::ImportedUser;
-use crate::level::{KEEPS_EDITS, KEEPS_TAKEN_OVER};
+use crate::command::{ImportedUser, UserSecrets};
+use crate::level::{ACCOUNTS, KEEPS_EDITS, KEEPS_TAKEN_OVER};
 use crate::{
-    CommandOutput, ImportState, LogIndex, Origin, Reply, Source, State, Status, UndoRecord, User, UserSpec, Username,
+    CommandOutput, ImportState, LogIndex, Origin, Reply, SealedSecret, Source, State, Status, UndoRecord, User,
+    UserSpec, Username,
 };
 
-pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedUser, revision: LogIndex) -> Reply {
+pub(super) fn user(
+    scope: &mut Scope<'_>,
+    mut source: Source,
+    wanted: &ImportedUser,
+    revision: LogIndex,
+    secrets: &UserSecrets,
+) -> Reply {
     let username = &wanted.username;
     if scope.state.has_written(&source, username) {
         return Ok(CommandOutput::Nothing);
@@ -20,7 +28,12 @@ pub(super) fn user(scope: &mut Scope<'_>, mut source: Source, wanted: &ImportedU
     }
     let spec = spec_to_store(scope.state, wanted)?;
     let kept_password = spec.password_hash == user.password_hash;
+    secret::check(scope, username, secrets)?;
+    let secret_name = SealedSecret::name_for(username);
+    let former_secret = secret::read(scope, &secret_name);
     let done = change_user::apply(scope, &user, spec)?;
+    secret::save(scope, &secret_name, former_secret.as_deref(), &standing);
+    secret::replace(scope, username, secrets);
     let (created, password) =
         scope.state.origin(username).map_or((0, None), |origin| (origin.created, origin.password));
     let standing = taken_over(scope.state, &user, &standing, kept_password).unwrap_or(standing);
@@ -64,6 +77,8 @@ pub(super) fn disable(scope: &mut Scope<'_>, mut source: Source, username: &User
         scope.put(source);
         return Ok(done);
     }
-    let password = scope.state.origin(username).and_then(|origin| origin.password);
-    user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision)
+    // A user that the source's directory has added has no digest yet. Zeros match no password.
+    let unknown = (spec.password_hash.is_some() && state.feature_level() >= ACCOUNTS).then_some([0; 16]);
+    let password = state.origin(username).map_or(unknown, |origin| origin.password);
+    user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
 }

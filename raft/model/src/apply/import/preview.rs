@@ -28,7 +28,7 @@ impl State {
     /// Validates an imported user against the state, and returns its difference from the stored user of that name.
     pub fn preview_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
         let before = self.users.get(&wanted.username);
-        change_user::check(self, before.map(|user| &**user), &wanted.spec)?;
+        let merged = change_user::in_force(self, &wanted.username, before.map(|user| &**user), &wanted.spec, wall)?;
         let Some(before) = before else { return Ok(Difference::default()) };
         // A plain-text password is hashed only once it is known to be new, so use a placeholder.
         let unhashed = |_| UserSpec { password_hash: Some("new".into()), ..wanted.spec.clone() };
@@ -38,7 +38,7 @@ impl State {
         }
         let fields =
             change::changes(Some(&was.fields()), Some(&is.fields()), false).into_iter().map(|one| one.field).collect();
-        let after = before.with(is, before.account);
+        let after = before.with(UserSpec { password_hash: is.password_hash, ..merged }, before.account);
         let cuts = narrowing::reason(before, &after, wall, self.feature_level()).is_some();
         Ok(Difference { fields, cuts: cuts || narrowing::lowers_sessions(before, &after) })
     }
@@ -51,7 +51,9 @@ impl State {
 pub(super) fn spec_to_store(state: &State, wanted: &ImportedUser) -> Result<UserSpec, Refusal> {
     let has_it = |user: &User| {
         let origin = state.origin(&user.username);
-        origin.is_some_and(|origin| origin.password == wanted.password && user.credential_revision <= origin.revision)
+        origin.is_some_and(|origin| {
+            origin.password == wanted.password && user.own_credential_revision() <= origin.revision
+        })
     };
     match state.users.get(&wanted.username).filter(|user| has_it(user)) {
         Some(user) => Ok(UserSpec { password_hash: user.password_hash.clone(), ..wanted.spec.clone() }),

@@ -5,17 +5,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::apply::{Scope, account, change_user, delete_user};
+use super::{secret, undo_records};
+use crate::apply::{Scope, account, change_user, delete_user, root};
 use crate::command::DeleteUser;
-use crate::event::{EventKind, RunTransition};
-use crate::{CommandOutput, ImportState, Origin, Phase, Reply, Source, UndoRecord, User};
+use crate::event::EventKind;
+use crate::{CommandOutput, ImportState, Origin, Phase, Reply, SealedSecret, Source, UndoRecord, User};
 
 /// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
 const SLICE_ROWS: u64 = 1_800;
 
 pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Reply {
     let (all, mut after) = match &source.phase {
-        Phase::Undone if !all || scope.state.imported_count(&source.name) == 0 => return Ok(CommandOutput::Nothing),
+        Phase::Undone if !all || !scope.state.has_imported(&source.name) => return Ok(CommandOutput::Nothing),
+        Phase::UndoingRecords { all: was_all, reached } if *was_all || !all => {
+            return undo_records::slice(scope, source.clone(), *was_all, reached.clone());
+        }
         Phase::Undoing { all: was_all, after } if *was_all || !all => (*was_all, after.clone()),
         _ => {
             (source.counts.undone, source.counts.left) = (0, 0);
@@ -25,8 +29,10 @@ pub(super) fn slice(scope: &mut Scope<'_>, mut source: Source, all: bool) -> Rep
     let (begun, mut nodes) = (scope.meter.rows(), BTreeSet::new());
     loop {
         let Some(origin) = scope.state.origins_after(after.as_ref()).next().cloned() else {
-            let follows = if all { 0 } else { source.follows };
-            super::store_and_report(scope, Source { phase: Phase::Undone, follows, ..source }, RunTransition::Undone)?;
+            match scope.state.record_origins.first() {
+                Some(_) => scope.put(Source { phase: Phase::UndoingRecords { all, reached: None }, ..source }),
+                None => _ = undo_records::finish(scope, source, all)?,
+            }
             break;
         };
         let is_meant = origin.source == source.name && (all || origin.run == source.run);
@@ -52,11 +58,14 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     let done = user.and_then(|user| match &origin.before {
         _ if source.counts.hidden > 0 && origin.run == source.run => Some(discard(scope, source, &user)),
         before if user.incarnation == origin.created && (all || before.is_none()) => delete(scope, source, &user),
-        Some(before) => restore_user(scope, origin, &user, if all { before.made_by_hand()? } else { before }),
+        Some(before) => restore_user(scope, origin, &user, if all { before.made_by_hand()? } else { before }, all),
         None => None,
     });
     if all {
         scope.remove::<Origin>(&origin.username);
+    }
+    if scope.state.origin(&origin.username).is_none() {
+        secret::forget_saved_secrets(scope, &SealedSecret::name_for(&origin.username));
     }
     *if done.is_some() { &mut source.counts.undone } else { &mut source.counts.left } += 1;
     done
@@ -67,6 +76,8 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
 fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> CommandOutput {
     scope.remove::<Origin>(&user.username);
     scope.remove::<User>(&user.username);
+    root::forget_filesystem(scope, user);
+    secret::remove_totp(scope, user);
     scope.without_events(|scope| account::user_changed(scope, Some(user), None));
     source.counts.hidden -= 1;
     report_removal(scope, source, user);
@@ -90,12 +101,19 @@ fn report_removal(scope: &mut Scope<'_>, source: &Source, user: &User) {
     }
 }
 
-fn restore_user(scope: &mut Scope<'_>, origin: &Origin, user: &User, before: &UndoRecord) -> Option<CommandOutput> {
+fn restore_user(
+    scope: &mut Scope<'_>,
+    origin: &Origin,
+    user: &User,
+    before: &UndoRecord,
+    all: bool,
+) -> Option<CommandOutput> {
     let mut spec = before.spec.clone();
     if before.kept_password {
         spec.password_hash.clone_from(&user.password_hash);
     }
     let done = change_user::apply(scope, user, spec).ok()?;
+    secret::restore(scope, user, all);
     let as_before = |revision| Origin { run: 0, revision, password: before.password, before: None, ..origin.clone() };
     match &before.standing {
         ImportState::MadeByHand => _ = scope.remove::<Origin>(&user.username),

@@ -1,0 +1,117 @@
+//! SFTPGo's roles, folders, groups and address list entries. They are few beside the users, so all are in memory.
+
+mod convert;
+mod member;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use anyhow::{Result, ensure};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::mapping::Mapping;
+use crate::value::sftpgo::entries;
+
+const MAX_RECORDS: usize = 500_000;
+
+/// The kinds of records. A kind sorts after those that it can refer to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Kind {
+    Role,
+    Folder,
+    Group,
+    IpListEntry,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Kind; 4] = [Kind::Role, Kind::Folder, Kind::Group, Kind::IpListEntry];
+
+    pub fn word(self) -> &'static str {
+        ["role", "folder", "group", "ip_list_entry"][self as usize]
+    }
+
+    /// Returns the name of the dump's section and of the database's table.
+    pub(crate) fn table(self) -> &'static str {
+        ["roles", "folders", "groups", "ip_lists"][self as usize]
+    }
+
+    /// Returns the name by which `--without` leaves the kind out. A user refers to the kind in this field.
+    pub fn field(self) -> &'static str {
+        ["role", "virtual_folders", "groups", "ip_lists"][self as usize]
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Key {
+    pub kind: Kind,
+    pub name: String,
+}
+
+impl Key {
+    fn new(kind: Kind, name: &Value) -> Key {
+        Key { kind, name: name.as_str().unwrap_or_default().into() }
+    }
+
+    /// Returns the records that a user or a group refers to.
+    pub fn all_in(json: &Value) -> Vec<Key> {
+        let listed = |kind: Kind| entries(&json[kind.field()]).map(move |entry| Key::new(kind, &entry["name"]));
+        let role = json.get("role").map(|role| Key::new(Kind::Role, role));
+        role.into_iter().chain(listed(Kind::Folder)).chain(listed(Kind::Group)).collect()
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.kind.word(), self.name)
+    }
+}
+
+#[derive(Default)]
+pub struct Record {
+    /// The record in the REST API's format. It may hold secrets.
+    pub json: Value,
+    pub refusal: Option<String>,
+    /// The path of a folder, or of a group's homes, as the survey compares it.
+    pub place: Option<String>,
+    /// The number of path components between a folder and the imported home around it.
+    pub depth_in_home: u32,
+    /// The bytes and files that a folder's mounts allow, and the owner of the first mount.
+    quota: Option<([u64; 2], String)>,
+}
+
+impl Record {
+    pub(crate) fn has_quota(&self) -> bool {
+        member::quota(&self.json) != [0, 0]
+    }
+}
+
+#[derive(Default)]
+pub struct Catalog {
+    pub records: BTreeMap<Key, Record>,
+}
+
+impl fmt::Debug for Catalog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.records.keys()).finish()
+    }
+}
+
+impl Catalog {
+    /// Adds a record in the format of SFTPGo's dumps.
+    pub(crate) fn add(&mut self, kind: Kind, given: Value, mapping: &Mapping) -> Result<()> {
+        ensure!(self.records.len() < MAX_RECORDS, "more than {MAX_RECORDS} roles, folders, groups and list entries");
+        if mapping.excludes(kind.field()) || given["deleted_at"].as_u64().is_some_and(|at| at > 0) {
+            return Ok(());
+        }
+        let key = convert::key(kind, &given);
+        let record = match self.records.contains_key(&key) {
+            true => Err(anyhow::anyhow!("name: the source has it twice")),
+            false => convert::record(kind, &given, mapping),
+        };
+        let refused = |error| Record { refusal: Some(format!("{error:#}")), ..Record::default() };
+        self.records.insert(key, record.unwrap_or_else(refused));
+        Ok(())
+    }
+}
