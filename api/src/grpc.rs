@@ -4,7 +4,9 @@ mod actions;
 mod activity;
 mod backups;
 mod cluster;
+mod credentials;
 mod digest;
+mod directories;
 mod events;
 mod health;
 mod imports;
@@ -15,6 +17,7 @@ mod progress;
 mod quotas;
 mod records;
 mod reply;
+mod rule_status;
 mod sessions;
 mod tokens;
 mod uploads;
@@ -63,6 +66,10 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, shutd
         .add_service(v1::quotas_server::QuotasServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::moves_server::MovesServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::actions_server::ActionsServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::directories_server::DirectoriesServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::transfer_quotas_server::TransferQuotasServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::retention_runs_server::RetentionRunsServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::credentials_server::CredentialsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::uploads_server::UploadsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::cluster_server::ClusterServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::admins_server::AdminsServer::new(admin()).max_decoding_message_size(limit))

@@ -5,6 +5,7 @@
 mod actions;
 mod check;
 pub mod command;
+pub mod directory;
 mod ftp;
 mod history;
 mod layers;
@@ -13,6 +14,7 @@ mod port_range;
 mod preflight;
 mod problem;
 mod quota;
+mod rules;
 pub mod secret_file;
 pub mod service_user;
 mod sftp;
@@ -74,10 +76,15 @@ pub struct Config {
     #[serde(default)]
     pub quota: quota::QuotaSection,
     #[serde(default)]
+    pub rules: rules::RulesSection,
+    #[serde(default)]
     pub history: history::HistorySection,
     /// The storages, at least one. A user without `home_dir` gets a home in the first.
     #[serde(default)]
     pub storage: Vec<StorageSection>,
+    /// The hooks and servers that check logins, in the order in which they are asked about an unknown name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub directory: Vec<directory::DirectorySection>,
 }
 
 impl Config {

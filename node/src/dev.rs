@@ -250,6 +250,8 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
     let own = arguments.ports(node);
     let local = |port: u16| std::net::SocketAddr::from(([127, 0, 0, 1], port));
     Ok(Config {
+        directory: Vec::new(),
+        rules: Default::default(),
         history: Default::default(),
         quota: Default::default(),
         actions: Default::default(),

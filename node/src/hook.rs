@@ -2,8 +2,8 @@
 
 mod locator;
 mod payload;
-mod program;
-mod url;
+pub mod program;
+pub mod url;
 
 use std::sync::Arc;
 use std::time::Duration;

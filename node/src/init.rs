@@ -148,6 +148,8 @@ impl MachineArgs {
         let storage = self.storage.iter().map(|text| parse_storage(text)).collect::<Result<Vec<_>>>()?;
         Ok(Config {
             quota: Default::default(),
+            directory: Vec::new(),
+            rules: Default::default(),
             history: Default::default(),
             actions: Default::default(),
             subsystem: None,

@@ -12,6 +12,7 @@ mod confirm;
 mod decrypt;
 mod descriptors;
 mod dev;
+mod directory;
 mod ftp_tls;
 mod gauges;
 mod health;

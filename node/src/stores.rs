@@ -8,7 +8,8 @@
 mod address_filter;
 mod filesystem;
 mod location;
-mod sftpgo_secret;
+mod pass_through;
+pub mod sftpgo_secret;
 mod user_stores;
 
 use std::path::Path;

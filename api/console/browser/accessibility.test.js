@@ -3,7 +3,14 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { addOrdinaryDay, addTrouble, HOSTILE, startTransfers, TROUBLE_SETTINGS } from "./support/activity.js";
+import {
+  addOrdinaryDay,
+  addSharing,
+  addTrouble,
+  HOSTILE,
+  startTransfers,
+  TROUBLE_SETTINGS,
+} from "./support/activity.js";
 import { audit } from "./support/audit.js";
 import { button, field, launch, logIn, openTab, see } from "./support/browser.js";
 import { Cluster } from "./support/cluster.js";
@@ -14,11 +21,22 @@ const PAGES = [
   ["user", "user?name=acme-logistics", "manifests.tar", "returns.csv", "over FTP", "FTPS with explicit TLS"],
   ["user-hostile", `user?name=${encodeURIComponent(HOSTILE.user)}`, "<img src=x onerror=alert(1)>"],
   ["user-new", "user/new"],
-  ["user-edit", "user/edit?name=acme-logistics"],
+  ["user-edit", "user/edit?name=corner-shop"],
+  ["user-member", "user?name=corner-shop", "/prices from retailers", "mon-fri"],
+  ["groups", "groups", "retailers", HOSTILE.user],
+  ["group", "group?name=retailers", "corner-shop", "after 30 days"],
+  ["group-new", "group/new"],
+  ["group-edit", "group/edit?name=retailers"],
+  ["folders", "folders", "3 MiB of 10 MiB"],
+  ["folder", "folder?name=price-lists", "retailers", "billing-export"],
+  ["folder-new", "folder/new"],
+  ["folder-edit", "folder/edit?name=price-lists"],
+  ["ban-new", "logins/ban"],
   ["user-access", "user/access?name=customs-broker&address=198.51.100.7", "Refused"],
   ["search", "search?q=acme", "acme-logistics"],
   ["sessions", "sessions", "database.dump", HOSTILE.user],
-  ["logins", "logins", "customs-broker", "127.0.0.66", "by password over FTP"],
+  ["logins", "logins", "customs-broker", "127.0.0.66", "203.0.113.0/24", "by password over FTP"],
+  ["directories", "directories", "No directory"],
   ["logins-address", "logins?address=127.0.0.1", HOSTILE.client],
   ["history", "history", "helpdesk"],
   ["history-file", "history/file?user=lab-results&path=/batch.hl7", "batch.tmp"],
@@ -35,6 +53,10 @@ const PAGES = [
   ["token-new", "admins/token/new"],
   ["key-new", "admins/key/new"],
   ["account", "account"],
+  ["account-totp", "account/totp"],
+  ["admin-totp", "admins/totp?name=helpdesk"],
+  ["user-totp", "user/totp?name=acme-logistics"],
+  ["authorities", "logins/authorities"],
   ["maintenance", "maintenance"],
   ["overview", "../admin", "Serving", "customs-broker", "bank-statements", "audit-external", "database.dump"],
 ];
@@ -49,6 +71,7 @@ test("every page is accessible, fits a phone and shows hostile names as text", a
   await page.goto("/");
   await t.test("first-run", () => audit(page, "first-run"));
   await addOrdinaryDay(cluster);
+  await addSharing(cluster);
   await Promise.all([startTransfers(cluster), addTrouble(cluster)]);
   await page.reload();
   await t.test("login", () => audit(page, "login"));
@@ -81,6 +104,19 @@ test("a question, its error, and the list of shortcuts are accessible", async (t
   await button(page, "Keyboard shortcuts").click();
   await see(page, "Use these shortcuts");
   await audit(page, "shortcuts");
+});
+
+test("a mount that is added in the form works over SFTP", async (t) => {
+  const page = await openTab(t, browser, cluster.nodes[0].origin);
+  await logIn(page, "user/edit?name=audit-external");
+  await button(page, "Add a mount").click();
+  await field(page, "Folder, mount 2").and(page.locator(":focus")).fill("price-lists");
+  await field(page, "Access, mount 2").selectOption("Read only");
+  await field(page, "Appears at, mount 2").fill("/prices");
+  await page.keyboard.press("Enter");
+  await see(page, "audit-external is saved");
+  assert.match(await cluster.sftp("audit-external", ["ls /prices"]).finish(), /spring\.pdf/);
+  await assert.rejects(cluster.sftp("audit-external", ["rm /prices/spring.pdf"]).finish(), /Permission denied/);
 });
 
 test("the login and the overview together load less than 100 KB", async (t) => {

@@ -97,7 +97,7 @@ impl Caller {
     }
 
     /// Returns whether the user is visible to the caller.
-    pub(crate) fn sees(&self, user: &User) -> bool {
+    pub fn sees(&self, user: &User) -> bool {
         self.role.is_none() || self.role == user.role
     }
 
@@ -108,6 +108,11 @@ impl Caller {
     /// Marks the caller as writing many records under a single request id, as loading a dump does.
     pub(crate) fn in_bulk(self) -> Caller {
         Caller { in_bulk: true, ..self }
+    }
+
+    /// Returns the caller under which a directory's answers enter the history.
+    pub(crate) fn of_directory(name: &str) -> Caller {
+        Caller { name: format!("directory {name}"), permissions: Vec::new(), in_bulk: true, ..local(0, NodeId(0)) }
     }
 
     /// Formats the caller's name and address as they appear in the cluster's event history.
@@ -174,7 +179,9 @@ impl Service {
         match (credential, verb) {
             (Credential::Basic(pair), Some(Verb::Login)) => {
                 let (name, password) = basic(pair)?;
-                self.by_password(&name, password, source).await
+                let caller = self.by_password(&name, password, source).await?;
+                let code = headers.get(super::totp::CODE_HEADER).and_then(|code| code.to_str().ok());
+                self.check_code(&caller, code.unwrap_or_default()).await.map(|()| caller)
             }
             (_, Some(Verb::Login)) => Err(refused(PASSWORD_NEEDED)),
             (Credential::Basic(_), _) => {
@@ -261,7 +268,7 @@ impl Service {
     }
 
     /// Authenticates an admin by password. An unknown name takes as long as a wrong password, so timing does not reveal
-    /// names. Failures are throttled by client address and by name.
+    /// names. Failures are throttled by client address and by name. A login also needs [`Service::check_code`].
     pub(super) async fn by_password(
         &self,
         name: &str,

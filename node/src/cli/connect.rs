@@ -95,6 +95,9 @@ impl Client {
     pub(super) fn sessions(&self) -> v1::sessions_client::SessionsClient<AuthenticatedChannel> {
         v1::sessions_client::SessionsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
+    pub(super) fn directories(&self) -> v1::directories_client::DirectoriesClient<AuthenticatedChannel> {
+        v1::directories_client::DirectoriesClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
     pub(super) fn logins(&self) -> v1::logins_client::LoginsClient<AuthenticatedChannel> {
         v1::logins_client::LoginsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
@@ -106,6 +109,17 @@ impl Client {
     }
     pub(super) fn actions(&self) -> v1::actions_client::ActionsClient<AuthenticatedChannel> {
         v1::actions_client::ActionsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
+    pub(super) fn transfer_quotas(&self) -> v1::transfer_quotas_client::TransferQuotasClient<AuthenticatedChannel> {
+        v1::transfer_quotas_client::TransferQuotasClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
+    pub(super) fn retention_runs(&self) -> v1::retention_runs_client::RetentionRunsClient<AuthenticatedChannel> {
+        v1::retention_runs_client::RetentionRunsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
+    pub(super) fn credentials(&self) -> v1::credentials_client::CredentialsClient<AuthenticatedChannel> {
+        // The list of authorities can hold 17 MB of revocations.
+        v1::credentials_client::CredentialsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+            .max_decoding_message_size(32 << 20)
     }
     pub(super) fn uploads(&self) -> v1::uploads_client::UploadsClient<AuthenticatedChannel> {
         v1::uploads_client::UploadsClient::with_interceptor(self.channel.clone(), self.bearer.clone())

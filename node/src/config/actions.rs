@@ -52,7 +52,7 @@ impl Default for ActionsSection {
 }
 
 /// Keeps a URL's password out of `config show`.
-fn without_login<S: serde::Serializer>(hook: &str, to: S) -> Result<S::Ok, S::Error> {
+pub(super) fn without_login<S: serde::Serializer>(hook: &str, to: S) -> Result<S::Ok, S::Error> {
     let login = hook.split_once("://").and_then(|(_, rest)| rest.split('/').next()?.rsplit_once('@'));
     to.serialize_str(&login.map_or(hook.to_owned(), |(login, _)| hook.replacen(&format!("{login}@"), "redacted@", 1)))
 }

@@ -34,6 +34,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     peers(config, &mut found);
     storages(config, &mut found);
+    super::directory::check(config, &mut found);
     address_ranges(config, &mut found);
     sftp(config, &mut found);
     admin(config, &mut found);
@@ -128,6 +129,9 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
             "name the balancers in sftp.trusted_proxies",
         );
     }
+    if config.sftp.login_banner.len() > 4_096 {
+        found.note("sftp.login_banner", "some clients refuse so long a text", "give at most 4096 bytes");
+    }
     if config.sftp.login_grace_seconds == 0 {
         found.note("sftp.login_grace_seconds", "0 leaves no time to log in", "give some seconds; 30 is usual");
     }
@@ -143,6 +147,9 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
     }
     if config.sftp.umask.is_some() && config.sftp.umask().is_none() {
         found.note("sftp.umask", "is not octal, or takes rights from the owner", "give a text from \"000\" to \"077\"");
+    }
+    if config.rules.time_zone().is_err() {
+        found.note("rules.time_zone", "is not known here", "give a name such as \"Europe/Berlin\", and install tzdata");
     }
     config.actions.check(found);
     config.history.check(config.sftp.file_events, found);

@@ -62,6 +62,11 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     ftp_certificate(config, &mut found);
     log_file(config, &mut found);
     hook(config, &mut found);
+    for (number, section) in config.directory.iter().enumerate() {
+        if let Err(error) = crate::directory::preflight(section) {
+            found.note(&format!("directory[{number}]"), format!("{error:#}"), "see docs/directories.md");
+        }
+    }
     found.problems
 }
 

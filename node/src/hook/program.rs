@@ -11,11 +11,17 @@ use super::{DeliveryFailure, HookPayload};
 /// The exit code with which a program asks for a later call, from `sysexits.h`.
 const EX_TEMPFAIL: i32 = 75;
 
-pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
+/// Prepares a program that inherits nothing from the node, and leads a [`ProcessGroup`].
+pub fn isolated(program: &str) -> Command {
     let mut command = Command::new(program);
     command.env_clear().env("PATH", "/usr/local/bin:/usr/bin:/bin");
-    command.envs(facts.variables("SFTPGO")).envs(facts.variables("FLOTILLA"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    command
+}
+
+pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
+    let mut command = isolated(program);
+    command.envs(facts.variables("SFTPGO")).envs(facts.variables("FLOTILLA"));
     let mut group = ProcessGroup(command.spawn().with_context(|| program.to_owned()).context(DeliveryFailure)?);
     let status = group.0.wait().await?;
     let failure = || anyhow::anyhow!("{program} ended with {status}");
@@ -27,7 +33,7 @@ pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
 }
 
 /// A guard for the hook's child process. Dropping the guard while the child runs kills its whole process group.
-struct ProcessGroup(Child);
+pub struct ProcessGroup(pub Child);
 
 impl Drop for ProcessGroup {
     fn drop(&mut self) {

@@ -32,7 +32,12 @@ impl Endpoint {
         let secret =
             section.secret_file.as_deref().map(|file| secret_file::read("actions.secret_file", file)).transpose()?;
         let key = secret.map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret.trim().as_bytes()));
-        Ok(Endpoint { headers: headers(&url, section.headers_file.as_deref())?, url, client, key })
+        Ok(Endpoint {
+            headers: headers(&url, "actions.headers_file", section.headers_file.as_deref())?,
+            url,
+            client,
+            key,
+        })
     }
 
     /// Posts `facts` as JSON to the hook's URL. Ignores the response body and does not follow redirects.
@@ -60,13 +65,13 @@ impl Endpoint {
 
 /// Builds the hook's HTTP headers: Basic authorization from any credentials in `url`, plus the headers listed in
 /// `file`. Errors never quote a header value, which may be secret.
-fn headers(url: &Uri, file: Option<&Path>) -> Result<HeaderMap> {
+pub fn headers(url: &Uri, key: &str, file: Option<&Path>) -> Result<HeaderMap> {
     let mut all = HeaderMap::new();
     if let Some((login, _)) = url.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {
         let login = Vec::from_iter(percent_decode_str(login).chain((!login.contains(':')).then_some(b':')));
         all.insert(header::AUTHORIZATION, format!("Basic {}", BASE64_STANDARD.encode(login)).parse()?);
     }
-    let Some(text) = file.map(|file| secret_file::read("actions.headers_file", file)).transpose()? else {
+    let Some(text) = file.map(|file| secret_file::read(key, file)).transpose()? else {
         return Ok(all);
     };
     for (number, line) in
@@ -75,7 +80,7 @@ fn headers(url: &Uri, file: Option<&Path>) -> Result<HeaderMap> {
         let pair =
             line.split_once(':').and_then(|(name, value)| name.trim().parse().ok().zip(value.trim().parse().ok()));
         let (name, value): (HeaderName, HeaderValue) =
-            pair.with_context(|| format!("actions.headers_file: line {number} is not `Name: value`"))?;
+            pair.with_context(|| format!("{key}: line {number} is not `Name: value`"))?;
         all.insert(name, value);
     }
     Ok(all)

@@ -67,6 +67,8 @@ impl RunningNode {
             Arc::clone(cluster),
             config.history.retention(),
         );
+        let interval = std::time::Duration::from_secs(config.rules.retention_interval_seconds.into());
+        let retention = tokio::spawn(Arc::clone(&services.core).run_retention(interval));
         readiness.serving.store(true, Ordering::Release);
         tracing::info!(sender = "node", node = identity.member.node, version = env!("CARGO_PKG_VERSION"), "serving");
         Ok(RunningNode {
@@ -76,7 +78,7 @@ impl RunningNode {
             api,
             stop_api,
             status_updates,
-            background: vec![upkeep, key_updates, tokio::spawn(archive.run())],
+            background: vec![upkeep, key_updates, retention, tokio::spawn(archive.run())],
         })
     }
 }
@@ -96,10 +98,12 @@ async fn api_server(
         .with_vault(Arc::clone(&services.vault) as _)
         .with_filesystems(Arc::clone(&services.user_stores) as _)
         .with_core(Arc::clone(&services.core))
+        .with_codes(Arc::clone(&services.codes))
         .with_archive(Arc::clone(&services.archive))
         .with_min_password_length(config.admin.min_password_length);
     services.core.login_monitor().add_ban_list(service.ban_list());
     let service = Arc::new(service);
+    services.core.set_directories(crate::directory::open(config, &service, &services.user_stores)?);
     let console = flotilla_console::Config {
         login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600),
         ftps: ftp::for_partners(config),
@@ -141,7 +145,7 @@ fn ssh_config(config: &Config, host_keys: flotilla_ssh::HostKeys) -> Result<flot
         trusted_proxies: config.sftp.trusted_proxies()?,
         host_keys,
         algorithms: config.sftp.algorithms,
-        login_banner: String::new(),
+        login_banner: config.sftp.login_banner.lines().flat_map(|line| [line, "\r\n"]).collect(),
         limits: config.sftp.limits()?,
         engine: flotilla_sftp::Config::default(),
     })

@@ -150,8 +150,8 @@ fn offence(peer: &Peer, ended: &Result<(), HandlerError>) -> Option<Offence> {
     }
     match (peer.tried(), ended) {
         (_, Err(HandlerError::Panicked)) => Some(Offence::Crashed),
-        (_, Err(HandlerError::Unavailable(_))) | (AttemptOutcome::Blameless, _) => None,
         (AttemptOutcome::WrongCredential, _) => Some(Offence::AuthFailed),
+        (_, Err(HandlerError::Unavailable(_))) | (AttemptOutcome::Blameless, _) => None,
         (AttemptOutcome::Nothing, _) if Instant::now() >= peer.stream.login_deadline() => Some(Offence::Grace),
         (AttemptOutcome::Nothing, _) => Some(Offence::NoAuth),
     }

@@ -2,7 +2,7 @@
 //! path.
 
 mod connector;
-mod trust;
+pub mod trust;
 
 use std::io;
 use std::net::IpAddr;
@@ -64,7 +64,7 @@ impl Http {
     }
 
     /// Sends a request and reads the whole response. [`VfsError::StorageRefused`] means that nothing was sent.
-    pub(crate) async fn send(&self, request: Request<Bytes>, max_response_bytes: usize) -> VfsResult<Response<Bytes>> {
+    pub async fn send(&self, request: Request<Bytes>, max_response_bytes: usize) -> VfsResult<Response<Bytes>> {
         // Allow one more second per 64 KiB.
         let time_limit = READ_TIMEOUT + Duration::from_secs(request.body().len() as u64 >> 16);
         collect(

@@ -18,6 +18,7 @@ mod tests;
 
 pub use encrypted::{EncryptedStorage, Passphrase};
 pub use http::Http;
+pub use http::trust::config as tls_trusting;
 pub use memory::MemoryBudget;
 pub use objects::{ObjectStorage, Options};
 pub use s3::{Credentials, S3, S3Secrets, S3Settings};

@@ -246,6 +246,10 @@ pub trait Store: Send + Sync + 'static {
         let is_marked = self.head(key, guard).await?.is_some_and(|found| found.is_folder);
         if is_marked { self.erase(key, guard).await } else { Ok(()) }
     }
+    /// Makes a folder and all that it holds read-only. Requires [`StoreCapabilities::keeps_no_write`].
+    async fn protect_folder(&self, _folder: &Object, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("a read-only folder"))
+    }
     /// Moves a folder in one step. Returns `false` if the store does not support that.
     async fn move_folder(&self, _from: &str, _to: &str, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(false)

@@ -108,6 +108,12 @@ impl Store for Tahoe {
         self.call(Method::DELETE, key).once().send(self, guard).await?.ok().map(drop)
     }
 
+    /// Links the folder again with `no-write`. The gateway then keeps only its read capability, so this is final.
+    async fn protect_folder(&self, folder: &Object, guard: &GuardRef) -> VfsResult<()> {
+        let call = StoreRequest::new(Method::POST, folder_of(folder)?).query("t", "set_children");
+        call.body(node::protected_link(folder)).once().send(self, guard).await?.ok().map(drop)
+    }
+
     async fn move_folder(&self, from: &str, to: &str, guard: &GuardRef) -> VfsResult<bool> {
         self.relink(from, to, None, guard).await?.then_some(true).ok_or(VfsError::Exists)
     }

@@ -2,6 +2,7 @@
 
 import json
 import os
+import socket
 import subprocess
 import sys
 import urllib.error
@@ -83,6 +84,18 @@ expect(200, "GET", "/watchlist")
 assert len(expect(200, "GET", "/connections")) == 1
 expect(202, "POST", "/quotas/users/one/scan", "/quotas/users/{username}/scan")
 expect(200, "GET", "/quotas/users/scans")
+shared = expect(200, "GET", "/users/one", "/users/{username}")["home_dir"] + "-shared"
+expect(201, "POST", "/folders", body={"name": "shared", "mapped_path": shared, "quota_size": 9})
+mounts = [{"name": "shared", "virtual_path": "/shared", "subpath": "/a", "read_only": True}]
+rules = {
+    "file_patterns": [{"path": "/", "denied_patterns": ["*.exe"]}],
+    "access_time": [{"day_of_week": 1, "from": "08:00", "to": "18:00"}],
+}
+expect(201, "POST", "/groups", body={"name": "sharing", "user_settings": {"filters": rules}, "virtual_folders": mounts})
+member = {"username": "member", "permissions": {"/": ["*"]}, "groups": [{"name": "sharing", "type": 1}]}
+assert expect(201, "POST", "/users", body=member)["inherited"]
+expect(202, "POST", "/quotas/folders/shared/scan", "/quotas/folders/{name}/scan")
+expect(200, "GET", "/quotas/folders/scans")
 # The open session of the user `walker` keeps the move from switching storages.
 elsewhere = expect(200, "GET", "/users/walker", "/users/{username}")["home_dir"] + "-moved"
 expect(202, "POST", "/moves", body={"username": "walker", "home_dir": elsewhere})
@@ -96,9 +109,20 @@ expect(200, "POST", "/actions/dismiss", body={"all": True})
 assert expect(200, "GET", "/uploads?username=one") == []
 expect(404, "DELETE", "/uploads/one/none", "/uploads/{username}/{id}")
 seen.add(("delete", "/uploads/{username}/{id}"))
-for usage in ["usage", "transfer-usage"]:
-    expect(501, "PUT", f"/quotas/users/one/{usage}", f"/quotas/users/{{username}}/{usage}")
-    seen.add(("put", f"/quotas/users/{{username}}/{usage}"))
+assert expect(200, "GET", "/directories") == []
+expect(400, "DELETE", "/directories/edits/one", "/directories/edits/{username}")
+seen.add(("delete", "/directories/edits/{username}"))
+expect(501, "PUT", "/quotas/users/one/usage", "/quotas/users/{username}/usage")
+seen.add(("put", "/quotas/users/{username}/usage"))
+counters = "/quotas/users/one/transfer-usage", "/quotas/users/{username}/transfer-usage"
+expect(200, "PUT", *counters, body={"used_upload_data_transfer": 1})
+expect(200, "GET", *counters)
+tidy = {"username": "tidy", "permissions": {"/": ["*"]}, "filters": {"retention": [{"path": "/in", "retention": 1}]}}
+expect(201, "POST", "/users", body=tidy | {"password": "a long password"})
+expect(200, "GET", "/users/tidy/retention/preview", "/users/{username}/retention/preview")
+expect(200, "GET", "/users/tidy/retention", "/users/{username}/retention")
+expect(202, "POST", "/users/tidy/retention", "/users/{username}/retention")
+expect(200, "DELETE", "/users/tidy", "/users/{username}")
 key = expect(201, "POST", "/apikeys", body={"name": "ci", "scope": 1, "admin": "one"})["key"].split(".")[0]
 expect(200, "GET", "/apikeys")
 read = expect(200, "GET", f"/apikeys/{key}", "/apikeys/{id}")
@@ -150,8 +174,19 @@ token = expect(200, "GET", "/token", headers={"Authorization": f"Basic {basic}"}
 expect(200, "GET", "/logout", headers={"Authorization": f"Bearer {token}"})
 expect(401, "GET", "/users", headers={"Authorization": f"Bearer {token}"})
 token = expect(200, "GET", "/token", headers={"Authorization": f"Basic {basic}"})["access_token"]
+no_codes = {"current_password": "correct horse", "secret": "", "code": ""}
+expect(404, "PUT", "/admin/totp", body=no_codes, headers={"Authorization": f"Bearer {token}"})
+seen.add(("put", "/admin/totp"))
 passwords = {"current_password": "correct horse", "new_password": "battery staple"}
 expect(200, "PUT", "/admin/changepwd", body=passwords, headers={"Authorization": f"Bearer {token}"})
+for kind, name in [("users", someone), ("admins", "one")]:
+    expect(200, "PUT", f"/{kind}/{name}/totp", f"/{kind}/{{username}}/totp", body={"secret": "GEZDGNBVGY3TQOJQ"})
+    expect(200, "DELETE", f"/{kind}/{name}/totp", f"/{kind}/{{username}}/totp")
+authority = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIJwRXsLPCBr9ZfOTYLRZUcSRjBmhvQSVrJHVAvNwPXVk"
+expect(200, "POST", "/authorities", body={"name": "one", "public_key": authority})
+expect(200, "POST", "/authorities/one/revoke", "/authorities/{name}/revoke", body={"certificates": ["7"]})
+assert expect(200, "GET", "/authorities")[0]["revoked"] == ["7"]
+expect(200, "DELETE", "/authorities/one", "/authorities/{name}")
 # A client that guesses passwords is banned until an admin lifts the ban.
 guess = {"Authorization": "Basic " + __import__("base64").b64encode(b"one:guess").decode()}
 assert 429 in [ask("GET", "/token", headers=guess)[0] for _ in range(20)], "nobody is held off"
@@ -162,6 +197,18 @@ for _ in range(10):  # the first ban lasts a second, and each further failure do
     ask("GET", "/token", headers=guess)
 address = held[0]["address"]
 expect(200, "DELETE", f"/logins/held/{address}", "/logins/held/{address}")
+entry = ("/iplists/2/192.0.2.0%2F24", "/iplists/{type}/{ipornet}")
+expect(201, "POST", "/iplists/2", "/iplists/{type}", body={"ipornet": "192.0.2.0/24", "type": 2, "mode": 2})
+expect(200, "PUT", *entry, body=expect(200, "GET", *entry))
+assert len(expect(200, "GET", "/iplists/2", "/iplists/{type}")) == 1
+expect(200, "DELETE", *entry)
+for _ in range(1000):  # a client that leaves without a login is banned
+    if hosts := expect(200, "GET", "/defender/hosts"):
+        break
+    with socket.create_connection(("127.0.0.1", int(os.environ["SFTP_PORT"])), 30, ("127.0.0.2", 0)) as line:
+        line.recv(100)
+for method in ["GET", "DELETE"]:
+    expect(200, method, f"/defender/hosts/{hosts[0]['id']}", "/defender/hosts/{id}")
 connection = expect(200, "GET", "/connections")[0]["connection_id"]
 expect(200, "DELETE", f"/connections/{connection}", "/connections/{id}")
 for kind, (key, _) in reversed(kinds.items()):

@@ -11,6 +11,10 @@ use super::verify::{ELECTION_WAIT, Login};
 /// Spawns a task that replaces the user's imported password hash with an argon2id hash. A failure is not retried until
 /// the next login.
 pub(super) fn begin(login: &Login<'_>, user: &User) {
+    // A directory would write its own hash back, and that change would end the user's sessions.
+    if !user.rules.checked_by.is_empty() || login.core.services.cluster.state().given_by(user).is_some() {
+        return;
+    }
     let (Credential::Password(password), Some(stored)) = (login.credential, user.password_hash.clone()) else { return };
     let (core, owner, password) =
         (Arc::clone(login.core), PasswordOwner::User(user.username.clone()), password.clone());

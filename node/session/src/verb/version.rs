@@ -70,6 +70,11 @@ pub(super) async fn set_stat(
     }
     let target = Target { mount, change, rights, path };
     let base = target.stored().await?;
+    // The link to a root lies outside of it, and is not the user's to change.
+    if keeps_any && base.kind == FileKind::Directory && wanted.size.is_none() && !path.is_root() {
+        let done = change.root().set_stat(path.as_bytes(), wanted, &rights.guard()).await;
+        return done.map_err(|error| mount.failure(error));
+    }
     // Attributes that a store does not support are ignored, because clients treat an error here as a failed upload.
     if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
         return Ok(());

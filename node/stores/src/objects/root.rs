@@ -10,7 +10,7 @@ use super::listing::{Folder, PAGE, Pages};
 use super::publish::{ATTEMPTS, ReplacePolicy};
 use super::reader::Reader;
 use super::staged::Upload;
-use crate::store::{CHANGED, Listing, Object, name_of};
+use crate::store::{CHANGED, Listing, Object, name_of, split};
 
 /// The capacity reported to clients, 1 PiB. Object stores report no capacity, and with this large value clients see
 /// their quota as the limit.
@@ -26,9 +26,16 @@ impl Root for ObjectRoot {
         Ok(self.stat_of(&self.find(&self.authorized_key(path, guard)?, guard).await?.ok_or(VfsError::NotFound)?))
     }
 
-    /// Authorizes the path and ignores the attributes. Clients would treat an error here as a failed upload.
-    async fn set_stat(&self, path: &[u8], _wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-        self.authorized_key(path, guard).map(drop)
+    /// Sets a folder's `no-write`, and ignores all other attributes. Clients would treat an error as a failed upload.
+    async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
+        let key = self.authorized_key(path, guard)?;
+        let Some(mode) = wanted.mode.filter(|_| self.store.capabilities().keeps_no_write) else { return Ok(()) };
+        let Some(folder) = self.store.head(&key, guard).await?.filter(|found| found.is_folder) else { return Ok(()) };
+        match (folder.attributes.no_write, mode & 0o200 == 0) {
+            (false, true) => self.store.protect_folder(&folder, guard).await,
+            (true, false) => Err(VfsError::Denied),
+            _ => Ok(()),
+        }
     }
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
@@ -70,10 +77,7 @@ impl Root for ObjectRoot {
 
     async fn stage(&self, path: &[u8], _mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         let key = self.authorized_file_key(path, guard).await?;
-        let is_protected = |found: Object| found.attributes.no_write;
-        if self.store.capabilities().keeps_no_write && self.store.head(&key, guard).await?.is_some_and(is_protected) {
-            return Err(VfsError::Denied);
-        }
+        self.refuse_no_write(&key, guard).await?;
         Ok(Arc::new(Upload::new(self, key, epoch, ReplacePolicy::AnyFile, None)))
     }
 
@@ -87,7 +91,9 @@ impl Root for ObjectRoot {
         let key = self.authorized_file_key(path, guard).await?;
         let (over, base) = match begin {
             UploadStart::Exclusive if self.find(&key, guard).await?.is_some() => return Err(VfsError::Exists),
-            UploadStart::Exclusive => (ReplacePolicy::Nothing, None),
+            UploadStart::Exclusive => {
+                self.refuse_no_write(&key, guard).await.map(|()| (ReplacePolicy::Nothing, None))?
+            }
             UploadStart::Version(of) if of.size > 0 && !self.conditions(guard).await?.same => {
                 return Err(VfsError::Unsupported("changing a stored file: upload it whole"));
             }
@@ -146,7 +152,12 @@ impl ObjectOps for ObjectRoot {
     async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         let (from, to) = (self.authorized_key(from, guard)?, self.authorized_key(to, guard)?);
         let (source, target) = tokio::try_join!(self.find(&from, guard), self.find(&to, guard))?;
-        let source = self.stat_of(&source.ok_or(VfsError::NotFound)?);
+        let source = source.ok_or(VfsError::NotFound)?;
+        // A file is copied and then removed, so a late refusal would leave the copy.
+        if source.attributes.no_write && self.is_in_no_write_folder(&from, guard).await? {
+            return Err(VfsError::Denied);
+        }
+        let source = self.stat_of(&source);
         [&from, &to].into_iter().try_for_each(|key| self.authorize(key, NameUse::Move(source.kind), guard))?;
         match target {
             _ if to.starts_with(&child_prefix(&from)) => Err(VfsError::Invalid("nothing can be moved into itself")),
@@ -178,6 +189,23 @@ impl ObjectOps for ObjectRoot {
 }
 
 impl ObjectRoot {
+    /// Refuses an upload over a `no-write` file or into such a folder at once, since many clients ignore a failed CLOSE.
+    async fn refuse_no_write(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        if !self.store.capabilities().keeps_no_write {
+            return Ok(());
+        }
+        let is_protected = match self.store.head(key, guard).await? {
+            Some(found) => found.attributes.no_write,
+            None => self.is_in_no_write_folder(key, guard).await?,
+        };
+        if is_protected { Err(VfsError::Denied) } else { Ok(()) }
+    }
+
+    async fn is_in_no_write_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<bool> {
+        let is_nested = self.path(key).contains('/');
+        Ok(is_nested && self.store.head(split(key).0, guard).await?.is_some_and(|folder| folder.attributes.no_write))
+    }
+
     /// Returns the object at `key`. `seen` is the metadata that the caller used to charge the quota. Fails if the
     /// object's identity or size has changed since then.
     async fn require_unchanged(&self, key: &str, seen: &FileStat, guard: &GuardRef) -> VfsResult<Object> {

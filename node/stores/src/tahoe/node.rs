@@ -28,7 +28,10 @@ pub fn children(key: &str, response: &StoreResponse) -> VfsResult<Vec<Object>> {
         let [stamp, no_write, own] =
             ["flotilla", "no-write", "tahoe"].map(|key| node.metadata.remove(key).unwrap_or_default());
         let (is_folder, linked) = (kind == "dirnode", own["linkmotime"].as_f64().unwrap_or_default());
-        let no_write = no_write == true || (node.mutable && node.rw_uri.is_none());
+        // An immutable file is written by replacing its link, so its folder decides.
+        let is_writable =
+            if node.mutable || is_folder { node.rw_uri.is_some() } else { matches!(layout, Layout::LinkIn(_)) };
+        let no_write = no_write == true || !is_writable;
         let foreign = node.metadata.into_iter().map(|(name, value)| (name, value.to_string())).collect();
         Some(Object {
             stamp: stamp.as_str().map_or_else(|| format!("{holder} {name} {linked}"), str::to_owned),
@@ -50,11 +53,22 @@ pub fn children(key: &str, response: &StoreResponse) -> VfsResult<Vec<Object>> {
 /// Builds the `set_children` request body that links uploaded content, identified by `capability`, under the upload's
 /// temporary name.
 pub fn link(draft: &Draft, capability: &str) -> String {
-    let mut metadata = json!({"flotilla": draft.stamp, "no-write": draft.attributes.no_write});
-    for (name, value) in &draft.attributes.foreign {
+    let metadata =
+        with_foreign(json!({"flotilla": draft.stamp, "no-write": draft.attributes.no_write}), &draft.attributes);
+    json!({split(&draft.staged()).1: ["filenode", {"rw_uri": capability, "metadata": metadata}]}).to_string()
+}
+
+/// Builds the `set_children` request body that adds `no-write` to a folder's link.
+pub fn protected_link(folder: &Object) -> String {
+    let metadata = with_foreign(json!({"no-write": true}), &folder.attributes);
+    json!({split(&folder.key).1: ["dirnode", {"rw_uri": folder.tag, "metadata": metadata}]}).to_string()
+}
+
+fn with_foreign(mut metadata: Value, attributes: &Attributes) -> Value {
+    for (name, value) in &attributes.foreign {
         metadata[name] = serde_json::from_str(value).unwrap_or_default();
     }
-    json!({split(&draft.staged()).1: ["filenode", {"rw_uri": capability, "metadata": metadata}]}).to_string()
+    metadata
 }
 
 pub fn capability(uploaded: StoreResponse) -> VfsResult<String> {

@@ -11,9 +11,13 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     cut::report_all(scope, &username, CutReason::UserDeleted);
     scope.remove::<User>(&username);
     scope.remove::<crate::Activity>(&username);
+    super::login::totp::store(scope, &crate::TotpOwner::User(username.clone()), None);
+    scope.remove::<crate::DirectoryUser>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
+    super::import::forget_saved_secrets(scope, &crate::SealedSecret::name_for(&username));
     moves::user_deleted(scope, &username);
+    super::rules::user_deleted(scope, &username);
     let mut nodes: std::collections::BTreeSet<_> = scope.state.nodes_of_user(&username).into_iter().collect();
     nodes.extend(account::user_changed(scope, Some(&user), None));
     let changes = scope.changes(Some(&user.spec().fields()), None);

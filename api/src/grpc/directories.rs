@@ -1,0 +1,29 @@
+//! The gRPC service `Directories`.
+
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::directories_server::Directories;
+use tonic::{Request, Response, Status};
+
+use super::GrpcAdapter;
+use super::reply::{answer, caller, request_id, result};
+
+#[tonic::async_trait]
+impl Directories for GrpcAdapter {
+    async fn list_directories(
+        &self,
+        request: Request<v1::ListDirectoriesRequest>,
+    ) -> Result<Response<v1::ListDirectoriesResponse>, Status> {
+        let directories = self.service.directories(&caller(&request)?).await?;
+        Ok(answer(self.service.applied_index(), v1::ListDirectoriesResponse { directories }))
+    }
+
+    async fn reset_directory_user(
+        &self,
+        request: Request<v1::ResetDirectoryUserRequest>,
+    ) -> Result<Response<v1::ResetDirectoryUserResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::ResetDirectoryUserRequest { username, request_id: request } = request.into_inner();
+        let changed = self.service.reset_directory_user(&caller, request_id(&request)?, &username).await?;
+        Ok(answer(changed.index, v1::ResetDirectoryUserResponse { result: Some(result(&changed)) }))
+    }
+}

@@ -1,0 +1,86 @@
+//! Lists the directories that check logins, and hands edited users back to them.
+
+mod answer;
+mod bounds;
+mod user_json;
+
+use std::collections::BTreeMap;
+
+use flotilla_model::command::DirectoryCommand;
+use flotilla_model::{Command, RequestId, State, User};
+use flotilla_proto::admin::v1;
+use flotilla_session::directory::MonitoredDirectory;
+
+pub use self::answer::Answer;
+pub use self::bounds::DirectoryBounds;
+use super::{AppliedChange, Caller, Service};
+use crate::access::Verb;
+use crate::error::{ApiError, Code};
+
+const MAX_EDITED_USERS: usize = 100;
+
+impl Service {
+    /// Returns this node's directories in their order, and then those that only users name.
+    pub async fn directories(&self, caller: &Caller) -> Result<Vec<v1::Directory>, ApiError> {
+        caller.authorize(Verb::ListUsers)?;
+        let (state, core, caller) = (self.state(false).await?, self.core.clone(), caller.clone());
+        let walk = move || list(&state, core.as_ref().map_or(&[], |core| core.directories()), &caller);
+        tokio::task::spawn_blocking(walk).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
+    }
+
+    /// Lets the user's directory replace the fields that admins have edited, at the next login.
+    pub async fn reset_directory_user(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        username: &str,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
+        // The directory may give homes and groups that such an admin cannot.
+        if caller.role.is_some() {
+            return Err(ApiError::new(Code::Forbidden, "only an admin without a role hands a user to its directory"));
+        }
+        let reset = DirectoryCommand::Reset(flotilla_auth::name::username(username)?);
+        self.change(caller, id, Command::Directory(reset)).await
+    }
+}
+
+fn list(state: &State, configured: &[MonitoredDirectory], caller: &Caller) -> Vec<v1::Directory> {
+    let mut rows: Vec<_> = configured.iter().map(|one| describe(one, caller)).collect();
+    let mut missing = BTreeMap::new();
+    for user in state.users_after(None).filter(|user| caller.sees(user)) {
+        let name = &user.rules.checked_by;
+        let absent = || v1::Directory { name: name.clone(), state: "missing".into(), ..Default::default() };
+        match configured.iter().position(|one| one.directory.checks(user)) {
+            Some(at) => count(&mut rows[at], state, user),
+            None if name.is_empty() => {}
+            None => count(missing.entry(name).or_insert_with(absent), state, user),
+        }
+    }
+    rows.into_iter().chain(missing.into_values()).collect()
+}
+
+fn describe(monitored: &MonitoredDirectory, caller: &Caller) -> v1::Directory {
+    let health = monitored.health();
+    // An error may name another tenant's user.
+    let failure = health.last_failure.filter(|_| caller.role.is_none());
+    let (failed_at, last_error) = failure.map(|failure| (failure.at, failure.error)).unwrap_or_default();
+    v1::Directory {
+        name: monitored.directory.name().into(),
+        kind: monitored.directory.kind().into(),
+        state: health.answers.map_or("unused", |answers| if answers { "ok" } else { "failing" }).into(),
+        last_error,
+        failed_at,
+        ..Default::default()
+    }
+}
+
+fn count(row: &mut v1::Directory, state: &State, user: &User) {
+    row.users += 1;
+    if row.edited_users.len() < MAX_EDITED_USERS && !user.rules.checked_by.is_empty() {
+        let fields: Vec<_> = state.edited_fields(user).into_iter().map(String::from).collect();
+        if !fields.is_empty() {
+            row.edited_users.push(v1::EditedUser { username: user.username.to_string(), fields });
+        }
+    }
+}

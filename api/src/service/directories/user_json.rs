@@ -1,0 +1,88 @@
+//! Users in the JSON that directories receive and answer with.
+
+use std::sync::Arc;
+
+use flotilla_model::{FolderSpec, State, User};
+use serde_json::{Value, json};
+
+use super::{Answer, DirectoryBounds};
+use crate::error::ApiError;
+use crate::rest::extract::FromJsonBody;
+use crate::rest::json::{UserBody, UserShown};
+use crate::service::Service;
+use crate::service::input::UserInput;
+
+/// SFTPGo's filters that restrict nothing over SFTP or FTP. Most concern its web client.
+const IGNORED_FILTERS: [&str; 10] = [
+    "additional_emails",
+    "allow_api_key_auth",
+    "default_shares_expiration",
+    "disable_fs_checks",
+    "hooks",
+    "max_shares_expiration",
+    "password_strength",
+    "recovery_codes",
+    "user_type",
+    "web_client",
+];
+
+impl Service {
+    /// Returns a user as REST shows it.
+    pub fn user_for_directory(&self, user: &User) -> Value {
+        json!(UserShown::of(self, &self.local_state(), user))
+    }
+
+    /// Completes an answer from the stored user or from the defaults, and parses it.
+    pub(super) fn answered_user(
+        &self,
+        bounds: &DirectoryBounds,
+        state: &State,
+        stored: Option<&Arc<User>>,
+        answer: &Answer,
+    ) -> Result<UserInput, ApiError> {
+        let mut user = match stored.filter(|_| !answer.is_whole) {
+            Some(stored) => json!(UserShown::of(self, state, stored)),
+            None => answer.defaults.clone(),
+        };
+        overlay(&mut user, &answer.fields);
+        if let Some(filters) = user.get_mut("filters").and_then(Value::as_object_mut) {
+            filters.retain(|name, _| !IGNORED_FILTERS.contains(&name.as_str()));
+            // As in SFTPGo, an answer does not touch an existing user's one-time codes.
+            if filters.remove("totp_config").is_some_and(|codes| codes["enabled"] == true) && stored.is_none() {
+                return Err(ApiError::field("filters.totp_config", "an admin sets up one-time codes"));
+            }
+        }
+        for mount in answer.fields["virtual_folders"].as_array().into_iter().flatten() {
+            check_folder_path(state, mount)?;
+        }
+        let mut input = UserInput::try_from(UserBody::from_json(user)?)?;
+        if input.home_dir.is_empty() && !bounds.home_below.is_empty() {
+            input.home_dir = format!("{}/{}", bounds.home_below.trim_end_matches('/'), answer.username);
+        }
+        Ok(input)
+    }
+}
+
+/// Merges objects key by key and replaces all other values, as Go does when it decodes into a filled struct.
+fn overlay(base: &mut Value, top: &Value) {
+    match (base, top) {
+        (Value::Object(base), Value::Object(top)) => {
+            top.iter().for_each(|(key, value)| overlay(base.entry(key).or_insert(Value::Null), value));
+        }
+        (Value::Array(list), Value::Null) => list.clear(),
+        (_, Value::Null) => {}
+        (base, top) => *base = top.clone(),
+    }
+}
+
+/// Refuses a mount that expects its folder at another path. An answer cannot create or change a folder.
+fn check_folder_path(state: &State, mount: &Value) -> Result<(), ApiError> {
+    let [name, path] = ["name", "mapped_path"].map(|key| mount[key].as_str().unwrap_or_default());
+    let folder = flotilla_auth::name::record_name(name).ok().and_then(|name| state.record::<FolderSpec>(&name));
+    if path.is_empty()
+        || folder.is_some_and(|row| row.spec.mapped_path.trim_end_matches('/') == path.trim_end_matches('/'))
+    {
+        return Ok(());
+    }
+    Err(ApiError::field("virtual_folders", format_args!("no folder {name:?} is at {path:?}: an admin adds folders")))
+}

@@ -1,0 +1,350 @@
+"""Tests logins that SFTPGo's hooks, OpenLDAP and Tahoe's account server decide."""
+
+import base64
+import contextlib
+import hmac
+import json
+import socket
+import stat
+import threading
+import time
+
+import bcrypt
+import paramiko
+import pytest
+from cluster import PROGRAM, Client
+from directories import DirectoryCluster, OpenLdap
+from ftp_clients import PASSWORD, Ftp
+from ftp_cluster import PASSWORD_HASH
+from logins import Console, new_admin
+from processes import CommandFailed, run, soon
+from servers import ok, plain
+
+ACCEPTED, UNAVAILABLE, REFUSED = "230", "421", "530"
+
+
+@pytest.fixture(scope="module")
+def ldap(tmp_path_factory):
+    yield from OpenLdap(tmp_path_factory.mktemp("ldap")).serve()
+
+
+@pytest.fixture(scope="module")
+def nodes(tmp_path_factory, ldap, tahoe):
+    with contextlib.contextmanager(DirectoryCluster(tmp_path_factory.mktemp("own")).serve)(ldap, tahoe.url) as nodes:
+        for folder in ["inbox", "books"]:
+            ok(nodes.rest("POST", "folders", {"name": folder, "mapped_path": str(nodes.files.folder / folder)}))
+        ok(nodes.rest("POST", "groups", {"name": "staff", "user_settings": {"quota_size": 100}}))
+        ok(nodes.rest("POST", "groups", {"name": "audit", "virtual_folders": [mount("books")]}))
+        ok(nodes.rest("POST", "roles", {"name": "tenant"}))
+        yield nodes
+
+
+@pytest.fixture
+def name(nodes):
+    return nodes.record()["username"]
+
+
+def mount(folder, **more):
+    return {"name": folder, "virtual_path": "/" + folder} | more
+
+
+def whole(name, **fields):
+    return {"username": name, "status": 1, "permissions": {"/": ["*"]}} | fields
+
+
+def bucket(name, **more):
+    settings = {"endpoint": "http://127.0.0.1:1", "bucket": name, "access_key": "k", "access_secret": plain("s")}
+    return {"provider": 1, "s3config": settings | more}
+
+
+def attempt(nodes, name, password=PASSWORD, node=0, source=None):
+    """Returns the reply code of an FTP login."""
+    with contextlib.closing(Ftp(nodes.listeners[node]["off"], source=source)) as ftp:
+        ftp.ask(f"USER {name}")
+        return ftp.ask(f"PASS {password}")[:3]
+
+
+def log_in(nodes, name, password=PASSWORD, node=0):
+    return Client.log_in(nodes.ports[node], name, password=password)
+
+
+def await_cut(sftp):
+    soon(lambda: not sftp.sock.transport.is_active(), 20)
+
+
+def bare_key(nodes):
+    return " ".join(nodes.public_key.split()[:2])
+
+
+def test_a_url_vouches_for_a_user_whose_limits_hold(nodes, name):
+    fields = {"groups": [{"name": "staff", "type": 1}], "virtual_folders": [mount("inbox")], "password": "open sesame"}
+    user = whole(name, max_sessions=2, filters={"web_client": ["write-disabled"]}, **fields)
+    nodes.answer("auth", name, lambda asked: user if asked["password"] == "open sesame" else {"username": ""})
+    assert attempt(nodes, name) == REFUSED and not nodes.has_user(name)
+    sftp = log_in(nodes, name, "open sesame")
+    empty = dict.fromkeys(["public_key", "keyboard_interactive", "tls_cert"], "")
+    asked = nodes.hooks.asked["auth", name]
+    assert asked[-1] == {"username": name, "password": "open sesame", "ip": "127.0.0.1", "protocol": "SSH"} | empty
+    sftp.write("f", b"x")
+    assert (nodes.homes / name / "f").exists() and sorted(sftp.listdir()) == ["f", "inbox"]
+    pytest.raises(OSError, sftp.write, "large", bytes(200))
+    stored = nodes.get(f"users/{name}")
+    log_in(nodes, name, "open sesame", node=1)
+    assert attempt(nodes, name, "open sesame") == UNAVAILABLE
+    assert nodes.get(f"logins/refused?username={name}")["logins"][0]["cause"] == "session_limit"
+    assert (asked[-1]["protocol"], asked[-1]["user"]["max_sessions"]) == ("FTP", 2)
+    assert nodes.get(f"users/{name}")["revision"] == stored["revision"]
+    assert not stored["has_password"] and b"open sesame" not in nodes.all_written()
+    for session in nodes.get("connections"):
+        nodes.rest("DELETE", f"connections/{session['connection_id']}")
+    await_cut(sftp)
+
+
+def test_a_program_vouches_for_a_key_but_an_offer_writes_nothing(nodes, name, tmp_path):
+    nodes.script("auth-program", name, f"echo '{json.dumps(whole(name))}'")
+    (public := tmp_path / "only.pub").write_text(nodes.public_key)
+    options = [public if word == str(nodes.key) else word for word in nodes.ssh_options()]
+    offer = ["sftp", "-v", *options, "-o", "IdentityAgent=none", f"{name}@127.0.0.1"]
+    pytest.raises(CommandFailed, run, *offer).match("Server accepts key")
+    assert not nodes.has_user(name)
+    nodes.sftp(name, "ls")
+    facts = {"USERNAME": name, "IP": "127.0.0.1", "PROTOCOL": "SSH", "PUBLIC_KEY": bare_key(nodes) + "\n"}
+    facts |= dict.fromkeys(["USER", "PASSWORD", "TLS_CERT", "KEYBOARD_INTERACTIVE"], "")
+    assert nodes.variables("auth-program", name) == {f"SFTPGO_AUTHD_{key}": value for key, value in facts.items()}
+    assert attempt(nodes, name, node=1) == UNAVAILABLE, "the second node lacks this directory"
+    says_no = """echo '{"username": ""}'; exit 1"""
+    for script, code in [("", ACCEPTED), (says_no, REFUSED), ("exit 1", UNAVAILABLE), ("yes", UNAVAILABLE)]:
+        nodes.script("auth-program", name, script)
+        assert attempt(nodes, name, "$(a) 'b") == code, script
+    assert nodes.variables("auth-program", name)["SFTPGO_AUTHD_PASSWORD"] == "$(a) 'b"
+
+
+def test_the_node_checks_credentials_against_a_pre_login_answer(nodes, name):
+    def salted_anew(_):
+        return whole(name, password=bcrypt.hashpw(b"pw", bcrypt.gensalt(4)).decode(), public_keys=[nodes.public_key])
+
+    nodes.answer("pre", name, salted_anew)
+    assert attempt(nodes, name) == REFUSED and not nodes.has_user(name)
+    asked = nodes.hooks.asked["pre", name][-1]
+    assert [asked[key] for key in ["id", "login_method", "ip", "protocol"]] == [0, "password", "127.0.0.1", "FTP"]
+    sftp = log_in(nodes, name, "pw")
+
+    def echo(asked):
+        return {key: value for key, value in asked.items() if key not in ["ip", "login_method", "protocol"]}
+
+    for answer in [salted_anew, 204, {"quota_files": 7}, echo]:
+        nodes.answer("pre", name, answer)
+        assert attempt(nodes, name, "pw") == ACCEPTED, nodes.directory("pre")
+    assert sftp.listdir() == nodes.client(name).listdir() == [] and nodes.get(f"users/{name}")["quota_files"] == 7
+    nodes.answer("pre", name, {"status": 0})
+    assert attempt(nodes, name, "pw") == REFUSED
+    await_cut(sftp)
+    nodes.answer("pre", name, whole(name, password=PASSWORD_HASH))
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name)
+    assert [attempt(nodes, name, "pw"), attempt(nodes, name)] == [REFUSED, ACCEPTED]
+    nodes.answer("pre", name, 500)
+    assert attempt(nodes, name) == UNAVAILABLE
+
+
+def test_parallel_first_logins_through_a_pre_login_program_all_stay(nodes, name, aside):
+    nodes.script("pre-program", name, f"echo '{json.dumps(whole(name, password='in the clear'))}'")
+    clients = [login.result() for login in [aside(log_in, nodes, name, "in the clear") for _ in range(3)]]
+    assert attempt(nodes, name, "in the clear") == ACCEPTED
+    assert [sftp.listdir() for sftp in clients] == [[]] * 3
+    facts = {key.removeprefix("SFTPGO_LOGIND_"): value for key, value in nodes.variables("pre-program", name).items()}
+    assert json.loads(facts.pop("USER"))["id"] > 0
+    assert facts == {"METHOD": "password", "IP": "127.0.0.1", "PROTOCOL": "FTP"}
+
+
+def test_a_hook_for_new_users_is_not_needed_again(nodes, name):
+    for answer in [whole(name, password=PASSWORD_HASH), 500]:
+        nodes.answer("new", name, answer)
+        assert attempt(nodes, name) == ACCEPTED
+    assert len(nodes.hooks.asked["new", name]) == 1
+
+
+def test_a_hook_can_be_limited_to_passwords_and_refuse_by_an_error(nodes, name):
+    nodes.answer("curt", name, whole(name, public_keys=[nodes.public_key]))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.answer("curt", name, 500)
+    assert attempt(nodes, name) == REFUSED and nodes.client(name).listdir() == []
+
+
+def test_an_admins_edit_holds_until_the_user_is_handed_back(nodes, name):
+    def after_a_login(number):
+        nodes.answer("auth", name, whole(name, quota_size=number, quota_files=number))
+        assert attempt(nodes, name) == ACCEPTED
+        return [nodes.get(f"users/{name}")[field] for field in ["quota_size", "quota_files"]]
+
+    assert after_a_login(10) == [10, 10]
+    nodes.cli("user", "update", name, "--quota-files", "3")
+    assert after_a_login(20) == [20, 3]
+    nodes.cli("user", "update", name, "--disable")
+    assert attempt(nodes, name) == REFUSED and len(nodes.hooks.asked["auth", name]) == 2
+    assert json.loads(nodes.cli("directory", "list"))[0]["edited_users"][name] == ["status", "quota_files"]
+    nodes.cli("directory", "reset", name)
+    assert after_a_login(30) == [30, 30]
+    nodes.cli("user", "update", name, "--quota-files", "3")
+    console = Console(nodes, new_admin(nodes))
+    ok(console.log_in())
+    page = console.page("directories")
+    assert "quota_files" in page
+    console.submit(page, "directories/reset", user=name)
+    assert after_a_login(40) == [40, 40]
+    nodes.cli("user", "update", name, "--checked-by", "gone")
+    assert attempt(nodes, name) == UNAVAILABLE and nodes.directory("gone")["state"] == "missing"
+
+
+def test_an_answer_reaches_only_what_its_section_allows(nodes, name):
+    for fields, error in [
+        ({"home_dir": str(nodes.homes)}, "home_below"),
+        ({"home_dir": f"{nodes.homes}-other/x"}, "home_below"),
+        ({"home_dir": f"{nodes.homes}/../demo"}, "home_dir"),
+        ({"groups": [{"name": "audit", "type": 2}]}, "allowed_groups"),
+        ({"virtual_folders": [mount("books")]}, "allowed_folders"),
+        ({"virtual_folders": [mount("inbox", mapped_path=str(nodes.homes))]}, "an admin adds folders"),
+        ({"role": "tenant"}, "allowed_roles"),
+        ({"filesystem": bucket("other")}, "allowed_stores"),
+        ({"filesystem": bucket("b", credentials="anonymous")}, "s3config.credentials"),
+        ({"filters": {"unheard_of": 1}}, "unheard_of"),
+    ]:
+        nodes.answer("auth", name, whole(name, **fields))
+        assert attempt(nodes, name) == UNAVAILABLE and error in nodes.directory("auth")["last_error"], fields
+    for local in ["demo", "Demo"]:
+        nodes.answer("auth", name, whole(local))
+        assert attempt(nodes, name) == REFUSED
+    assert attempt(nodes, "demo") == REFUSED and not nodes.hooks.asked["auth", "demo"] and not nodes.has_user(name)
+
+
+def test_a_broken_directory_lets_nobody_in_and_bans_nobody(nodes, name):
+    late, source = threading.Event(), "127.0.0.77"
+    padded = json.dumps(whole(name)).encode() + b" " * 10_000_000
+    nodes.answer("auth", name, whole(name))
+    assert attempt(nodes, name) == ACCEPTED
+    for answer in [lambda _: late.wait(60) and b"", lambda _: 1 / 0, padded, b"<html>", [], 204, 302, 500]:
+        nodes.answer("auth", name, answer)
+        assert attempt(nodes, name, source=source) == UNAVAILABLE
+    late.set()
+    pytest.raises(CommandFailed, nodes.sftp, name, "ls", "-o", f"BindAddress={source}")
+    soon(lambda: nodes.get(f"logins/refused?username={name}")["logins"][0]["method"] == "publickey", 20)
+    assert {one["cause"] for one in nodes.get(f"logins/refused?username={name}")["logins"]} == {"unavailable"}
+    assert nodes.directory("auth")["state"] == "failing" and "500" in nodes.directory("auth")["last_error"]
+    assert nodes.metric('flotilla_directory_answers_total{directory="auth",result="unavailable"}') >= 9
+    nodes.answer("auth", name, b"")
+    assert attempt(nodes, name, source=source) == ACCEPTED and nodes.directory("auth")["state"] == "ok"
+    nodes.answer("auth", name, lambda asked: 403 if asked["password"] == "guess" else 500)
+    line = socket.create_connection(("127.0.0.1", nodes.ports[0]), source_address=(source, 0))
+    with paramiko.ServiceRequestingTransport(line) as guesser:
+        guesser.connect()
+        for password in ["guess", "breaks the hook"]:
+            pytest.raises(paramiko.SSHException, guesser.auth_password, name, password)
+            assert nodes.hooks.asked["auth", name][-1]["password"] == password
+    soon(lambda: source in str(nodes.get("logins/held")), 20)
+
+
+def test_a_cached_answer_covers_only_the_accepted_password(nodes, name):
+    nodes.answer("auth", name, whole(name, filters={"external_auth_cache_time": 600}))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.answer("auth", name, 500)
+    assert [attempt(nodes, name), attempt(nodes, name, "other")] == [ACCEPTED, UNAVAILABLE]
+
+
+def test_a_second_factor_holds_under_any_login_name(nodes, name):
+    secret = b"twenty bytes of key."
+    for typed in [name, "alias"]:
+        nodes.answer("auth", typed, lambda asked: whole(name) if asked["password"] == PASSWORD else 403)
+    assert attempt(nodes, "alias") == ACCEPTED
+    codes = {"secret": base64.b32encode(secret).decode(), "protocols": ["SSH", "FTP"]}
+    ok(nodes.rest("PUT", f"users/{name}/totp", codes))
+    for typed in [name, "alias"]:
+        assert attempt(nodes, typed) == REFUSED
+        with paramiko.Transport(("127.0.0.1", nodes.ports[0])) as transport:
+            transport.connect()
+            assert transport.auth_password(typed, PASSWORD) == ["keyboard-interactive"]
+    digest = hmac.digest(secret, int(time.time() // 30).to_bytes(8), "sha1")
+    code = int.from_bytes(digest[digest[-1] % 16 :][:4]) % 2**31 % 10**6
+    assert attempt(nodes, name, f"{PASSWORD}{code:06}") == ACCEPTED
+
+
+@pytest.mark.parametrize("scheme", ["ldaps", "ldap"])
+def test_ldap_gives_passwords_keys_and_groups(nodes, ldap, name, scheme):
+    person = ldap.person(name, scheme, f"description: {bare_key(nodes)}", "description: not a key")
+    group = ldap.add("cn=audit,o=test", "objectClass: groupOfNames", f"member: {person}")
+    pytest.raises(paramiko.AuthenticationException, log_in, nodes, name, "")
+    assert [attempt(nodes, name, "wrong"), attempt(nodes, name[:-1] + "*")] == [REFUSED] * 2
+    sftp = log_in(nodes, name.upper())
+    assert sftp.listdir() == ["books"] and nodes.has_user(name)
+    pytest.raises(OSError, sftp.write, "large", bytes(200))
+    assert attempt(nodes, name, node=1) == (ACCEPTED if scheme == "ldaps" else UNAVAILABLE)
+    ldap.tool("ldapdelete", group)
+    assert "books" not in nodes.sftp(name, "ls")
+    await_cut(sftp)
+    ldap.tool("ldapdelete", person)
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name)
+    assert attempt(nodes, name) == REFUSED
+
+
+def test_logins_return_after_the_ldap_server_was_dead_or_spoke_nonsense(nodes, ldap, name, aside):
+    ldap.person(name, "ldap")
+    assert attempt(nodes, name) == ACCEPTED
+    ldap.kill("slapd")
+    meanwhile = [attempt(nodes, name)]
+    with socket.create_server(("127.0.0.1", int(ldap.urls["ldap"].rsplit(":")[-1]))) as impostor:
+        for nonsense in [b"\x30\x00", b"\x30\x05\x02\x01\x01\x78\x00", bytes(10_000_000)]:
+            login = aside(attempt, nodes, name)
+            with impostor.accept()[0] as line, contextlib.suppress(ConnectionError):
+                line.recv(1000)
+                line.sendall(nonsense)
+            meanwhile.append(login.result())
+    ldap.launch()
+    assert meanwhile == [UNAVAILABLE] * 4 and attempt(nodes, name) == ACCEPTED
+
+
+@pytest.mark.parametrize(
+    ("keys", "error"),
+    [
+        ("kind = 'ldap'", r"directory\[0\].home_below"),
+        ("kind = 'tahoe'\nhook = '/bin/true'", r"directory\[0\].hook"),
+        ("kind = 'pre-login'\nhook = '/no/such/hook'", "/no/such/hook"),
+        ("kind = 'pre-login'\nallowed_group = []", "allowed_groups"),
+    ],
+)
+def test_config_check_names_what_is_wrong(nodes, tmp_path, keys, error):
+    file = tmp_path / "flotilla.toml"
+    file.write_text((nodes.folder / "node1/flotilla.toml").read_text() + f"[[directory]]\nname = 'd'\n{keys}")
+    pytest.raises(CommandFailed, run, PROGRAM, "config", "check", "--config", file).match(error)
+
+
+def test_tahoes_account_server_gives_the_root(nodes, tahoe, name):
+    name, root = name + "@example.com", tahoe.place()
+    right = {"action": "authenticate", "email": name, "passwd": PASSWORD}
+    nodes.answer("grid", name, lambda form: f"{root}\n".encode() if form == right else b"0")
+    log_in(nodes, name).write("f", b"on the grid")
+    revision = nodes.get(f"users/{name}")["revision"]
+    assert run(*nodes.listeners[1]["required"].curl(name, "f")) == tahoe.ask("GET", f"/{root}/f").text == "on the grid"
+    assert attempt(nodes, name, "wrong") == REFUSED
+    assert nodes.get(f"users/{name}")["revision"] == revision and root.encode() not in nodes.all_written()
+    nodes.answer("grid", name, b"")
+    assert attempt(nodes, name) == UNAVAILABLE
+
+
+@pytest.mark.parametrize("server", ["flotilla", "tahoe"])
+def test_no_write_on_a_folder_works_as_in_tahoes_own_frontend(nodes, tahoe, name, server):
+    if server == "tahoe":
+        sftp = Client.log_in(tahoe.sftp, "own", pkey=paramiko.PKey.from_path(tahoe.folder / "node/key"))
+    else:
+        nodes.answer("grid", name, tahoe.place().encode())
+        sftp = log_in(nodes, name)
+    for folder in ["d", "d/sub"]:
+        sftp.mkdir(folder)
+    sftp.write("d/f", b"kept")
+    sftp.chmod("d", 0o555)
+    sftp.rename("d", "e")
+    with contextlib.suppress(PermissionError):
+        sftp.chmod("e", 0o755)
+    assert [stat.S_IMODE(sftp.stat(path).st_mode) for path in ["e", "e/sub", "e/f"]] == [0o555, 0o555, 0o444]
+    for path in ["e/f", "e/new", "e/sub/new"]:
+        pytest.raises(PermissionError, sftp.write, path, b"new")
+    for call in [(sftp.remove, "e/f"), (sftp.mkdir, "e/new"), (sftp.rmdir, "e/sub"), (sftp.rename, "e/f", "out")]:
+        pytest.raises(OSError, *call)
+    assert sftp.read("e/f") == b"kept" and "out" not in sftp.listdir()

@@ -1,0 +1,189 @@
+//! The `[[directory]]` sections, which name the hooks and servers that check logins.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::Config;
+use super::check::ProblemCollector;
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DirectorySection {
+    /// The name by which users refer to the directory. It must be the same on all nodes.
+    pub name: String,
+    pub kind: DirectoryKind,
+    /// The absolute path of a program, or an HTTP or HTTPS URL. For `tahoe`, the URL of the account server.
+    #[serde(default, serialize_with = "super::actions::without_login")]
+    pub hook: String,
+    /// The program's arguments.
+    #[serde(default)]
+    pub args: Vec<String>,
+    /// File with the program's environment, one `NAME=value` per line.
+    pub env_file: Option<PathBuf>,
+    /// File with extra HTTP headers, one `Name: value` per line.
+    pub headers_file: Option<PathBuf>,
+    /// The certificates to trust instead of the system's.
+    pub ca_file: Option<PathBuf>,
+    /// The only kind of credential that an `external-auth` hook is asked about. The stored user decides the other.
+    pub scope: Option<Scope>,
+    /// Counts a hook's exit code or HTTP error as a wrong credential, for hooks that have no other way to say no.
+    #[serde(default)]
+    pub failure_is_refusal: bool,
+    /// Asks a `pre-login` hook only about unknown names. Its users become ordinary users.
+    #[serde(default)]
+    pub new_users_only: bool,
+    /// The time for an answer, from 1 to 5 seconds.
+    #[serde(default = "max_timeout_seconds")]
+    pub timeout_seconds: u64,
+    /// The folder inside which the homes must lie. Without it, only stores can be homes.
+    #[serde(default)]
+    pub home_below: String,
+    /// The stores that a hook may give, as `ENDPOINT[/BUCKET[/PREFIX]]`, `s3://BUCKET[/PREFIX]` for AWS, or `*`.
+    #[serde(default)]
+    pub allowed_stores: Vec<String>,
+    /// The virtual folders that a hook may mount, or `*`.
+    #[serde(default)]
+    pub allowed_folders: Vec<String>,
+    /// The groups that a hook may give, or `*`.
+    #[serde(default)]
+    pub allowed_groups: Vec<String>,
+    /// The roles that a hook may give, or `*`.
+    #[serde(default)]
+    pub allowed_roles: Vec<String>,
+    /// The groups of the users of `ldap` or `tahoe`.
+    #[serde(default)]
+    pub groups: Vec<GroupMapping>,
+    /// For `tahoe`, the URL of the gateway's web API.
+    #[serde(default)]
+    pub gateway: String,
+    pub ldap: Option<LdapSection>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum DirectoryKind {
+    ExternalAuth,
+    PreLogin,
+    Tahoe,
+    Ldap,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Scope {
+    Password,
+    PublicKey,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct GroupMapping {
+    /// A group of the cluster.
+    pub name: String,
+    /// The DN of the LDAP group whose members join. Without it, all users join.
+    pub member_of: Option<String>,
+    /// The first such group that a user joins is the primary group. All others are secondary.
+    #[serde(default)]
+    pub primary: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct LdapSection {
+    /// `ldaps://HOST`, or `ldap://HOST` for StartTLS.
+    pub url: String,
+    /// Sends passwords to an `ldap://` server in the clear, without StartTLS.
+    pub plaintext: bool,
+    /// The account that searches for users. Without it, the search is anonymous.
+    pub bind_dn: String,
+    pub bind_password_file: Option<PathBuf>,
+    pub base_dn: String,
+    /// The search filter. `%username%` stands for the login name.
+    pub filter: String,
+    /// The attribute that names the user in the cluster.
+    pub username_attribute: String,
+    /// The attribute with the user's public keys, such as `sshPublicKey`.
+    pub key_attribute: Option<String>,
+}
+
+impl Default for LdapSection {
+    fn default() -> Self {
+        let (url, plaintext, bind_dn, bind_password_file, base_dn, key_attribute) = Default::default();
+        let (filter, username_attribute) = ("(uid=%username%)".into(), "uid".into());
+        LdapSection { url, plaintext, bind_dn, bind_password_file, base_dn, filter, username_attribute, key_attribute }
+    }
+}
+
+/// A login has 8 seconds, and must still store the answer and open its session.
+fn max_timeout_seconds() -> u64 {
+    5
+}
+
+/// A key, whether its value is acceptable, and the remedy if not.
+type Requirement = (&'static str, bool, &'static str);
+
+pub(super) fn check(config: &Config, found: &mut ProblemCollector<'_>) {
+    let mut names = BTreeSet::new();
+    for (number, section) in config.directory.iter().enumerate() {
+        let home = Path::new(&section.home_below);
+        let has_homes = section.kind == DirectoryKind::Ldap || !section.home_below.is_empty();
+        let is_stored = home.is_absolute() && config.storage.iter().any(|storage| home.starts_with(&storage.path));
+        let mut all = vec![
+            ("name", names.insert(&section.name), "give each directory its own name"),
+            ("home_below", !has_homes || is_stored, "give a folder in a [[storage]]"),
+        ];
+        all.extend(section.requirements());
+        all.extend(section.ldap.iter().flat_map(LdapSection::requirements));
+        for (key, _, remedy) in all.into_iter().filter(|(_, holds, _)| !holds) {
+            found.note(&format!("directory[{number}].{key}"), "is missing or does not fit", remedy);
+        }
+    }
+}
+
+fn url_with(text: &str, schemes: [&str; 2]) -> Option<http::Uri> {
+    text.parse().ok().filter(|url: &http::Uri| url.scheme_str().is_some_and(|scheme| schemes.contains(&scheme)))
+}
+
+impl DirectorySection {
+    pub fn url(&self) -> Option<http::Uri> {
+        url_with(&self.hook, ["http", "https"])
+    }
+
+    fn requirements(&self) -> Vec<Requirement> {
+        use DirectoryKind::{ExternalAuth, Ldap, PreLogin, Tahoe};
+        let (kind, is_hook) = (self.kind, matches!(self.kind, ExternalAuth | PreLogin));
+        let has_hook = self.url().is_some() || (is_hook && self.hook.starts_with('/'));
+        let has_gateway = url_with(&self.gateway, ["http", "https"]).is_some();
+        let uses_member_of = self.groups.iter().any(|group| group.member_of.is_some());
+        vec![
+            ("name", flotilla_model::StorageName::parse(&self.name).is_ok(), "use lower-case letters, digits, - and _"),
+            ("hook", has_hook != (kind == Ldap), "give a URL, or a hook's absolute path; ldap takes neither"),
+            ("ldap", self.ldap.is_some() == (kind == Ldap), "give it for the kind ldap, and for no other"),
+            ("gateway", has_gateway == (kind == Tahoe), "give a URL for the kind tahoe, and for no other"),
+            ("scope", self.scope.is_none() || kind == ExternalAuth, "only external-auth takes it"),
+            ("new_users_only", !self.new_users_only || kind == PreLogin, "only pre-login takes it"),
+            ("groups", self.groups.is_empty() || !is_hook, "a hook names the groups itself: see allowed_groups"),
+            ("groups", !uses_member_of || kind == Ldap, "only ldap takes member_of"),
+            ("timeout_seconds", (1..=max_timeout_seconds()).contains(&self.timeout_seconds), "give 1 to 5"),
+        ]
+    }
+}
+
+impl LdapSection {
+    fn requirements(&self) -> Vec<Requirement> {
+        let is_filter = self.filter.contains("%username%") && ldap3::parse_filter(&self.filter).is_ok();
+        vec![
+            ("ldap.url", url_with(&self.url, ["ldap", "ldaps"]).is_some(), "give ldaps://HOST or ldap://HOST"),
+            ("ldap.base_dn", !self.base_dn.is_empty(), "give the DN below which the users are"),
+            ("ldap.filter", is_filter, "give a filter like (uid=%username%)"),
+            (
+                "ldap.bind_dn",
+                self.bind_dn.is_empty() == self.bind_password_file.is_none(),
+                "give it with bind_password_file",
+            ),
+        ]
+    }
+}

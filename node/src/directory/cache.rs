@@ -1,0 +1,49 @@
+//! Remembers accepted credentials for a user's `external_auth_cache_time`, as keyed digests in memory.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use aws_lc_rs::hmac;
+use flotilla_model::User;
+use flotilla_session::directory::Question;
+use parking_lot::Mutex;
+
+use super::source::{password, public_key};
+
+const MAX_ENTRIES: usize = 10_000;
+
+pub struct AcceptedLogins {
+    key: hmac::Key,
+    since: Mutex<HashMap<Vec<u8>, Instant>>,
+}
+
+impl AcceptedLogins {
+    pub fn new() -> Self {
+        AcceptedLogins { key: hmac::Key::new(hmac::HMAC_SHA256, &rand::random::<[u8; 32]>()), since: Mutex::default() }
+    }
+
+    pub fn find(&self, question: &Question<'_>) -> Option<Arc<User>> {
+        let user = question.user?;
+        let age = self.since.lock().get(&self.digest(question, user))?.elapsed();
+        (age < Duration::from_secs(user.rules.external_auth_cache_seconds.into())).then(|| Arc::clone(user))
+    }
+
+    pub fn insert(&self, question: &Question<'_>, user: &User) {
+        if user.rules.external_auth_cache_seconds > 0 {
+            let mut since = self.since.lock();
+            if since.len() >= MAX_ENTRIES {
+                since.clear();
+            }
+            since.insert(self.digest(question, user), Instant::now());
+        }
+    }
+
+    /// Covers all that the directory was told, so another address or an edit of the user asks it again.
+    fn digest(&self, question: &Question<'_>, user: &User) -> Vec<u8> {
+        let client = (question.username, question.address, question.protocol);
+        let credential = (password(question), public_key(question).map(|key| key.blob()));
+        let text = format!("{:?}", (&user.username, user.revision, client, credential));
+        hmac::sign(&self.key, text.as_bytes()).as_ref().to_vec()
+    }
+}

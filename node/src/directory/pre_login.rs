@@ -1,0 +1,59 @@
+//! SFTPGo's `pre_login_hook`. It never sees the credential: the node checks that against the user in the answer.
+
+use anyhow::{Result, ensure};
+use async_trait::async_trait;
+use flotilla_auth::name::folded;
+use flotilla_session::directory::Question;
+use serde_json::{Value, json};
+
+use super::hook::{Hook, Output, parse};
+use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, public_key};
+
+pub struct PreLogin(pub Hook);
+
+#[async_trait]
+impl Source for PreLogin {
+    fn kind(&self) -> &'static str {
+        "pre-login"
+    }
+
+    fn takes(&self, question: &Question<'_>) -> bool {
+        is_password(question) || public_key(question).is_some() || question.is_verified
+    }
+
+    async fn ask(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Reply> {
+        let asked = question.user.map_or(question.username, |user| user.username.as_str());
+        let mut user = stored.unwrap_or_else(|| json!({"id": 0, "status": 0, "username": asked, "filters": {}}));
+        // A hook may send the user back with one change, and must not lose the password by that.
+        if let Some(hash) = question.user.and_then(|user| user.password_hash.as_deref()) {
+            user["password"] = hash.into();
+        }
+        let Some(body) = self.call(question, user.to_string()).await? else { return Ok(REFUSED) };
+        let Some(fields) = parse(&body)?.or_else(|| question.user.map(|_| json!({}))) else { return Ok(UNKNOWN) };
+        let name = fields["username"].as_str().unwrap_or(asked).to_owned();
+        if name.is_empty() {
+            return Ok(REFUSED);
+        }
+        ensure!(folded(&name) == folded(asked), "the answer is about another user");
+        // Older versions of SFTPGo merge a partial user, and newer ones expect a whole one.
+        let is_whole = ["username", "status", "permissions"].iter().all(|key| !fields[key].is_null());
+        Reply::of_hook(if question.user.is_some() { asked } else { &name }, fields, is_whole, false)
+    }
+}
+
+impl PreLogin {
+    async fn call(&self, question: &Question<'_>, user: String) -> Result<Output> {
+        let method = if is_password(question) { "password" } else { "publickey" };
+        let (ip, protocol) = (question.address.to_string(), question.protocol.filter_name());
+        match &self.0 {
+            Hook::Program(program) => {
+                let facts = [("user", user.as_str()), ("method", method), ("ip", ip.as_str()), ("protocol", protocol)];
+                program.run("SFTPGO_LOGIND", &facts).await
+            }
+            Hook::Url(url) => {
+                let query = format!("ip={ip}&login_method={method}&protocol={protocol}");
+                url.post(Some(&query), "application/json", user).await
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! The part in which the kinds of directories differ: how they are asked.
+
+use anyhow::{Context, Result};
+use async_trait::async_trait;
+use flotilla_api::service::directories::Answer;
+use flotilla_auth::PublicKey;
+use flotilla_session::Credential;
+use flotilla_session::directory::Question;
+use serde_json::{Value, json};
+
+use crate::config::directory::GroupMapping;
+
+pub const MAX_ANSWER_BYTES: usize = 1 << 20;
+pub const REFUSED: Reply = Reply::No("has refused the login");
+pub const UNKNOWN: Reply = Reply::No("does not know this user");
+
+#[async_trait]
+pub trait Source: Send + Sync {
+    fn kind(&self) -> &'static str;
+    /// Returns whether the source has a say in this login.
+    fn takes(&self, question: &Question<'_>) -> bool;
+    /// Asks about a login. `stored` is the user's record as REST shows it. An error decides nothing.
+    async fn ask(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Reply>;
+}
+
+pub enum Reply {
+    /// A refusal. The text continues "directory NAME".
+    No(&'static str),
+    User(Box<Answer>),
+}
+
+impl Reply {
+    /// Returns a hook's answer. As in SFTPGo, a user without a `status` is disabled.
+    pub fn of_hook(name: &str, fields: Value, is_whole: bool, is_vouched: bool) -> Result<Reply> {
+        let username = flotilla_auth::name::username(name).context("the user cannot have this name")?;
+        Ok(Reply::User(Box::new(Answer { username, fields, is_whole, is_vouched, defaults: json!({"status": 0}) })))
+    }
+
+    /// Returns the answer of a server that knows only a few fields.
+    pub fn of_server(name: &str, mut fields: Value, is_vouched: bool) -> Result<Reply> {
+        let username = flotilla_auth::name::username(name).context("the user cannot have this name")?;
+        let defaults = json!({"permissions": {"/": ["*"]}});
+        fields["status"] = 1.into();
+        Ok(Reply::User(Box::new(Answer { username, fields, is_whole: false, is_vouched, defaults })))
+    }
+}
+
+/// Returns the password, or an empty text if there is none in UTF-8.
+pub fn password<'a>(question: &Question<'a>) -> &'a str {
+    match question.credential {
+        Credential::Password(password) => str::from_utf8(password.expose()).unwrap_or_default(),
+        _ => "",
+    }
+}
+
+pub fn public_key<'a>(question: &Question<'a>) -> Option<&'a PublicKey> {
+    match question.credential {
+        Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => Some(key),
+        _ => None,
+    }
+}
+
+pub fn is_password(question: &Question<'_>) -> bool {
+    matches!(question.credential, Credential::Password(_))
+}
+
+/// Returns a JSON user with the groups that follow from the DNs in `member_of`. Without mappings it has no field.
+pub fn with_groups(mappings: &[GroupMapping], member_of: &[String]) -> Value {
+    let plain = |dn: &str| Vec::from_iter(dn.split(',').map(|part| part.trim().to_lowercase()));
+    let is_member = |dn: &str| member_of.iter().any(|one| plain(one) == plain(dn));
+    let joined = Vec::from_iter(mappings.iter().filter(|one| one.member_of.as_deref().is_none_or(is_member)));
+    let primary = joined.iter().find(|one| one.primary).map(|one| &one.name);
+    let mut groups = Vec::new();
+    for one in &joined {
+        let group = json!({"name": one.name, "type": if primary == Some(&one.name) { 1 } else { 2 }});
+        if !groups.contains(&group) {
+            groups.push(group);
+        }
+    }
+    if mappings.is_empty() { json!({}) } else { json!({"groups": groups}) }
+}

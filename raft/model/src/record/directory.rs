@@ -1,0 +1,100 @@
+//! What a directory last said about a user. A field that differs from it was edited by an admin, and keeps its value.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Filters, LogIndex, State, Status, User, UserSpec, Username};
+
+/// A user as a directory gave it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DirectoryUser {
+    pub username: Username,
+    pub directory: String,
+    /// Each field's last value from the directory. It stands still while the field is edited.
+    pub given: UserSpec,
+    /// A revision at which the user equalled `given`, or 0.
+    pub unedited_revision: LogIndex,
+}
+
+/// The result of merging a directory's answer into a user.
+pub struct MergedAnswer {
+    pub spec: UserSpec,
+    pub(crate) given: UserSpec,
+    /// The fields that keep an admin's value.
+    pub edited: Vec<&'static str>,
+}
+
+impl MergedAnswer {
+    fn new(mut spec: UserSpec, mut given: UserSpec, answer: UserSpec) -> Self {
+        let mut edited = Vec::new();
+        // The pattern is exhaustive, so that no new field can be forgotten.
+        macro_rules! merge {
+            ($type:ident $from:ident, $spec:expr, $given:expr; $($field:ident)+; $($rest:ident)*) => {
+                let $type { $($field,)+ $($rest),* } = $from;
+                $(if $spec.$field == $given.$field {
+                    ($spec.$field, $given.$field) = (Clone::clone(&$field), $field);
+                } else {
+                    edited.push(api_name(stringify!($field)));
+                })+
+            };
+        }
+        merge! {
+            UserSpec answer, spec, given; status expiration_date password_hash public_keys home uid gid max_sessions
+            quota_size quota_files permissions upload_bandwidth download_bandwidth email description additional_info
+            groups role; filters rules
+        }
+        merge! {
+            Filters filters, spec.filters, given.filters;
+            allowed_ip denied_ip denied_login_methods denied_protocols max_upload_file_size;
+        }
+        let before = spec.rules.all().into_iter().zip(given.rules.all());
+        for (((name, _), rule), (own, last)) in rules.fields().into_iter().zip(rules.all()).zip(before) {
+            if own == last {
+                spec.rules.extend([rule.clone()]);
+                given.rules.extend([rule]);
+            } else {
+                edited.push(name);
+            }
+        }
+        MergedAnswer { spec, given, edited }
+    }
+}
+
+fn api_name(field: &'static str) -> &'static str {
+    match field {
+        "password_hash" => "password",
+        "home" => "home_dir",
+        other => other,
+    }
+}
+
+impl State {
+    /// Gives the values of `answer` to those fields of `user` that no admin has edited.
+    pub fn merge_answer(&self, user: &User, answer: UserSpec) -> MergedAnswer {
+        // Without an earlier answer, only disabling counts as an edit.
+        let assumed = || UserSpec { status: Status::Enabled, ..user.spec() };
+        MergedAnswer::new(user.spec(), self.last_answer(user).map_or_else(assumed, |row| row.given.clone()), answer)
+    }
+
+    /// Returns the last answer of the user's present directory, unless an import has replaced the user since.
+    pub fn last_answer(&self, user: &User) -> Option<&DirectoryUser> {
+        let row: &DirectoryUser = self.directory_users.get(&user.username)?;
+        let is_imported = self.origin(&user.username).is_some_and(|origin| origin.revision == user.revision)
+            && row.unedited_revision != user.revision;
+        (row.given.rules.checked_by == user.rules.checked_by && !is_imported).then_some(row)
+    }
+
+    /// Returns the directory that wrote the user last, if no field has an admin's value.
+    pub fn given_by(&self, user: &User) -> Option<&str> {
+        let row = self.directory_users.get(&user.username)?;
+        (row.unedited_revision == user.revision).then_some(&row.directory)
+    }
+
+    /// Returns the fields of a directory's user that keep an admin's value.
+    pub fn edited_fields(&self, user: &User) -> Vec<&'static str> {
+        let is_plain = user.status == Status::Enabled && self.last_answer(user).is_none();
+        if is_plain || self.given_by(user).is_some() {
+            return Vec::new();
+        }
+        self.merge_answer(user, user.spec()).edited
+    }
+}
