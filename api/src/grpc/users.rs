@@ -1,7 +1,7 @@
 //! The gRPC service `Users`, which creates, reads, updates and deletes users.
 
 use flotilla_auth::name;
-use flotilla_model::{State, User, UserPatch, Username};
+use flotilla_model::{Rule, Rules, State, User, UserPatch, UserSpec, Username};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::users_server::Users;
 use flotilla_proto::convert;
@@ -16,6 +16,7 @@ use crate::service::dry_run::{AccessAnswer, AccessQuestion, Finding};
 use crate::service::filesystem::WithSecret;
 use crate::service::input::UserInput;
 use crate::service::presets::Preset;
+use crate::service::rule_input::folder_name;
 use crate::service::user_search::{UserQuery, UserSummary};
 use crate::service::{AppliedChange, Caller};
 
@@ -143,8 +144,9 @@ impl Users for GrpcAdapter {
         request: Request<v1::CheckAccessRequest>,
     ) -> Result<Response<v1::CheckAccessResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::CheckAccessRequest { username, address, method, permission, folder, protocol } = request.into_inner();
-        let question = AccessQuestion { address, method, permission, folder, protocol };
+        let v1::CheckAccessRequest { username, address, method, permission, folder, protocol, file } =
+            request.into_inner();
+        let question = AccessQuestion { address, method, permission, folder, protocol, file };
         let AccessAnswer { allowed, findings, log_index } =
             self.service.check_access(&caller, &username, &question).await?;
         let shown = |Finding { check, allowed, rule }| v1::AccessFinding { check: check.into(), allowed, rule };
@@ -183,7 +185,15 @@ impl GrpcAdapter {
     }
 
     fn user_message(&self, state: &State, user: &User) -> v1::User {
-        let account = state.account(user.account).map(std::sync::Arc::as_ref);
+        let with = |spec: UserSpec| {
+            let home_dir = self.service.home_dir(&spec.home);
+            convert::user(state, user, spec, home_dir)
+        };
+        let inherited = state.inherited(user).into_iter().map(|one| v1::InheritedValue {
+            field: one.field,
+            value: one.value,
+            group: one.group.to_string(),
+        });
         let filesystem = self.service.filesystem_shown(state, &user.username).map(|shown| shown.to_string());
         let activity = state.activity(&user.username);
         v1::User {
@@ -191,7 +201,10 @@ impl GrpcAdapter {
             last_login: activity.last_login,
             last_upload: activity.last_upload,
             keys_last_used: activity.keys.iter().map(|(key, time)| (key.to_string(), *time)).collect(),
-            ..convert::user(user, account, self.service.home_dir(&user.home))
+            effective: user.own.is_some().then(|| Box::new(with(user.effective()))),
+            inherited: inherited.collect(),
+            lockout: user.lockout().unwrap_or_default().to_owned(),
+            ..with(user.spec())
         }
     }
 
@@ -237,7 +250,16 @@ fn input(user: v1::User, password: Option<String>) -> Result<UserInput, ApiError
         additional_info: user.additional_info,
         groups: user.groups.into_iter().map(|one| (one.name, one.r#type)).collect(),
         role: user.role,
+        rules: rules(user.rules, user.virtual_folders)?,
+        claims_totp: false,
     })
+}
+
+pub(super) fn rules(rules: Option<v1::AccountRules>, mounts: Vec<v1::Mount>) -> Result<Rules, ApiError> {
+    let mount = |mount: v1::Mount| folder_name(&mount.name).map(|folder| convert::mount_from(folder, mount));
+    let mut rules = convert::rules_from(rules);
+    rules.extend([Rule::Mounts(mounts.into_iter().map(mount).collect::<Result<_, _>>()?)]);
+    Ok(rules)
 }
 
 pub(super) fn filesystem(json: &str) -> Result<serde_json::Value, ApiError> {

@@ -161,7 +161,7 @@ impl Routes {
                 },
                 "securitySchemes": {
                     "token": {"type": "http", "scheme": "bearer"},
-                    "password": {"type": "http", "scheme": "basic", "description": "An admin's name and password. Only for getting a token."},
+                    "password": {"type": "http", "scheme": "basic", "description": "An admin's name and password. Only for getting a token. A one-time code goes in X-SFTPGO-OTP."},
                     "api_key": {"type": "apiKey", "in": "header", "name": "X-SFTPGO-API-KEY", "description": "ID.KEY, or ID.KEY.ADMIN for a key that names no admin."},
                     "certificate": {"type": "mutualTLS", "description": "A client certificate, if enabled. Its common name selects an admin, or else a token."},
                 },
@@ -188,7 +188,7 @@ fn ignored_parameter(path: &str) -> Option<&'static str> {
         }
         "/connections/{id}" => "node",
         "/dumpdata" => "indent",
-        "/quotas/users/{username}/usage" | "/quotas/users/{username}/transfer-usage" => "mode",
+        "/quotas/users/{username}/usage" => "mode",
         _ => return None,
     })
 }

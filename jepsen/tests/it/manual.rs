@@ -41,11 +41,20 @@ fn matches(pattern: &str, text: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_commands_for_users_print_what_the_manual_shows() {
+    check_transcript("docs/users.md", 21).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_rules_print_what_the_manual_shows() {
+    check_transcript("docs/rules.md", 4).await;
+}
+
+async fn check_transcript(page: &str, least_steps: usize) {
     let lab = Lab::start(1).await.unwrap();
-    let transcript = format!("\n{}", code("docs/users.md", "console"));
+    let transcript = format!("\n{}", code(page, "console"));
     let steps: Vec<_> =
         transcript.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, ""))).collect();
-    assert!(steps.len() > 20, "{steps:?}");
+    assert!(steps.len() >= least_steps, "{steps:?}");
     let commands: Vec<_> = steps.iter().map(|(command, _)| *command).collect();
     let output = shell(&lab, &commands.join("\nprintf '\\0'\n")).await;
     assert_eq!(output.split('\0').count(), steps.len(), "{output}");

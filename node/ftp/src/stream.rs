@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BufMut, BytesMut};
 use flotilla_net::GatedSocket;
 use flotilla_net::throttle::Throttle;
-use flotilla_session::Session;
+use flotilla_session::{Direction, Session};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -18,8 +18,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 pub(crate) const CHUNK: usize = 256 << 10;
 /// The most bytes that a control connection reads at once.
 pub(crate) const CONTROL_CHUNK: usize = 2 << 10;
-/// The bytes per KB in a user's bandwidth limit.
-const KB: u64 = 1000;
 
 pub(crate) trait Duplex: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Duplex for T {}
@@ -45,17 +43,17 @@ impl Meter {
         self.moved.load(Ordering::Relaxed)
     }
 
-    /// Calls `transfer` with the number of bytes that the limit of `kilobytes` per second allows now.
+    /// Calls `transfer` with the number of bytes that the limits allow now.
     fn limit(
         &self,
         cx: &mut Context<'_>,
-        (throttle, kilobytes): (&Mutex<Throttle>, u64),
+        direction: Direction,
         transfer: impl FnOnce(&mut Context<'_>, usize) -> Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
-        let (mut throttle, rate) = (throttle.lock(), kilobytes.saturating_mul(KB));
-        let allowed = ready!(throttle.poll_allowed(cx, rate, usize::MAX));
+        let mut throttle = if direction == Direction::Upload { self.up.lock() } else { self.down.lock() };
+        let allowed = ready!(throttle.poll_allowed(cx, self.session.bandwidth(direction), usize::MAX));
         let moved = ready!(transfer(cx, allowed))?;
-        throttle.spend(rate, moved);
+        throttle.spend(moved);
         self.moved.fetch_add(moved as u64, Ordering::Relaxed);
         Poll::Ready(Ok(moved))
     }
@@ -107,9 +105,8 @@ impl AsyncRead for Socket {
         if received.is_empty() {
             let read = ready!(match meter {
                 None => receive(socket, cx, received, CONTROL_CHUNK),
-                Some(meter) => meter.limit(cx, (&meter.up, meter.session.bandwidth().upload), |cx, max| {
-                    receive(socket, cx, received, max.min(CHUNK))
-                }),
+                Some(meter) =>
+                    meter.limit(cx, Direction::Upload, |cx, max| { receive(socket, cx, received, max.min(CHUNK)) }),
             })?;
             if read > 0 {
                 socket.connection().note_received();
@@ -133,8 +130,7 @@ impl AsyncWrite for Socket {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let Some(meter) = &self.meter else { return send(&self.socket, cx, slices, usize::MAX) };
-        let limit = (&meter.down, meter.session.bandwidth().download);
-        let sent = ready!(meter.limit(cx, limit, |cx, max| send(&self.socket, cx, slices, max)))?;
+        let sent = ready!(meter.limit(cx, Direction::Download, |cx, max| send(&self.socket, cx, slices, max)))?;
         meter.session.note_sent(sent);
         Poll::Ready(Ok(sent))
     }

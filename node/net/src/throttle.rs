@@ -1,10 +1,11 @@
-//! A token bucket for one direction of one connection. The rate may change while it runs.
+//! Enforces the bandwidth limits of one direction of one connection. The limits may change while it runs.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use flotilla_session::Bandwidth;
 use tokio::time::{Instant, Sleep};
 
 /// The divisor that gives the burst size from the rate. A burst is a quarter of a second's worth.
@@ -12,23 +13,50 @@ const BURST_PER_SECOND: u64 = 4;
 /// The minimum burst size. Smaller steps would add overhead for little smoothing.
 const MIN_BURST: u64 = 32 * 1024;
 
-/// A token bucket that counts bytes. A rate of 0 means no limit.
+#[derive(Default)]
 pub struct Throttle {
+    bucket: TokenBucket,
+    limits: Bandwidth,
+    /// The wait for the connection's next turn at its user's shared rate.
+    turn: Option<Pin<Box<Sleep>>>,
+}
+
+impl Throttle {
+    /// Returns how many of the `wanted` bytes may be transferred now. Report the transfer with [`Self::spend`].
+    pub fn poll_allowed(&mut self, cx: &mut Context<'_>, limits: Bandwidth, wanted: usize) -> Poll<usize> {
+        if let Some(turn) = &mut self.turn {
+            ready!(turn.as_mut().poll(cx));
+            self.turn = None;
+        }
+        self.limits = limits;
+        let wanted = self.limits.shared.as_ref().map_or(wanted, |shared| wanted.min(shared.turn_bytes()));
+        self.bucket.poll_tokens(cx, self.limits.own, wanted)
+    }
+
+    pub fn spend(&mut self, moved: usize) {
+        self.bucket.spend(self.limits.own, moved);
+        let next_turn = self.limits.shared.as_ref().map(|shared| shared.spend(moved));
+        self.turn = next_turn.filter(|at| *at > Instant::now()).map(|at| Box::pin(tokio::time::sleep_until(at)));
+    }
+}
+
+/// A token bucket that counts bytes. A rate of 0 means no limit.
+struct TokenBucket {
     tokens: u64,
     filled: Instant,
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
-impl Default for Throttle {
+impl Default for TokenBucket {
     fn default() -> Self {
-        Throttle { tokens: MIN_BURST, filled: Instant::now(), sleep: None }
+        TokenBucket { tokens: MIN_BURST, filled: Instant::now(), sleep: None }
     }
 }
 
-impl Throttle {
+impl TokenBucket {
     /// Returns how many of the `wanted` bytes may be transferred now, at `rate` bytes per second. Only [`Self::spend`]
     /// consumes the tokens.
-    pub fn poll_allowed(&mut self, cx: &mut Context<'_>, rate: u64, wanted: usize) -> Poll<usize> {
+    fn poll_tokens(&mut self, cx: &mut Context<'_>, rate: u64, wanted: usize) -> Poll<usize> {
         if rate == 0 || wanted == 0 {
             self.sleep = None;
             return Poll::Ready(wanted);
@@ -45,7 +73,7 @@ impl Throttle {
         }
     }
 
-    pub fn spend(&mut self, rate: u64, moved: usize) {
+    fn spend(&mut self, rate: u64, moved: usize) {
         if rate > 0 {
             self.tokens = self.tokens.saturating_sub(moved as u64);
         }
@@ -78,8 +106,9 @@ mod tests {
         let mut throttle = Throttle::default();
         let (start, mut left) = (Instant::now(), bytes);
         while left > 0 {
-            let step = std::future::poll_fn(|cx| throttle.poll_allowed(cx, rate, left)).await;
-            throttle.spend(rate, step);
+            let step =
+                std::future::poll_fn(|cx| throttle.poll_allowed(cx, Bandwidth { own: rate, shared: None }, left)).await;
+            throttle.spend(step);
             left -= step;
         }
         start.elapsed().as_secs_f64()

@@ -1,6 +1,7 @@
 //! The traits through which front ends access files: [`Files`], [`OpenFile`] and [`OpenDir`].
 //!
-//! Paths are the bytes that the client sent, and the session normalizes them to a `VPath`. Relative paths start at `/`.
+//! Paths are the bytes that the client sent, and the session normalizes them to a `VPath`. Relative paths begin in the
+//! user's start folder.
 
 use std::sync::Arc;
 
@@ -129,6 +130,10 @@ pub trait Files: Send + Sync + 'static {
     /// Returns whether the storage reads ahead by itself, so that the front end need not.
     fn reads_ahead(&self) -> bool {
         false
+    }
+    /// Returns the folder in which relative paths begin, without a leading `/`.
+    fn start_path(&self) -> &[u8] {
+        b""
     }
     /// Returns the name of the user who owns these files.
     fn owner(&self) -> &str {

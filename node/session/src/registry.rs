@@ -8,11 +8,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::{ActiveTransfer, LastRequest, MAX_LAST_REQUESTS, MAX_TRANSFERS, ProbeAnswer};
-use flotilla_model::{Effect, NodeId, SessionId, State, Username, WallTime};
+use flotilla_model::{Effect, NodeId, SessionId, State, Username};
 use parking_lot::Mutex;
 
 use crate::connection::{ClientLiveness, Connection};
 use crate::gate::EndReason;
+use crate::rules::{LocalTime, wall_time};
 use crate::session::Lifecycle;
 
 /// A session, or a login in progress.
@@ -116,6 +117,7 @@ impl Registry {
             match effect {
                 Effect::User(username) => self.of_user(username).iter().for_each(|entry| entry.reconcile(state)),
                 Effect::Session(id) => self.get(*id).iter().for_each(|entry| entry.reconcile(state)),
+                Effect::CertificatesRevoked => self.reconcile_all(state),
                 Effect::Node(changed) if *changed == node => self.reconcile_all(state),
                 _ => {}
             }
@@ -137,14 +139,19 @@ impl Registry {
         over.len()
     }
 
-    /// Ends the sessions of expired users. It must be called periodically, because no Raft entry marks the moment of
-    /// expiry.
-    pub fn end_expired(&self, state: &State) {
-        let now = WallTime(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64));
+    /// Ends the sessions whose user has expired or is outside its access times. It must be called periodically, because
+    /// no Raft entry marks those moments.
+    pub fn end_expired(&self, state: &State, local_time: LocalTime) {
+        let now = wall_time();
         for entry in self.all() {
-            if !entry.is_ending() && state.user(&entry.username).is_some_and(|user| user.expired(now)) {
-                entry.connection.gate().cut(EndReason::Other("the user has expired".into()));
-            }
+            // A retention run has no slot, and no such limit.
+            let is_login = !entry.is_ending() && state.session(entry.id).is_some_and(|row| row.slots > 0);
+            let reason = match state.user(&entry.username).filter(|_| is_login) {
+                Some(user) if user.expired(now) => "the user has expired",
+                Some(user) if !local_time.is_within(&user.rules.access_times) => "the user's access time has ended",
+                _ => continue,
+            };
+            entry.connection.gate().cut(EndReason::Other(reason.into()));
         }
     }
 

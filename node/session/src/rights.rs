@@ -8,6 +8,8 @@
 //!
 //! Entries do not move with their folders, so a path with its own entry is "pinned". It cannot be the source or target
 //! of a rename, and no symlink can be created there.
+//!
+//! File patterns are checked and pinned in the same way. Paths are relative to the mount.
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -20,28 +22,60 @@ use parking_lot::Mutex;
 
 use crate::files::FileError;
 use crate::path::VPath;
+use crate::rules::patterns::{NameAccess, Patterns, lowercase};
 
-/// A user's record, with the case sensitivity of the user's storage.
+/// A user's record, with the properties of one mount.
 pub(crate) struct StorageUser {
     user: Arc<User>,
     /// Whether the storage ignores case, so that `/REPORTS` is `/reports`.
     case_folding: bool,
+    /// The mount point.
+    at: VPath,
+    read_only: bool,
 }
 
 impl StorageUser {
     pub fn new(user: Arc<User>, case_folding: bool) -> Self {
-        StorageUser { user, case_folding }
+        StorageUser { user, case_folding, at: VPath::root(), read_only: false }
+    }
+
+    pub fn in_mount(self, at: VPath, read_only: bool) -> Self {
+        StorageUser { at, read_only, ..self }
+    }
+
+    fn client_path(&self, path: &VPath) -> VPath {
+        self.at.join(path.as_bytes())
+    }
+
+    fn patterns(&self) -> Patterns<'_> {
+        Patterns::new(&self.user, self.case_folding)
+    }
+
+    /// Checks a name against the file patterns. An empty name stands for the folder's listing.
+    pub fn check_name(&self, folder: &VPath, name: &[u8], access: NameAccess) -> Result<(), FileError> {
+        if self.rules.file_patterns.is_empty() {
+            return Ok(());
+        }
+        self.patterns().check(&self.client_path(folder), name, access)
+    }
+
+    /// Like [`Self::check_name`]. The mount's root has the name of the mount point.
+    pub fn check_path(&self, path: &VPath, access: NameAccess) -> Result<(), FileError> {
+        if self.rules.file_patterns.is_empty() {
+            return Ok(());
+        }
+        let path = self.client_path(path);
+        self.patterns().check(&path.parent(), path.name(), access)
     }
 
     /// Returns the permission entries and the absolute path for comparison. Both are lowercased if the storage ignores
     /// case.
     fn normalized(&self, path: &VPath) -> (Cow<'_, Permissions>, Vec<u8>) {
-        let path = path.absolute();
+        let path = self.client_path(path).absolute();
         if !self.case_folding {
             return (Cow::Borrowed(&self.permissions), path);
         }
-        let parts = path.utf8_chunks().map(|part| [part.valid().to_lowercase().as_bytes(), part.invalid()].concat());
-        (Cow::Owned(folded(&self.permissions)), parts.collect::<Vec<_>>().concat())
+        (Cow::Owned(folded(&self.permissions)), lowercase(&path))
     }
 }
 
@@ -73,6 +107,9 @@ fn in_both(one: &[Permission], other: &[Permission]) -> Vec<Permission> {
 
 /// Returns whether the user has a permission in `folder`.
 pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> bool {
+    if user.read_only && !matches!(wanted, Permission::List | Permission::Download) {
+        return false;
+    }
     let (entries, folder) = user.normalized(folder);
     rights_in(&entries, &folder).iter().any(|held| covers(*held, wanted))
 }
@@ -84,10 +121,9 @@ pub fn explain(user: Arc<User>, case_folding: bool, folder: &VPath, wanted: Perm
     (allows(&user, folder, wanted), deciding_entry(&entries, &path).map_or("/", |(entry, _)| entry).to_owned())
 }
 
-/// Returns whether the user has permissions set for several paths, so that a symlink could lead to a folder with other
-/// permissions.
+/// Returns whether a symlink could lead to a folder with other permissions or file patterns.
 pub(crate) fn differ_by_folder(user: &StorageUser) -> bool {
-    user.permissions.len() > 1
+    user.permissions.len() > 1 || !user.rules.file_patterns.is_empty()
 }
 
 /// Requires all of the `needed` permissions in `folder`.
@@ -116,6 +152,9 @@ pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
 /// a pattern exempts regular files, because it matches many of them. The exemption is safe in a race, since no folder
 /// or symlink can be renamed to a matching name.
 fn is_pinned(user: &StorageUser, path: &VPath, kind: FileKind) -> bool {
+    if user.patterns().pins(&user.client_path(path)) {
+        return true;
+    }
     let (entries, path) = user.normalized(path);
     match entry_from(&entries, &path) {
         None => false,
@@ -155,6 +194,12 @@ fn refuse_pinned_symlink(user: &StorageUser, link: &VPath, needed: &[Permission]
     let right = Permission::CreateSymlinks;
     let stands_in = needed.contains(&right) && is_pinned(user, link, FileKind::Symlink);
     if stands_in { Err(FileError::NotAllowed(right.name())) } else { Ok(()) }
+}
+
+/// Refuses to move a folder to a path with other file patterns, because its contents would pass them unchecked.
+fn require_same_patterns(user: &StorageUser, paths: [&VPath; 3]) -> Result<(), FileError> {
+    let [from, to, resolved] = paths.map(|path| user.patterns().entry_in(&user.client_path(path)));
+    if from == to && to == resolved { Ok(()) } else { Err(FileError::NotAllowed(Permission::RenameDirs.name())) }
 }
 
 enum RequiredRights {
@@ -219,6 +264,16 @@ impl RightsGuard {
     }
 
     fn authorize(&self, folder: &VPath, name: &[u8], how: NameUse) -> Result<(), FileError> {
+        self.check_permissions(folder, name, how)?;
+        let access = match &self.needed {
+            RequiredRights::All(needed) => NameAccess::of(needed),
+            RequiredRights::Any(any) => NameAccess::of(any),
+            RequiredRights::Move { .. } => NameAccess::Use,
+        };
+        self.user.check_name(folder, name, access)
+    }
+
+    fn check_permissions(&self, folder: &VPath, name: &[u8], how: NameUse) -> Result<(), FileError> {
         match (how, &self.needed) {
             (NameUse::Replace(FileKind::Symlink), _) => require(&self.user, folder, &[Permission::Upload]),
             (NameUse::Replace(_), _) => require(&self.user, folder, &[Permission::Overwrite]),
@@ -229,8 +284,9 @@ impl RightsGuard {
             (NameUse::Operate, RequiredRights::Any(any)) => require_any(&self.user, folder, any),
             (NameUse::Operate, RequiredRights::Move { .. }) => require_any(&self.user, folder, TO_MOVE),
             (NameUse::Move(kind), RequiredRights::Move { from, to }) => {
-                let named = [from, to].into_iter().try_for_each(|path| require_rename(&self.user, path, kind));
-                named.and_then(|()| require_rename(&self.user, &folder.join(name), kind))
+                let paths = [from, to, &folder.join(name)];
+                paths.into_iter().try_for_each(|path| require_rename(&self.user, path, kind))?;
+                if kind == FileKind::Directory { require_same_patterns(&self.user, paths) } else { Ok(()) }
             }
             // Only a rename may move a file.
             (NameUse::Move(kind), RequiredRights::All(_) | RequiredRights::Any(_)) => {
@@ -257,6 +313,7 @@ impl Guard for RightsGuard {
         }
         self.authorize(&folder, name, how).map_err(|failure| match failure {
             FileError::NotAllowed(right) => VfsError::NotAllowed(right),
+            FileError::NotFound => VfsError::NotFound,
             _ => VfsError::Denied,
         })
     }

@@ -60,7 +60,11 @@ pub struct CoreConfig {
     pub jobs_per_session: usize,
     /// The maximum number of sessions on this node, including logins in progress.
     pub sessions: usize,
+    /// The zone of users' access times.
+    pub time_zone: crate::rules::TimeZone,
     pub verifier: VerifierConfig,
+    /// Verifies one-time codes. Without it, a user who needs one cannot log in.
+    pub codes: Option<Arc<crate::login::Codes>>,
     pub ledger: LedgerConfig,
 }
 
@@ -85,7 +89,9 @@ impl Default for CoreConfig {
             handles_per_session: 256,
             jobs_per_session: 64,
             sessions: 4096,
+            time_zone: crate::rules::TimeZone::UTC,
             verifier: VerifierConfig::default(),
+            codes: None,
             ledger: LedgerConfig::default(),
         }
     }
@@ -106,6 +112,7 @@ impl StoragePaths {
 pub(crate) struct Services {
     pub journal: Arc<Journal>,
     pub refusals: RefusalPacer,
+    pub meters: crate::rules::UserMeters,
     pub config: CoreConfig,
     pub cluster: Arc<dyn Cluster>,
     pub ledger: Ledger,

@@ -7,9 +7,11 @@ use anyhow::{Context, Result};
 use flotilla_archive::Archive;
 use flotilla_cluster::Cluster;
 use flotilla_raft::{Handle, RaftNode};
+use flotilla_session::login::Codes;
 use flotilla_session::{Core, CoreConfig, StoragePaths};
 
 use super::consensus::{check_pins, raft_config};
+use super::sealer::ClusterSealer;
 use crate::authority::ClusterAuthority;
 use crate::config::Config;
 use crate::hook::FileLocator;
@@ -28,6 +30,7 @@ pub(super) struct NodeServices {
     pub user_stores: Arc<UserStores>,
     pub archive: Arc<Archive>,
     pub core: Arc<Core>,
+    pub codes: Arc<Codes>,
     pub readiness: Arc<NodeReadiness>,
 }
 
@@ -41,6 +44,8 @@ impl NodeServices {
         let storages = [stores.folders(&config.storage, config.sftp.umask()), stores.configured(&config.storage)];
         let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
         let cluster_id = identity.member.cluster_id.clone();
+        let codes =
+            Codes::new(Arc::new(ClusterSealer { keyring: Arc::clone(&keyring), cluster_id: cluster_id.clone() }));
         let user_stores = Arc::new(UserStores { stores, keyring: Arc::clone(&keyring), cluster_id });
         let archive = Archive::start(&config.node.data.join(flotilla_archive::FOLDER))?;
         let consensus =
@@ -54,8 +59,11 @@ impl NodeServices {
             certificate_life: Duration::from_secs(config.peers.certificate_hours * 3_600),
             ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
         });
-        let settings =
-            CoreConfig { archive: Some(Arc::clone(&archive)), ..core_config(config, &user_stores, &cluster)? };
+        let settings = CoreConfig {
+            archive: Some(Arc::clone(&archive)),
+            codes: Some(Arc::clone(&codes)),
+            ..core_config(config, &user_stores, &cluster)?
+        };
         let core = Core::new(settings, Arc::clone(&cluster), storages);
         let readiness = Arc::new(NodeReadiness {
             serving: Arc::default(),
@@ -63,7 +71,10 @@ impl NodeServices {
             core: Arc::clone(&core),
             draining: Arc::default(),
         });
-        Ok((NodeServices { identity, keyring, handle, cluster, vault, user_stores, archive, core, readiness }, raft))
+        Ok((
+            NodeServices { identity, keyring, handle, cluster, vault, user_stores, archive, core, codes, readiness },
+            raft,
+        ))
     }
 }
 
@@ -77,6 +88,7 @@ fn core_config(config: &Config, user_stores: &Arc<UserStores>, cluster: &Arc<dyn
         user_storage_factory: Some(Arc::clone(user_stores) as _),
         series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
         ledger: config.quota.ledger(),
+        time_zone: config.rules.time_zone()?,
         strict_events: config.history.strict,
         ..config.sftp.core()
     })

@@ -8,8 +8,11 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 /// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
 /// their first increment.
-const INITIAL_COUNTERS: [&str; 21] = [
+const INITIAL_COUNTERS: [&str; 24] = [
     "flotilla_action_retries_total",
+    "flotilla_retention_failures_total",
+    "flotilla_retention_removed_bytes_total",
+    "flotilla_retention_removed_files_total",
     "flotilla_ftp_accept_errors_total",
     "flotilla_ftp_closed_before_login_total",
     "flotilla_ftp_relayed_total",

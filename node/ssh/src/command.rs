@@ -7,7 +7,7 @@ mod sum;
 use std::io;
 use std::sync::Arc;
 
-use flotilla_session::{FileError, RequestSource, Session, VPath};
+use flotilla_session::{FileError, RequestSource, Session};
 use tokio::io::{AsyncWriteExt, BufReader, DuplexStream};
 use tokio_util::sync::CancellationToken;
 
@@ -79,11 +79,11 @@ impl Command {
         let printed = match self.program {
             Program::Scp => return RequestSource::Scp.scope(scp::run(&self, &session, streams)).await,
             Program::Cd => Ok(Vec::new()),
-            Program::Pwd => Ok(b"/\n".to_vec()),
+            Program::Pwd => Ok([session.start_folder().absolute(), b"\n".into()].concat()),
             Program::Df => df::run(&self, &session).await,
             _ => sum::run(&self, &session, &mut streams).await,
         };
-        let path = self.paths.first().and_then(|path| VPath::parse(path).ok());
+        let path = self.paths.first().and_then(|path| session.parse(path).ok());
         session.report_ssh_command(&name, path.as_ref(), printed.is_ok()).await;
         let written = async { streams.output.write_all(&printed?).await };
         written.await.map_err(|error| format!("{name}: {error}\n"))

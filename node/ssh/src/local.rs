@@ -8,7 +8,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use flotilla_net::throttle::Throttle;
-use flotilla_session::{Files, Session};
+use flotilla_session::{Direction, Files, Session};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::UnixStream;
 
@@ -48,7 +48,7 @@ struct SocketHalf<'a> {
 
 impl AsyncRead for SocketHalf<'_> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let rate = self.session.bandwidth().upload.saturating_mul(1_000);
+        let rate = self.session.bandwidth(Direction::Upload);
         let allowed = ready!(self.throttle.poll_allowed(cx, rate, buffer.remaining()));
         let length = loop {
             ready!(self.socket.poll_read_ready(cx))?;
@@ -58,7 +58,7 @@ impl AsyncRead for SocketHalf<'_> {
             }
         };
         buffer.advance(length);
-        self.throttle.spend(rate, length);
+        self.throttle.spend(length);
         self.session.connection().note_received();
         Poll::Ready(Ok(()))
     }
@@ -66,7 +66,7 @@ impl AsyncRead for SocketHalf<'_> {
 
 impl AsyncWrite for SocketHalf<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
-        let rate = self.session.bandwidth().download.saturating_mul(1_000);
+        let rate = self.session.bandwidth(Direction::Download);
         let allowed = ready!(self.throttle.poll_allowed(cx, rate, data.len()));
         loop {
             ready!(self.socket.poll_write_ready(cx))?;
@@ -74,7 +74,7 @@ impl AsyncWrite for SocketHalf<'_> {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 written => {
                     let length = written?;
-                    self.throttle.spend(rate, length);
+                    self.throttle.spend(length);
                     self.session.note_sent(length);
                     return Poll::Ready(Ok(length));
                 }

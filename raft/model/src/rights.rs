@@ -141,6 +141,14 @@ pub fn fits(pattern: &str, name: &[u8]) -> bool {
     }
 }
 
+/// Returns whether all classes and escapes of a pattern are complete.
+pub fn is_well_formed(mut pattern: &str) -> bool {
+    while let Some((_, rest)) = match_element(pattern, ' ') {
+        pattern = rest;
+    }
+    pattern.is_empty()
+}
+
 /// Decodes a name. Each byte that is not valid UTF-8 counts as one character.
 fn characters(name: &[u8]) -> Vec<char> {
     let chunks = name.utf8_chunks();
@@ -226,6 +234,8 @@ mod tests {
         for (pattern, name, wanted) in table {
             assert_eq!(fits(pattern, name.as_bytes()), wanted, "{pattern} {name}");
         }
+        assert!(["*.[a-c]?", "x\\*"].into_iter().all(is_well_formed));
+        assert!(!["*[a", "[]", "x\\"].into_iter().any(is_well_formed));
         assert!(fits("a?*", b"a\xff\xfe") && !fits("a?", b"a\xff\xfe"), "names need not be text");
     }
 

@@ -12,7 +12,7 @@ use crate::route::Route;
 use crate::ui::{self, Form, Icon, Tone};
 
 /// The query's fields, which are also the options of `flotilla user check`.
-const FIELDS: [&str; 5] = ["address", "protocol", "method", "permission", "folder"];
+const FIELDS: [&str; 6] = ["address", "protocol", "method", "permission", "folder", "file"];
 
 pub fn routes() -> Vec<Route> {
     vec![Route::get("/user/access", Verb::GetUser, show)]
@@ -20,8 +20,8 @@ pub fn routes() -> Vec<Route> {
 
 async fn show(cx: Arc<Context>) -> Outcome {
     let name = cx.query("name");
-    let [address, protocol, method, permission, folder] = FIELDS.map(|field| cx.query(field).to_owned());
-    let question = AccessQuestion { address, method, permission, folder, protocol };
+    let [address, protocol, method, permission, folder, file] = FIELDS.map(|field| cx.query(field).to_owned());
+    let question = AccessQuestion { address, method, permission, folder, protocol, file };
     let (result, error) = match cx.service.check_access(&cx.caller, name, &question).await {
         Ok(answer) => (findings(&cx, &answer), None),
         Err(error) if error.field.as_deref().is_some_and(|field| FIELDS.contains(&field)) => {
@@ -52,6 +52,7 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
             (form.field("method", "With").select(&methods))
             (form.field("permission", "Operation").select(&Vec::from_iter(operations)))
             (form.field("folder", "In folder").placeholder("/").text())
+            (form.field("file", "File name").text())
         }
         div.row { button.button.main { "Check" } }
     } }
@@ -71,7 +72,7 @@ fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
         ul.list { @for one in &answer.findings { (finding(cx, one)) } }
         footer {
             (ui::command(&command))
-            p.small.under { "Listeners, bans, quotas, hooks, symlinks and missing folders are not checked." }
+            p.small.under { "Listeners, bans, storage quotas, hooks, symlinks and missing folders are not checked." }
         }
     };
     ui::card(html! { "Answer " (verdict) }, "", content)
@@ -83,6 +84,8 @@ fn finding(cx: &Context, finding: &Finding) -> Markup {
         "credential" => ("Credential", "login"),
         "session" => ("New session", "limits"),
         "storage" => ("Storage", "home"),
+        "pattern" => ("File patterns", "rules"),
+        "transfer" => ("Transfer quota", "rules"),
         _ => ("Permission", "permissions"),
     };
     let (tone, word) = if finding.allowed { (Tone::Good, "passed") } else { (Tone::Bad, "failed") };

@@ -37,7 +37,7 @@ impl<'a, 'c> Client<'a, 'c> {
             control,
             session,
             meter: Meter::new(Arc::clone(session)),
-            folder: VPath::root(),
+            folder: session.start_folder().clone(),
             endpoint: None,
             only_epsv: false,
             announced: Announced::default(),

@@ -15,7 +15,7 @@ impl Client<'_, '_> {
     pub async fn download(&mut self, name: &[u8]) -> Outcome {
         let offset = self.prepare_transfer()?.offset;
         let flags = OpenFlags { read: true, ..OpenFlags::default() };
-        let file = self.session.open(self.path(name)?.as_bytes(), flags, SetStat::default()).await?;
+        let file = self.session.open(&self.path(name)?.absolute(), flags, SetStat::default()).await?;
         let sent = async {
             let size = file.stat().await?.size;
             require(offset <= size, 554, "the offset of REST is beyond the end of the file")?;

@@ -10,9 +10,9 @@ use crate::reply::{Outcome, Reply, require};
 impl Client<'_, '_> {
     pub async fn change_folder(&mut self, name: &[u8]) -> Outcome {
         let path = self.path(name)?;
-        let is_folder = match self.session.is_folder(path.as_bytes()).await {
+        let is_folder = match self.session.is_folder(&path.absolute()).await {
             Err(FileError::NotAllowed(_)) => {
-                self.session.stat_for_download(path.as_bytes()).await.map(|found| found.kind == FileKind::Directory)
+                self.session.stat_for_download(&path.absolute()).await.map(|found| found.kind == FileKind::Directory)
             }
             known => known,
         };
@@ -29,20 +29,20 @@ impl Client<'_, '_> {
     }
 
     pub async fn remove_folder(&self, name: &[u8]) -> Outcome {
-        self.session.remove_dir(self.path(name)?.as_bytes()).await?;
+        self.session.remove_dir(&self.path(name)?.absolute()).await?;
         Ok(done())
     }
 
     pub async fn remove(&mut self, name: &[u8]) -> Outcome {
         let path = self.path(name)?;
-        self.session.remove(path.as_bytes()).await?;
+        self.session.remove(&path.absolute()).await?;
         self.forget_size(&path);
         Ok(done())
     }
 
     pub async fn begin_rename(&mut self, name: &[u8]) -> Outcome {
         let path = self.path(name)?;
-        match self.session.lstat(path.as_bytes()).await {
+        match self.session.lstat(&path.absolute()).await {
             // A user may rename without the right to list.
             Ok(_) | Err(FileError::NotAllowed(_)) => self.rename_from = Some(path),
             Err(error) => return Err(error.into()),
@@ -52,7 +52,7 @@ impl Client<'_, '_> {
 
     pub async fn rename(&mut self, from: Option<VPath>, name: &[u8]) -> Outcome {
         let (from, to) = (from.ok_or_else(|| Reply::new(503, "send RNFR first"))?, self.path(name)?);
-        self.session.posix_rename(from.as_bytes(), to.as_bytes()).await?;
+        self.session.posix_rename(&from.absolute(), &to.absolute()).await?;
         self.forget_size(&from);
         self.forget_size(&to);
         Ok(done())
@@ -63,7 +63,7 @@ impl Client<'_, '_> {
         let found = self.show_size(&path).await?;
         require(found.kind == FileKind::File, 550, "is not a regular file")?;
         // Clients take any refusal but 550 for an unknown size. They still download, and they upload from the start.
-        match self.session.hidden_replacement(path.as_bytes()).await? {
+        match self.session.hidden_replacement(&path.absolute()).await? {
             None => Ok(Reply::new(213, found.size.to_string())),
             Some(Replacement::Running) => Err(Reply::new(450, "another connection of this user is replacing the file")),
             Some(Replacement::Failed) => Err(FileError::CannotResume.into()),
@@ -78,7 +78,7 @@ impl Client<'_, '_> {
 
     /// Returns a file's attributes, and remembers the size that the client learns from them.
     async fn show_size(&mut self, path: &VPath) -> Outcome<FileStat> {
-        let found = self.session.stat_for_download(path.as_bytes()).await;
+        let found = self.session.stat_for_download(&path.absolute()).await;
         if matches!(found, Ok(_) | Err(FileError::NotFound)) {
             self.shown_size = Some((path.clone(), found.as_ref().map_or(0, |found| found.size)));
         }
@@ -91,7 +91,7 @@ impl Client<'_, '_> {
     }
 
     pub async fn modified(&self, name: &[u8]) -> Outcome {
-        let found = self.session.stat_for_download(self.path(name)?.as_bytes()).await?;
+        let found = self.session.stat_for_download(&self.path(name)?.absolute()).await?;
         let time = listing::modified(&found).ok_or_else(|| Reply::new(550, "the storage has no time for a folder"))?;
         Ok(Reply::new(213, listing::time(time)))
     }
@@ -100,9 +100,9 @@ impl Client<'_, '_> {
         let (time, name) = argument::split_word(text);
         let time = argument::time(time).ok_or_else(|| Reply::new(501, "the time must be YYYYMMDDHHMMSS in UTC"))?;
         let path = self.path(name)?;
-        self.session.set_stat(path.as_bytes(), SetStat { times: Some((time, time)), ..SetStat::default() }).await?;
+        self.session.set_stat(&path.absolute(), SetStat { times: Some((time, time)), ..SetStat::default() }).await?;
         // The reply gives the stored time, because some storages keep their own.
-        let stored = self.session.stat(path.as_bytes()).await.map_or(time, |found| found.mtime.0);
+        let stored = self.session.stat(&path.absolute()).await.map_or(time, |found| found.mtime.0);
         Ok(Reply::new(213, [format!("Modify={}; ", listing::time(stored)).as_bytes(), name].concat()))
     }
 
@@ -111,7 +111,7 @@ impl Client<'_, '_> {
         require(argument::keyword(command) == "CHMOD", 500, "only SITE CHMOD is supported")?;
         let (mode, name) = argument::split_word(rest);
         let mode = Some(argument::mode(mode).ok_or_else(|| Reply::new(501, "the mode must be octal, such as 644"))?);
-        self.session.set_stat(self.path(name)?.as_bytes(), SetStat { mode, ..SetStat::default() }).await?;
+        self.session.set_stat(&self.path(name)?.absolute(), SetStat { mode, ..SetStat::default() }).await?;
         Ok(Reply::new(200, "OK"))
     }
 }

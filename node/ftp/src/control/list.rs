@@ -45,19 +45,19 @@ impl Client<'_, '_> {
 
 /// Takes `path` for a folder, else for a file, else for a pattern. MLSD takes only a folder.
 async fn select(session: &Session, path: &VPath, format: Format) -> Outcome<Selection> {
-    let refusal = match session.open_dir(path.as_bytes()).await {
+    let refusal = match session.open_dir(&path.absolute()).await {
         Ok(folder) => return Ok(Selection::Folder(folder)),
         Err(refusal) => refusal,
     };
     let is_mlsd = matches!(format, Format::Facts(_));
     let pattern = str::from_utf8(path.name()).ok().filter(|name| !is_mlsd && name.contains(['*', '?', '[']));
-    match (session.stat(path.as_bytes()).await, pattern) {
+    match (session.stat(&path.absolute()).await, pattern) {
         (Ok(stat), _) if stat.kind != FileKind::Directory => {
             require(!is_mlsd, 501, "is not a directory")?;
             Ok(Selection::File(DirEntry { name: path.name().to_vec(), stat }))
         }
         (Err(FileError::NotFound), Some(pattern)) => {
-            Ok(Selection::Pattern(session.open_dir(path.parent().as_bytes()).await?, pattern.to_owned()))
+            Ok(Selection::Pattern(session.open_dir(&path.parent().absolute()).await?, pattern.to_owned()))
         }
         _ => Err(refusal.into()),
     }
@@ -109,10 +109,10 @@ impl Listing<'_> {
     /// Shows a link to a file as that file. Other links stay links, so that a mirror does not run in circles.
     async fn follow(&self, link: &mut DirEntry) {
         let path = self.folder.join(&link.name);
-        match self.session.stat(path.as_bytes()).await {
+        match self.session.stat(&path.absolute()).await {
             Ok(target) if target.kind == FileKind::File => link.stat = target,
             _ if self.format == Format::Long => {
-                if let Ok(target) = self.session.read_link(path.as_bytes()).await {
+                if let Ok(target) = self.session.read_link(&path.absolute()).await {
                     link.name.extend(b" -> ".iter().chain(&target));
                 }
             }

@@ -29,7 +29,7 @@ impl Client<'_, '_> {
             if append { Some(Continuation::End(restart.or(shown))) } else { restart.map(Continuation::Upload) };
         let truncate = continues.is_none();
         let flags = OpenFlags { write: true, create: true, truncate, append, continues, ..OpenFlags::default() };
-        let file = self.session.open(path.as_bytes(), flags, SetStat { size, ..SetStat::default() }).await?;
+        let file = self.session.open(&path.absolute(), flags, SetStat { size, ..SetStat::default() }).await?;
         self.forget_size(&path);
 
         let abort_on = match self.control.shared.config.upload_end {

@@ -110,6 +110,7 @@ impl InPlaceFile {
 
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         let writer = self.writer()?;
+        self.mount.session.charge_transfer(crate::Direction::Upload, data.len()).await?;
         let work = self.mount.begin().await?;
         let change = self.mount.begin_change(&work).await?;
         let len = data.len();
@@ -218,6 +219,9 @@ impl OpenFile for InPlaceFile {
         if let Err(over) = self.mount.session.check() {
             return Some(Err(over));
         }
+        if self.mount.session.has_transfer_quota {
+            return None;
+        }
         let read = self.file.read_now(offset, len, out)?;
         Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
     }
@@ -236,7 +240,7 @@ impl OpenFile for InPlaceFile {
             .read(offset, len, &work.guard)
             .await
             .map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
-        self.transfer.note_read(&self.mount, offset, data.len());
+        self.transfer.charge_read(&self.mount, offset, data.len()).await?;
         Ok(data)
     }
 

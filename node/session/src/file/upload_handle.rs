@@ -88,6 +88,9 @@ impl OpenFile for UploadHandle {
         if let Err(failure) = self.demand(self.flags.read, "reading").and_then(|()| self.mount.session.check()) {
             return Some(Err(failure));
         }
+        if self.mount.session.has_transfer_quota {
+            return None;
+        }
         let read = self.upload.staged().read_now(offset, len, out)?;
         Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
     }
@@ -101,13 +104,22 @@ impl OpenFile for UploadHandle {
         let work = self.mount.begin().await?;
         let read = self.upload.staged().read(offset, len, &work.guard).await;
         let data = read.map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
-        self.transfer.note_read(&self.mount, offset, data.len());
+        self.transfer.charge_read(&self.mount, offset, data.len()).await?;
         Ok(data)
     }
 
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.demand(self.flags.write, "writing")?;
         let len = data.len();
+        if self.upload.state.check().is_ok() {
+            let charged =
+                self.upload.state.note(self.mount.session.charge_transfer(crate::Direction::Upload, len).await);
+            if let Err(FileError::QuotaExceeded(text) | FileError::Unavailable(text)) = &charged {
+                let _work = self.mount.begin().await?;
+                self.upload.fail(&self.mount, text).await;
+            }
+            charged?;
+        }
         self.upload.write(&self.mount, offset, data, self.flags.append).await?;
         self.transfer.note_written(&self.mount, len);
         Ok(())

@@ -29,7 +29,7 @@ const LAST_REQUESTS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The CLOSE must finish because libssh2 reports an SCP upload as done without waiting for it.
 const LAST_CLOSE_TIMEOUT: Duration = Duration::from_secs(330);
 
-pub(super) enum OpenReport {
+pub(crate) enum OpenReport {
     Opened(SessionId),
     Refused(Refusal),
     LeaseOver,
@@ -46,7 +46,7 @@ struct SlotOwner {
 
 /// Spawns the task that proposes `OpenSession` and later closes the session. `timeout` is the time that the login can
 /// wait.
-pub(super) fn start(
+pub(crate) fn start(
     core: &Arc<Core>,
     connection: &Arc<Connection>,
     lease: &Arc<Lease>,

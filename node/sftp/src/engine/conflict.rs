@@ -33,9 +33,14 @@ impl Access {
     }
 }
 
+/// Like [`canonical`], for a path that may be relative to the folder `start`.
+pub(super) fn canonical_from(start: &[u8], path: &[u8]) -> Vec<u8> {
+    if start.is_empty() || path.starts_with(b"/") { canonical(path) } else { canonical(&[start, b"/", path].concat()) }
+}
+
 /// Normalizes `.`, `..` and empty components in a client path, for comparisons only. It does not follow symlinks, so
 /// two names of one file stay different.
-pub(super) fn canonical(path: &[u8]) -> Vec<u8> {
+fn canonical(path: &[u8]) -> Vec<u8> {
     let mut parts: Vec<&[u8]> = Vec::new();
     for part in path.split(|byte| *byte == b'/') {
         match part {
@@ -75,6 +80,7 @@ mod tests {
     fn paths_compare_by_what_they_mean() {
         assert_eq!(canonical(b"/a//./b/../c/"), b"a/c");
         assert_eq!(canonical(b"../.."), b"");
+        assert_eq!(canonical_from(b"in", b"a"), canonical_from(b"in", b"/in/a"));
         assert!(is_within(b"a/b", b"a"));
         assert!(is_within(b"a", b"a"));
         assert!(is_within(b"a", b""));

@@ -15,7 +15,7 @@ use flotilla_session::OpenFile;
 use super::{
     Config,
     budget::BudgetPermit,
-    conflict::{Access, canonical, is_within},
+    conflict::{Access, canonical_from, is_within},
     handles::{Handle, Handles},
     work::{HandleWork, PathWork, Target},
 };
@@ -83,6 +83,8 @@ pub(super) enum Work {
 
 #[derive(Default)]
 pub(super) struct Schedule {
+    /// The folder in which relative paths begin.
+    pub start: Vec<u8>,
     handles: Handles<OpenHandle>,
     paths: VecDeque<Job<PathWork>>,
     is_path_running: bool,
@@ -121,7 +123,7 @@ impl Schedule {
     pub fn add_handle(&mut self, target: Target, path: Vec<u8>) -> Handle {
         self.handles.insert(OpenHandle {
             target,
-            canonical: canonical(&path),
+            canonical: canonical_from(&self.start, &path),
             path: path.into(),
             closing: false,
             waiting: VecDeque::new(),
@@ -199,7 +201,7 @@ impl Schedule {
     }
 
     fn has_earlier_change(&self, job: &Job<PathWork>) -> bool {
-        let touches = job.work.touches();
+        let touches = job.work.touches(&self.start);
         self.handles.iter().any(|(_, open)| {
             open.changes.first().is_some_and(|first| *first < job.sequence)
                 && touches.iter().any(|path| is_within(&open.canonical, path))

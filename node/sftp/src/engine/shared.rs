@@ -132,11 +132,13 @@ impl State {
 
 impl EngineCore {
     pub fn new(files: Arc<dyn Files>, config: Config, out: Arc<dyn ReplySink>) -> Self {
+        let mut state = State::default();
+        state.schedule.start = files.start_path().to_vec();
         Self {
             files,
             out,
             config,
-            state: Mutex::default(),
+            state: Mutex::new(state),
             changed: Notify::new(),
             client_gone: watch::Sender::new(false),
             runtime: Runtime::current(),

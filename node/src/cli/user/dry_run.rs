@@ -27,6 +27,9 @@ pub struct CheckArgs {
     /// Folder as the user sees it. Default: /.
     #[arg(long)]
     folder: Option<String>,
+    /// Name in the folder, to check against the file patterns.
+    #[arg(long)]
+    file: Option<String>,
 }
 
 pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Output, CliError> {
@@ -37,6 +40,7 @@ pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Outpu
         method: arguments.method.unwrap_or_default(),
         permission: arguments.permission.unwrap_or_default(),
         folder: arguments.folder.unwrap_or_default(),
+        file: arguments.file.unwrap_or_default(),
     };
     let answer = client.users().check_access(request).await?.into_inner();
     let row = |one: &v1::AccessFinding| json!({"check": one.check, "allowed": one.allowed, "rule": one.rule});

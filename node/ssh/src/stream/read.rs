@@ -48,7 +48,7 @@ impl SshStream {
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.buffer.clear();
         self.taken = 0;
-        let rate = self.state.rates().0;
+        let rate = self.state.bandwidth(flotilla_session::Direction::Upload);
         let Poll::Ready(allowed) = self.up.poll_allowed(cx, rate, READ_BUFFER) else { return self.pend(cx) };
         loop {
             if self.tcp().poll_read_ready(cx)?.is_pending() {
@@ -59,17 +59,17 @@ impl SshStream {
             let stream = std::sync::Arc::clone(&self.state);
             let mut limited = bytes::BufMut::limit(&mut self.buffer, allowed);
             match stream.tcp().try_read_buf(&mut limited) {
-                Ok(read) => return Poll::Ready(self.count(rate, read)),
+                Ok(read) => return Poll::Ready(self.count(read)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Poll::Ready(Err(error)),
             }
         }
     }
 
-    fn count(&mut self, rate: u64, read: usize) -> io::Result<()> {
+    fn count(&mut self, read: usize) -> io::Result<()> {
         if read > 0 {
             self.state.note_received(read);
-            self.up.spend(rate, read);
+            self.up.spend(read);
         }
         if !self.state.is_logged_in() {
             self.handshake_left = self

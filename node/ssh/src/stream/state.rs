@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use flotilla_net::GatedSocket;
-use flotilla_session::{Bandwidth, Connection, Gate, Session};
+use flotilla_session::{Bandwidth, Connection, Direction, Gate, Session};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::SetOnce;
@@ -15,8 +15,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::greeting::Greeting;
 
-/// The bytes per KB in a user's bandwidth limit.
-const KB: u64 = 1000;
 /// The maximum number of packets that a client may send while the server sends nothing.
 ///
 /// This bounds memory. russh retains some KiB for each packet during a key exchange, which the client can prolong.
@@ -25,10 +23,14 @@ const KB: u64 = 1000;
 /// need no answer.
 const MAX_UNANSWERED: usize = 8_192;
 const UNANSWERED_TIME: Duration = Duration::from_secs(3_600);
+/// The extra time for a person to find and type a second credential.
+const LATER_STEPS_TIME: Duration = Duration::from_secs(90);
 
 pub(crate) struct StreamState {
     pub(crate) socket: Arc<GatedSocket>,
     login_deadline: Instant,
+    /// Whether the client has given a first right credential.
+    has_first_step: AtomicBool,
     greeting: Greeting,
     session: SetOnce<Arc<Session>>,
     is_disconnecting: AtomicBool,
@@ -55,6 +57,7 @@ impl StreamState {
         Arc::new(StreamState {
             socket,
             login_deadline,
+            has_first_step: AtomicBool::new(false),
             greeting: Greeting::default(),
             session: SetOnce::new(),
             is_disconnecting: AtomicBool::new(false),
@@ -75,6 +78,12 @@ impl StreamState {
     }
     pub(crate) fn login_deadline(&self) -> Instant {
         self.login_deadline
+            + if self.has_first_step.load(Ordering::Relaxed) { LATER_STEPS_TIME } else { Duration::ZERO }
+    }
+
+    /// Extends the login's deadline, once.
+    pub(crate) fn note_first_step(&self) {
+        self.has_first_step.store(true, Ordering::Relaxed);
     }
 
     /// Records the client's first bytes. Returns `true` once no more are needed.
@@ -107,11 +116,8 @@ impl StreamState {
         self.session.get()
     }
 
-    /// Returns the upload and download limits in bytes per second. 0 means no limit.
-    pub(super) fn rates(&self) -> (u64, u64) {
-        let Bandwidth { upload, download } =
-            self.session.get().map_or(Bandwidth::default(), |session| session.bandwidth());
-        (upload.saturating_mul(KB), download.saturating_mul(KB))
+    pub(super) fn bandwidth(&self, direction: Direction) -> Bandwidth {
+        self.session.get().map(|session| session.bandwidth(direction)).unwrap_or_default()
     }
 
     pub(super) fn note_received(&self, bytes: usize) {

@@ -16,7 +16,7 @@ impl AsyncWrite for SshStream {
         if this.shut {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let rate = this.state.rates().1;
+        let rate = this.state.bandwidth(flotilla_session::Direction::Download);
         let Poll::Ready(allowed) = this.down.poll_allowed(cx, rate, bytes.len()) else {
             this.check_open(cx)?;
             return this.pend(cx);
@@ -29,7 +29,7 @@ impl AsyncWrite for SshStream {
             match this.state.socket.try_write(&bytes[..allowed]) {
                 Ok(written) => {
                     this.state.note_sent(written);
-                    this.down.spend(rate, written);
+                    this.down.spend(written);
                     return Poll::Ready(Ok(written));
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 use super::{Listing, Outcome, Target, extension};
 use crate::{
     codec::{ChecksumRequest, reply},
-    engine::conflict::canonical,
+    engine::conflict::canonical_from,
 };
 
 /// The maximum size of a NAME reply with one name. It contains the name, of up to `PATH_MAX` bytes, twice.
@@ -66,14 +66,14 @@ impl PathWork {
     }
 
     /// Returns the normalized paths of the request. Earlier changes of open files at or below them must finish first.
-    pub fn touches(&self) -> Vec<Vec<u8>> {
+    pub fn touches(&self, start: &[u8]) -> Vec<Vec<u8>> {
         match self {
             // These access no file, and clients send them often.
             Self::RealPath { .. } | Self::Expand { .. } | Self::Names { .. } => Vec::new(),
-            Self::Symlink { link, .. } => vec![canonical(link)],
+            Self::Symlink { link, .. } => vec![canonical_from(start, link)],
             other => {
                 let (one, two) = other.paths();
-                [Some(one), two].into_iter().flatten().map(canonical).collect()
+                [Some(one), two].into_iter().flatten().map(|path| canonical_from(start, path)).collect()
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::io;
 
 use flotilla_model::rights::fits;
-use flotilla_session::{FileError, FileKind, FileStat, Files, OpenFile, OpenFlags, SetStat, VPath};
+use flotilla_session::{FileError, FileKind, FileStat, Files, OpenFile, OpenFlags, SetStat};
 use flotilla_sftp::checksum::next_chunk;
 use tokio::io::AsyncWriteExt;
 
@@ -15,7 +15,7 @@ impl Scp<'_> {
     pub(super) async fn send_all(&mut self, paths: &[Vec<u8>]) -> io::Result<()> {
         self.is_acknowledged().await?;
         for sent in paths {
-            let path = VPath::parse(sent).map_err(|failure| path_error(sent, &failure))?;
+            let path = self.session.parse(sent).map_err(|failure| path_error(sent, &failure))?;
             // Clients expect a shell to expand wildcards. We expand them in the last path component.
             let pattern = str::from_utf8(path.name()).ok().filter(|name| name.contains(['*', '?', '[']));
             if let Some(pattern) = pattern

@@ -1,0 +1,207 @@
+"""Retention runs on request: what they remove, what they leave, and what happens meanwhile."""
+
+import json
+import os
+import re
+import time
+
+import pytest
+from ftp_cluster import FtpUser
+from logins import Console, new_admin
+from processes import soon
+from proxy import Hold
+from servers import ok
+from shares import Share
+from timed_cluster import TimedCluster
+
+# The hook records each call. It refuses to remove `precious`, and waits at `slow` until the test lets it go on.
+HOOK = """#!/bin/sh
+calls="$0.$SFTPGO_ACTION_USERNAME"
+echo "$SFTPGO_ACTION $SFTPGO_ACTION_PROTOCOL $SFTPGO_ACTION_VIRTUAL_PATH" >> "$calls"
+case "$SFTPGO_ACTION_VIRTUAL_PATH" in
+*/precious) exit 1 ;;
+*/slow) for _ in $(seq 400); do [ -e "$calls.go" ] && break; sleep 0.05; done ;;
+esac
+"""
+
+
+@pytest.fixture(scope="module")
+def timed(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("retention")
+    hook = folder.with_suffix(".hook")
+    hook.write_text(HOOK)
+    hook.chmod(0o755)
+    actions = f"[actions]\nexecute_on = ['pre-delete', 'delete']\nhook = '{hook}'\n"
+    yield from TimedCluster(folder).serve(actions + "[rules]\nretention_interval_seconds = 0\n")
+
+
+def rules(*paths, keep=()):
+    return {
+        "retention": [
+            {"path": path, "retention": int(path in paths), "delete_empty_dirs": True} for path in [*paths, *keep]
+        ]
+    }
+
+
+def plant(folder, *paths):
+    for path in paths:
+        (folder / path).parent.mkdir(parents=True, exist_ok=True)
+        (folder / path).write_text("old")
+
+
+def calls(user, suffix=""):
+    return user.cluster.folder.with_suffix(f".hook.{user.name}{suffix}")
+
+
+def retention(user, verb, *words):
+    return json.loads(user.cluster.cli("retention", verb, user.name, *words) or "null")
+
+
+def result(user):
+    soon(lambda: user.cluster.get(f"users/{user.name}/retention")["finished_at"] > 0, 40)
+    return retention(user, "show")
+
+
+@pytest.mark.parametrize("names", ["files vault", pytest.param("swift tahoe", marks=pytest.mark.long)])
+def test_old_files_are_removed_credited_and_reported(timed, request, names):
+    stores = [getattr(timed, name, None) or request.getfixturevalue(name) for name in names.split()]
+    timed.set_clock(time.time() + 3600)
+    fields = {"quota_size": 100, "max_sessions": 1, "permissions": {"/": ["upload", "create_dirs", "chtimes"]}}
+    users = [FtpUser(timed, store, filters=rules("/in", keep=["/in/keep"]), **fields) for store in stores]
+    clients = [user.client() for user in users]
+    for client in clients:
+        for folder in ["in", "in/day", "in/keep"]:
+            client.mkdir(folder)
+        for path in ["outside", "in/day/old", "in/keep/old"]:
+            client.write(path, b"old")
+    # Swift rounds its times up to the next second.
+    timed.age_files()
+    timed.age_files()
+    for user, client in zip(users, clients, strict=True):
+        client.write("in/new", b"new")
+        client.utime("in/new", (1, 1))
+        preview = retention(user, "run", "--dry-run")
+        assert ([file["path"] for file in preview["expired"]], len(user.files())) == (["/in/day/old"], 4)
+        retention(user, "run")
+    for user in users:
+        run = result(user)
+        assert (run["error"], run["removed_files"], run["removed_size"], run["removed_folders"]) == ("", 1, 3, 1)
+        user.assert_holds({"outside": 3, "in/keep/old": 3, "in/new": 3})
+        [event] = timed.get(f"events?username={user.name}&kind=delete")["events"]
+        assert event["details"]["protocol"] == "DataRetention"
+        soon(lambda user=user: "\ndelete DataRetention /in/day/old" in calls(user).read_text(), 20)
+
+
+def backdate(request):
+    """Makes all objects of three bytes old. S3 refuses a node whose clock is an hour ahead."""
+    status, headers, body = request.forward()
+    if headers.get("content-length") == "3":
+        headers["last-modified"] = "Wed, 01 Jan 2020 00:00:00 GMT"
+    return status, headers, re.sub(rb"<LastModified>\d{4}", b"<LastModified>2020", body)
+
+
+def test_a_delete_on_s3_spares_a_file_that_overtakes_it(cluster, s3):
+    user = FtpUser(cluster, s3, filters=rules("/"), quota_size=100)
+    client, user.proxy.usual = user.client(), backdate
+    for name, content in [("old", b"old"), ("orders", b"old"), ("young", b"young")]:
+        client.write(name, content)
+    delete = user.proxy.once("DELETE .*/orders", Hold())
+    retention(user, "run")
+    delete.wait()
+    client.write("orders", b"newer")
+    delete.release()
+    run = result(user)
+    assert (run["error"], run["removed_files"]) == ("", 1)
+    user.assert_holds({"orders": 5, "young": 5})
+
+
+def test_a_rule_on_the_root_leaves_the_files_of_others(timed):
+    unnamed, named, read_only = shares = [Share(timed, quota_size=100) for _ in range(3)]
+    mounts = [unnamed.at("/unnamed"), named.at("/named"), read_only.at("/read", read_only=True)]
+    filters = rules("/", "/named", "/read", "/link", "/partner/in", keep=["/keep"])
+    user = named.guest(*mounts, status=0, filters=filters)
+    FtpUser(timed, timed.files, place=f"{user.place}/partner")
+    ok(timed.rest("DELETE", "users/" + FtpUser(timed, timed.files, place=f"{user.place}/former").name))
+    Share(timed, place=f"{user.place}/lent")
+    left = ["partner/a", "partner/in/a", "former/a", "lent/a", "keep/a", "unnamed/covered", "precious"]
+    plant(user.home, "own", *left)
+    for link in ["link", "other-link"]:
+        (user.home / link).symlink_to("keep")
+    for share in shares:
+        plant(share.path, "a")
+    timed.age_files()
+
+    preview = retention(user, "run", "--dry-run")
+    assert sorted(file["path"] for file in preview["expired"]) == ["/named/a", "/own", "/precious"]
+    assert sorted(line.split(":")[0] for line in preview["skipped"]) == ["/former", "/lent", "/partner", "/unnamed"]
+    assert retention(user, "run", "--dry-run", "--rule", "/keep=1h")["files"] == 4
+    retention(user, "run")
+    run = result(user)
+    assert (run["state"], run["removed_files"]) == ("failed", 2)
+    assert [path for path in ["own", "link", "other-link", *left] if not (user.home / path).exists()] == ["own"]
+    assert unnamed.files() == read_only.files() == {"a": 3}
+    named.assert_holds({})
+
+
+def test_the_console_lists_the_files_before_it_starts_a_run(timed):
+    user, console = FtpUser(timed, timed.files, filters=rules("/")), Console(timed, new_admin(timed))
+    plant(user.home, "<b>old")
+    timed.age_files()
+    ok(console.log_in())
+    question = console.submit(console.page(f"user?name={user.name}"), "user/retention").text
+    assert "/&lt;b&gt;old" in question and retention(user, "show")["state"] == "none"
+    ok(console.submit(question, "user/retention", confirmed="yes"))
+    soon(lambda: "The last run removed 1 file" in console.page(f"user?name={user.name}"), 20)
+
+
+def test_a_user_without_a_rule_has_no_run(timed):
+    user = FtpUser(timed, timed.files)
+    for method, path in [("POST", ""), ("GET", "/preview"), ("GET", "/preview?path=relative&hours=1")]:
+        assert timed.rest(method, f"users/{user.name}/retention{path}").status_code == 400
+    assert retention(user, "show")["state"] == "none"
+
+
+@pytest.fixture
+def held(timed):
+    """A user whose run has found `in/slow` expired, and is about to remove it."""
+    user = FtpUser(timed, timed.files, filters=rules("/in"), quota_size=100)
+    plant(user.home, "in/slow", "safe/slow")
+    timed.age_files()
+    retention(user, "run")
+    soon(calls(user).exists, 20)
+    return user
+
+
+@pytest.mark.parametrize("change", ["upload", "link", "rule", "kick"])
+def test_a_change_during_the_run_saves_the_file(timed, held, change):
+    if change == "upload":
+        held.ftp(1).write("in/slow", b"new")
+    elif change == "link":
+        timed.sftp(held.name, "rename in away\nsymlink safe in")
+    elif change == "rule":
+        timed.cli("user", "update", held.name, "--retention", "/in=30d")
+    else:
+        ok(timed.rest("DELETE", "connections/" + held.sessions()[0]["connection_id"]))
+    calls(held, ".go").touch()
+    assert result(held)["removed_files"] == 0
+    assert (held.home / "in/slow").read_text() == ("new" if change == "upload" else "old")
+
+
+@pytest.mark.long
+def test_a_killed_runners_work_is_finished(timed):
+    user = FtpUser(timed, timed.files, filters=rules("/"), quota_size=10_000)
+    plant(user.home, *map(str, range(400)))
+    timed.age_files()
+    retention(user, "run")
+    soon(calls(user).exists)
+    node = retention(user, "show")["node"] - 1
+    while True:
+        with timed.paused(node):
+            names = os.listdir(user.home)
+            assert names, "the run was never caught with a file renamed aside"
+            if any(name.startswith(".aside-") for name in names):
+                timed.restart(node)
+                break
+        time.sleep(0.002)
+    assert result(user)["state"] == "finished"
+    user.assert_holds({})

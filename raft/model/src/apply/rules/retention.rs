@@ -1,0 +1,69 @@
+//! Gives each retention run to one session, and records its result (protocol rule 20.3).
+
+use crate::RetentionStage::Open;
+use crate::apply::scope::Scope;
+use crate::apply::{account, validate};
+use crate::command::{OpenSession, RetentionReport, RulesEvent};
+use crate::event::{Detail, EventKind};
+use crate::{Amount, CommandOutput, Effect, MoveRefusal, Refusal, Reply, RetentionRun, Session, SessionId, User};
+
+pub(super) fn request(scope: &mut Scope<'_>, user: &User) -> Reply {
+    if scope.state.retention_run(Open, &user.username).is_some() {
+        return Ok(CommandOutput::Nothing);
+    }
+    let run = new_run(scope, user)?;
+    scope.put(run);
+    super::emit(scope, user, RulesEvent::RetentionRequested);
+    Ok(CommandOutput::Revision(scope.index))
+}
+
+fn new_run(scope: &Scope<'_>, user: &User) -> Result<RetentionRun, Refusal> {
+    let username = user.username.clone();
+    if !user.has_retention() {
+        return Err(Refusal::Invalid(format!("retention: {username} has no rule in force")));
+    }
+    let (removed, error) = Default::default();
+    Ok(RetentionRun { username, runner: None, started_at: scope.wall, finished_at: None, removed, error })
+}
+
+/// Opens the session of a run. It is no login: it takes no slot, and its user may be disabled or expired.
+pub(in crate::apply) fn open_runner(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession) -> Reply {
+    let username = command.username.clone();
+    let user = scope.state.user(&username).filter(|user| user.incarnation == command.incarnation).cloned();
+    let user = user.ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
+    if scope.state.move_of(&username).is_some() {
+        return Err(MoveRefusal::Moving { username }.into());
+    }
+    let run = match scope.state.retention_run(Open, &username) {
+        Some(run) if scope.state.retention_runner(run).is_none() => RetentionRun::clone(run),
+        None if command.method == RetentionRun::START => new_run(scope, &user)?,
+        _ => return Err(overtaken()),
+    };
+    account::may_open(scope.state, user.account, id.node, id.epoch)?;
+    scope.put(RetentionRun { runner: Some(id), ..run });
+    let mut session = Session { slots: 0, ..crate::apply::open_session::new_row(scope, id, command, &user) };
+    session.first_grant = account::session_opened(scope, &session, Amount::ZERO);
+    scope.put(session);
+    let opened = EventKind::SessionOpened { session: id, username, remote: command.remote.clone() };
+    scope.event_with(opened, user.role.as_ref(), vec![Detail::Protocol(command.protocol.clone())]);
+    scope.effect(Effect::Session(id));
+    Ok(CommandOutput::Opened { session: id })
+}
+
+pub(super) fn report(scope: &mut Scope<'_>, user: &User, report: &RetentionReport) -> Reply {
+    let run = scope.state.retention_run(Open, &user.username).filter(|run| run.runner == Some(report.runner));
+    let mut run = RetentionRun::clone(run.ok_or_else(overtaken)?);
+    run.removed += report.removed;
+    if let Some(outcome) = &report.outcome {
+        scope.remove::<RetentionRun>(&(Open, user.username.clone()));
+        run.finished_at = Some(scope.wall);
+        run.error = outcome.as_ref().err().map(|error| validate::shortened(error, 512)).unwrap_or_default();
+        super::emit(scope, user, RulesEvent::RetentionFinished { removed: run.removed, error: run.error.clone() });
+    }
+    scope.put(run);
+    Ok(CommandOutput::Revision(scope.index))
+}
+
+fn overtaken() -> Refusal {
+    Refusal::Invalid("retention: another session has the run, or has finished it".into())
+}
