@@ -28,6 +28,7 @@ pub fn owe(server: &Server, session: SessionId) -> u64 {
         size: 1,
         elapsed_ms: 1,
         at_ms: 5,
+        mounts: Vec::new(),
     };
     let batch = BatchId { node: session.node, epoch: session.epoch, sequence: state.applied_index() };
     let reports = vec![FileReport { event, details: Vec::new(), owes_action: true }];

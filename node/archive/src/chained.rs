@@ -32,7 +32,7 @@ impl ChainedEvent {
     /// Estimates the event's size in memory.
     pub(crate) fn weight(&self) -> usize {
         let changes: usize = self.fact.changes().iter().map(|change| change.before.len() + change.after.len()).sum();
-        let paths = self.file().map_or(0, |file| file.home.path().len() + file.path.len() + file.target.len());
+        let paths = self.file().map_or(0, flotilla_model::FileEvent::path_bytes);
         400 + changes + paths + 100 * self.details.len()
     }
 }

@@ -94,7 +94,7 @@ impl EventFilter {
         [&file.path, &file.target].into_iter().any(|path| {
             self.is_below(path)
                 && (self.name.is_empty() || place::names(path).last().is_some_and(|name| self.is_named(name)))
-                && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::of(&file.home, path)))
+                && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::in_event(file, path)))
         })
     }
 

@@ -8,6 +8,12 @@ pub(crate) fn of(home: &Root, path: &[u8]) -> Vec<u8> {
     Vec::from_iter(parts.into_iter().flat_map(names)).join(&b'/')
 }
 
+/// Returns the place of a client's path at the time of an operation.
+pub(crate) fn in_event(file: &FileEvent, path: &[u8]) -> Vec<u8> {
+    let (root, path) = file.locate(path);
+    of(root, path)
+}
+
 /// Splits a path into its names.
 pub(crate) fn names(path: &[u8]) -> impl Iterator<Item = &[u8]> {
     path.split(|byte| *byte == b'/').filter(|name| !name.is_empty())

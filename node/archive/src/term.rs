@@ -47,7 +47,7 @@ pub(crate) fn of_event(event: &Event) -> Vec<Term> {
         for path in place::paths(file) {
             let names = place::names(path).take(INDEXED_DEPTH).chain(place::names(path).last());
             terms.extend(names.map(|name| Field::Name.term(name)));
-            terms.push(Field::Place.term(place::of(&file.home, path)));
+            terms.push(Field::Place.term(place::in_event(file, path)));
         }
     }
     terms.sort_unstable();

@@ -2,7 +2,9 @@
 
 use flotilla_model::{Event, FieldChange, FileStatus};
 mod kinds;
+mod login;
 mod path;
+mod rules;
 
 use flotilla_model::command::Note;
 use flotilla_model::event::{Detail, EventKind, MoveTransition, RunTransition};
@@ -175,6 +177,11 @@ impl EventText {
                     ("address", event.address.clone()),
                     ("session", event.session.to_string()),
                     ("home", event.home.to_string()),
+                    ("folder", event.mount_of(&event.path).map(|mount| mount.folder.to_string()).unwrap_or_default()),
+                    (
+                        "target_folder",
+                        event.mount_of(&event.target).map(|mount| mount.folder.to_string()).unwrap_or_default(),
+                    ),
                     ("ended_at", event.at_ms.to_string()),
                 ];
                 details.retain(|(_, value)| !value.is_empty());
@@ -202,6 +209,11 @@ impl EventText {
             ActionsDismissed { count } => {
                 event_text("actions_dismissed", "cluster", &"", vec![("count", count.to_string())])
             }
+            Rules { username, event } => {
+                let (kind, details) = rules::describe(event);
+                event_text(kind, "user", username, details)
+            }
+            Login(event) => login::text(event),
             UploadRemoved { username, name, size } => {
                 event_text("upload_removed", "user", username, vec![("name", path(name)), ("size", size.to_string())])
             }

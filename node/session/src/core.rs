@@ -29,6 +29,7 @@ pub struct Core {
     pub(crate) services: Arc<Services>,
     pub(crate) verifier: Verifier,
     pub(crate) decoys: Decoys,
+    pub(crate) directories: std::sync::OnceLock<Vec<crate::directory::MonitoredDirectory>>,
     pub(crate) registry: Arc<Registry>,
     draining: CancellationToken,
     tasks: Vec<tokio::task::AbortHandle>,
@@ -55,9 +56,14 @@ impl Core {
         let journal = Arc::<crate::journal::Journal>::default();
         let mut watchers = vec![
             tokio::spawn(Arc::clone(&journal).run(Arc::clone(&cluster))),
-            tokio::spawn(crate::lease_watch::run(Arc::clone(&cluster), Arc::clone(&registry))),
+            tokio::spawn(crate::lease_watch::run(
+                Arc::clone(&cluster),
+                Arc::clone(&registry),
+                config.time_zone.clone(),
+            )),
             tokio::spawn(Arc::clone(&storages).watch()),
             tokio::spawn(Arc::clone(&monitor).run()),
+            tokio::spawn(flotilla_cluster::groups::finish_updates(Arc::clone(&cluster))),
         ];
         let history = flotilla_archive::History {
             cluster: Arc::clone(&cluster),
@@ -69,6 +75,7 @@ impl Core {
         let services = Arc::new(Services {
             journal,
             refusals: Default::default(),
+            meters: Default::default(),
             config,
             cluster,
             ledger,
@@ -82,6 +89,7 @@ impl Core {
         Arc::new(Core {
             verifier: Verifier::new(services.config.verifier.clone()),
             decoys: Decoys::default(),
+            directories: Default::default(),
             services,
             registry,
             draining,
@@ -111,7 +119,14 @@ impl Core {
 
     /// Returns what this node knows about the storage of a user's home, without contacting it.
     pub fn home_storage(&self, user: &flotilla_model::User) -> HomeStorage {
-        self.services.storages.describe(&user.home)
+        let checks_password =
+            user.rules.checked_by.is_empty() && self.directories().iter().any(|one| one.directory.checks(user));
+        HomeStorage { checks_password, ..self.storage_of(&user.home) }
+    }
+
+    /// Describes the storage of a home or a virtual folder.
+    pub fn storage_of(&self, root: &flotilla_model::Root) -> HomeStorage {
+        self.services.storages.describe(root)
     }
 
     /// Returns whether a folder in a configured storage exists and is not empty.

@@ -116,7 +116,7 @@ pub(crate) fn batch_budget() -> impl FnMut(&FileEvent) -> bool {
     let (mut count, mut bytes) = (0, 0);
     move |event| {
         let fits = count < MAX_BATCH && bytes < MAX_BATCH_BYTES;
-        (count, bytes) = (count + 1, bytes + event.path.len() + event.target.len() + event.home.path().len());
+        (count, bytes) = (count + 1, bytes + event.path_bytes());
         fits
     }
 }

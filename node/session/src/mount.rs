@@ -1,35 +1,42 @@
 //! A mount is one root folder in a session's view, with its storage, its quota account and its open uploads.
 //!
-//! Each file operation first finds the mount of its path with [`Session::resolve`]. The user's home is the only mount,
-//! at `/`.
+//! Each file operation first finds the mount of its path with [`Session::resolve`]. The user's home is mounted at `/`
+//! from the login on. A virtual folder is opened at its first use.
 
+mod account;
 mod change;
+mod claim;
 mod command_log;
 mod events;
+mod folder;
 mod kept;
 mod notes;
 mod operation;
+mod points;
 mod quota;
+mod route;
 mod series;
 mod uploads;
 
 use std::ops::Deref;
 use std::sync::Arc;
 
-use flotilla_cluster::Lease;
-use flotilla_model::{AccountId, User};
-use flotilla_vfs::{Owner, Root, VfsError};
+use flotilla_model::{AccountId, EventMount, User};
+use flotilla_vfs::{Owner, Root};
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
 
 pub(crate) use change::{Change, ReadOnly};
+pub(crate) use claim::Claim;
 pub(crate) use command_log::Line;
+pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use kept::Resume;
 pub(crate) use notes::target_of;
+pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
 
 use crate::file::Upload;
-use crate::files::FileError;
-use crate::ledger::{AccountHandle, EnterRequest};
+use crate::ledger::AccountHandle;
 use crate::path::VPath;
 use crate::services::{CoreConfig, Services};
 use crate::session::Session;
@@ -46,8 +53,13 @@ pub(crate) struct Mount {
 pub(crate) struct MountState {
     pub account_id: AccountId,
     location: flotilla_model::Root,
-    /// The handle on the mount's quota account, or `None` once the ending session has released it.
-    account: Mutex<Option<Arc<AccountHandle>>>,
+    /// The mount point in the client's view.
+    pub at: VPath,
+    pub read_only: bool,
+    /// The virtual folder, or `None` for the home.
+    folder: Option<EventMount>,
+    /// The handle on the quota account. It is set once the account is entered, and emptied when the session ends.
+    account: OnceCell<Mutex<Option<Arc<AccountHandle>>>>,
     storage: Arc<StorageState>,
     pub root: ReadOnly<dyn Root>,
     /// The session's unpublished uploads, which are looked up by parent inode and name.
@@ -71,36 +83,36 @@ impl Mount {
 }
 
 impl MountState {
-    /// Opens the user's home and its quota account. The error is the refusal text for the client.
-    pub async fn open_home(
-        services: &Arc<Services>,
-        user: &User,
-        entering: EnterRequest,
-        lease: &Arc<Lease>,
-    ) -> Result<Self, String> {
-        let account_id = entering.account;
-        let (storage, root) = open_home_root(services, user, account_id).await?;
-        let account = services.ledger.enter(entering, Arc::clone(lease)).await.map_err(|error| error.to_string())?;
-        Ok(MountState {
+    /// Creates a writable mount at `/`.
+    pub fn new(
+        location: flotilla_model::Root,
+        account_id: AccountId,
+        account: Option<AccountHandle>,
+        storage: Arc<StorageState>,
+        root: Arc<dyn Root>,
+    ) -> Self {
+        MountState {
             account_id,
-            location: user.home.clone(),
-            account: Mutex::new(Some(Arc::new(account))),
+            location,
+            at: VPath::root(),
+            read_only: false,
+            folder: None,
+            account: OnceCell::new_with(account.map(|handle| Mutex::new(Some(Arc::new(handle))))),
             storage,
             root: ReadOnly::new(root),
             uploads: Mutex::default(),
             series: Mutex::default(),
             shown_sizes: kept::ShownSizes::default(),
-        })
+        }
     }
 
-    /// Releases the quota account, and waits until the session's usage is reported. Call it after the session's last
-    /// operation has ended.
-    pub async fn leave_account(&self) {
-        let account = self.account.lock().take();
-        // The jobs have returned, so this should be the last reference. Otherwise the handle leaves when it is dropped.
-        if let Some(account) = account.and_then(Arc::into_inner) {
-            account.leave().await;
-        }
+    pub fn is_home(&self) -> bool {
+        self.folder.is_none()
+    }
+
+    /// Converts a path within the mount to the path that the client sees.
+    pub fn client_path(&self, path: &VPath) -> VPath {
+        self.at.join(path.as_bytes())
     }
 }
 
@@ -111,33 +123,15 @@ pub(crate) async fn open_home_root(
     account_id: AccountId,
 ) -> Result<(Arc<StorageState>, Arc<dyn Root>), String> {
     let storage = services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
-    let own = |id: u32| (id != 0).then_some(id);
-    let owner = Owner { uid: own(user.uid), gid: own(user.gid) };
-    let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner).await;
+    let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner_of(user)).await;
     let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
-    let checked = services.storages.user_storages.check_passphrase(&user.username, &storage.storage, &*root).await;
+    let checked = storage.check_passphrase(account_id, &*root).await;
     checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
 
     Ok((storage, root))
 }
 
-impl Session {
-    pub(crate) fn home(&self) -> Mount {
-        Mount { session: self.arc(), state: Arc::clone(&self.home) }
-    }
-
-    /// Returns the mount that holds a client's path, and the canonical path within that mount.
-    pub(crate) fn resolve(&self, path: &[u8]) -> Result<(Mount, VPath), FileError> {
-        Ok((self.home(), VPath::parse(path)?))
-    }
-
-    /// Resolves the two paths of a rename or a hard link, which must be in one mount.
-    pub(crate) fn resolve_pair(&self, from: &[u8], to: &[u8]) -> Result<(Mount, VPath, VPath), FileError> {
-        let ((mount, from), (target_mount, to)) = (self.resolve(from)?, self.resolve(to)?);
-        if Arc::ptr_eq(&mount.state, &target_mount.state) {
-            Ok((mount, from, to))
-        } else {
-            Err(VfsError::CrossDevice.into())
-        }
-    }
+fn owner_of(user: &User) -> Owner {
+    let own = |id: u32| (id != 0).then_some(id);
+    Owner { uid: own(user.uid), gid: own(user.gid) }
 }

@@ -27,15 +27,8 @@ pub(crate) use work::Work;
 use crate::connection::Connection;
 use crate::files::OpenFile;
 use crate::ledger::{EnterRequest, Progress};
-use crate::mount::MountState;
+use crate::mount::{Folders, MountState, open_home_root};
 use crate::services::Services;
-
-/// A user's bandwidth limits in KB/s (1000 bytes). Zero means unlimited.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Bandwidth {
-    pub upload: u64,
-    pub download: u64,
-}
 
 /// The maximum number of removed files whose quota a session frees in the background. Beyond that, the client's reply
 /// waits for this work.
@@ -47,11 +40,16 @@ pub struct Session {
     pub(crate) services: Arc<Services>,
     pub(crate) connection: Arc<Connection>,
     lifecycle: Arc<Lifecycle>,
-    lease: Arc<Lease>,
+    pub(crate) lease: Arc<Lease>,
     pub(crate) id: SessionId,
     pub(crate) username: Username,
     pub(crate) incarnation: LogIndex,
     pub(crate) home: Arc<MountState>,
+    pub(crate) folders: Folders,
+    pub(crate) start_folder: crate::VPath,
+    pub(crate) meter: Arc<crate::rules::UserMeter>,
+    /// Whether the user had a transfer quota at the login. A new one ends the session.
+    pub(crate) has_transfer_quota: bool,
     pub(crate) progress: Arc<Progress>,
     guard: GuardRef,
     started: Instant,
@@ -97,8 +95,12 @@ impl Session {
             incarnation: user.incarnation,
             progress: Arc::clone(&progress),
         };
-        let home = Arc::new(MountState::open_home(services, user, entering, &lease).await?);
+        let (storage, root) = open_home_root(services, user, account_id).await?;
+        let handle = services.ledger.enter(entering, Arc::clone(&lease)).await.map_err(|error| error.to_string())?;
+        let home = Arc::new(MountState::new(user.home.clone(), account_id, Some(handle), storage, root));
         gate.check().map_err(|reason| reason.to_string())?;
+        let start_folder =
+            crate::VPath::parse(user.rules.start_directory.as_bytes()).map_err(|error| error.to_string())?;
         let session = Arc::new_cyclic(|me| Session {
             me: me.clone(),
             services: Arc::clone(services),
@@ -109,6 +111,10 @@ impl Session {
             username: user.username.clone(),
             incarnation: user.incarnation,
             home,
+            folders: Folders::default(),
+            start_folder,
+            meter: services.meters.of(user, id.epoch),
+            has_transfer_quota: user.rules.transfer_quota.is_limited(),
             progress,
             guard: Arc::clone(gate) as GuardRef,
             started: Instant::now(),
@@ -127,6 +133,7 @@ impl Session {
         });
         lifecycle.hold(Arc::clone(&session));
         metrics::gauge!("flotilla_sessions").increment(1.0);
+        session.prepare_start_folder().await;
         Ok(session)
     }
 
@@ -138,14 +145,6 @@ impl Session {
     }
     pub fn connection(&self) -> &Arc<Connection> {
         &self.connection
-    }
-
-    /// Returns the user's current bandwidth limits.
-    pub fn bandwidth(&self) -> Bandwidth {
-        self.user_record().map_or(Bandwidth::default(), |user| Bandwidth {
-            upload: user.upload_bandwidth,
-            download: user.download_bandwidth,
-        })
     }
 
     pub(crate) fn arc(&self) -> Arc<Session> {

@@ -5,7 +5,7 @@
 
 mod restore;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -14,8 +14,9 @@ use arc_swap::ArcSwap;
 use flotilla_cluster::Cluster;
 use flotilla_cluster::lease::TTL_MS;
 use flotilla_model::command::{AdoptStorage, MarkerWritten};
-use flotilla_model::{Command, CommandId, Root, SealedSecret, StorageName, Username};
-use flotilla_vfs::{Marker, Storage, VfsError};
+use flotilla_model::{AccountId, Command, CommandId, MountTarget, Root, SealedSecret, StorageName, User, Username};
+use flotilla_vfs::{Marker, Storage, VfsError, sample};
+use parking_lot::Mutex;
 
 use crate::user_storages::{UserStorageCache, UserStorageFactory};
 
@@ -35,11 +36,36 @@ pub(crate) struct StorageState {
     refused: ArcSwap<Option<String>>,
     /// Whether this process has ever verified that the storage belongs to this cluster.
     was_usable: AtomicBool,
+    /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as for
+    /// a configured storage, whose marker shows it.
+    checked_accounts: Option<Mutex<BTreeSet<AccountId>>>,
 }
 
 impl StorageState {
     fn new(storage: Arc<dyn Storage>, name: StorageName, refused: Option<String>) -> Arc<Self> {
-        Arc::new(StorageState { storage, name, refused: ArcSwap::from_pointee(refused), was_usable: false.into() })
+        let refused = ArcSwap::from_pointee(refused);
+        Arc::new(StorageState { storage, name, refused, was_usable: false.into(), checked_accounts: None })
+    }
+
+    /// Wraps a storage that has no marker.
+    pub fn unmarked(storage: Arc<dyn Storage>, name: StorageName, checks_passphrase: bool) -> Arc<Self> {
+        let checked_accounts = checks_passphrase.then(Mutex::default);
+        Arc::new(StorageState {
+            storage,
+            name,
+            refused: ArcSwap::default(),
+            was_usable: false.into(),
+            checked_accounts,
+        })
+    }
+
+    /// Checks that the passphrase fits an account's stored files, once after the storage was opened.
+    pub async fn check_passphrase(&self, account: AccountId, root: &dyn flotilla_vfs::Root) -> Result<(), VfsError> {
+        if let Some(checked) = self.checked_accounts.as_ref().filter(|checked| !checked.lock().contains(&account)) {
+            sample::check_passphrase(root).await?;
+            checked.lock().insert(account);
+        }
+        Ok(())
     }
 
     /// Fails if the storage is unusable. Every operation calls this.
@@ -116,11 +142,11 @@ impl Storages {
     }
 
     pub(crate) fn describe(&self, home: &Root) -> HomeStorage {
-        let (state, factory) = (self.by_name.get(&home.storage).map(ArcSwap::load_full), &self.user_storages.factory);
+        let state = self.by_name.get(&home.storage).map(ArcSwap::load_full);
         HomeStorage {
             case_folding: state.as_ref().is_some_and(|state| state.storage.capability().case_folding),
             is_refused: state.is_some_and(|state| state.check().is_err()),
-            checks_password: factory.as_ref().is_some_and(|factory| factory.checks_password(Some(home))),
+            checks_password: false,
         }
     }
 
@@ -130,21 +156,31 @@ impl Storages {
 
     /// Returns the storage that holds a root folder.
     ///
-    /// A per-user storage is not checked for a marker file. It is opened with the credentials of the user `by`. If `by`
-    /// is `None`, any user with this home is chosen, preferably one who may write.
+    /// An own store has no marker file. It is opened with the credentials of the user `by` or of its mounts. Without
+    /// `by`, those of a user who may write there come first, then a folder's, then any user's.
     pub(crate) async fn of(&self, root: &Root, by: Option<&Username>) -> Result<Arc<StorageState>, VfsError> {
         let state = self.cluster.state();
         if let Some(account) = state.account_by_root(root).filter(|_| !self.by_name.contains_key(&root.storage)) {
             let (named, all) = (by.and_then(|name| state.user(name)), || state.users_of_account(account.id));
-            let writers = all().filter(|user| flotilla_model::rights::allow_changes(&user.permissions));
-            let users = named.into_iter().chain(writers.chain(all()).take_while(|_| by.is_none()));
-            for user in users.filter(|user| user.home == *root) {
-                if let Some(storage) = self.user_storages.of(&state, user)? {
-                    return Ok(StorageState::new(storage, root.storage.clone(), None));
-                }
+            let mut writers = all().filter(|user| flotilla_model::rights::allow_changes(&user.permissions));
+            let of_user = |user: &Arc<User>| self.user_storages.of_home(&state, user, root).transpose();
+            let mut of_folders = state.folder_secrets(root, by);
+            let found = if by.is_some() { named.and_then(of_user) } else { writers.find_map(of_user) }
+                .or_else(|| of_folders.find_map(|secret| self.user_storages.sealed(secret, root).transpose()))
+                .or_else(|| all().take_while(|_| by.is_none()).find_map(of_user));
+            if let Some(found) = found {
+                return found;
             }
         }
         self.usable(&root.storage).await
+    }
+
+    /// Returns the storage of a virtual folder. An own store is opened only with the folder's credentials.
+    pub(crate) async fn of_folder(&self, target: &MountTarget) -> Result<Arc<StorageState>, VfsError> {
+        match target.secret.as_ref().and_then(|secret| self.user_storages.sealed(secret, &target.root).transpose()) {
+            Some(found) => found,
+            None => self.usable(&target.root.storage).await,
+        }
     }
 
     /// Opens the storage that `secret` describes. Without a secret, returns the configured storage `name`.

@@ -1,14 +1,15 @@
-//! A cache of per-user storages. A node opens each at its first use, and evicts it when it is idle.
+//! A cache of the own stores of users, groups and folders. Each is opened at its first use, and evicted when idle.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use flotilla_model::{LogIndex, Root, SealedSecret, State, User, UserSpec, Username};
-use flotilla_vfs::{Storage, VfsResult, sample};
+use flotilla_model::{LogIndex, Root, SealedSecret, State, StorageName, User, Username};
+use flotilla_vfs::{Storage, VfsResult};
 use parking_lot::Mutex;
 use tokio::time::Instant;
+
+use crate::storages::StorageState;
 
 /// The idle time after which a user's storage is evicted from the cache.
 ///
@@ -16,49 +17,23 @@ use tokio::time::Instant;
 /// waits for Swift's listings to catch up.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
-/// Opens per-user storages, and verifies passwords with a store's own authentication service.
-#[async_trait]
+/// Opens per-user storages.
 pub trait UserStorageFactory: Send + Sync + std::fmt::Debug {
     /// Opens the storage that a user's sealed secret describes. It sends no request yet.
     fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>>;
-    /// Returns whether the object store's authentication service verifies the password of the user with this home.
-    /// `home` is `None` for a username that the cluster does not know.
-    fn checks_password(&self, home: Option<&Root>) -> bool;
-    /// Logs in to the store's service. Returns `None` if it rejects the password, and an error if it does not answer.
-    async fn log_in(&self, username: &str, password: &str) -> Result<Option<ExternalUser>, LoginUnavailable>;
-}
-
-/// An external login could not be decided. The password may be right, so this is not a refusal.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct LoginUnavailable(String);
-
-impl From<String> for LoginUnavailable {
-    fn from(reason: String) -> Self {
-        LoginUnavailable(reason)
-    }
-}
-
-/// A user whom a store's own service has authenticated.
-pub struct ExternalUser {
-    pub username: Username,
-    /// The user record to create in the cluster at this user's first login.
-    pub spec: UserSpec,
-    pub storage: Arc<dyn Storage>,
 }
 
 struct CachedStorage {
-    storage: Arc<dyn Storage>,
+    state: Arc<StorageState>,
     /// The revision of the storage's secret, or `None` if the storage came from an external login.
     revision: Option<LogIndex>,
     used: Instant,
-    /// Whether the passphrase, or its absence, was checked against the stored files.
-    is_checked: bool,
 }
 
 pub(crate) struct UserStorageCache {
     pub factory: Option<Arc<dyn UserStorageFactory>>,
-    open: Mutex<HashMap<Username, CachedStorage>>,
+    /// The storages by the name of their secret, so all members of a group share one.
+    open: Mutex<HashMap<String, CachedStorage>>,
 }
 
 impl UserStorageCache {
@@ -66,48 +41,41 @@ impl UserStorageCache {
         UserStorageCache { factory, open: Mutex::default() }
     }
 
+    /// Caches the storage of a user's home.
     pub fn insert(&self, username: &Username, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
-        self.open.lock().insert(
-            username.clone(),
-            CachedStorage { storage, revision, used: Instant::now(), is_checked: revision.is_none() },
-        );
+        self.put(SealedSecret::name_for(username), storage, revision);
     }
 
-    /// Returns the storage of the user's home, or `None` if this node lacks the user's keys for it.
-    pub fn of(&self, state: &State, user: &User) -> VfsResult<Option<Arc<dyn Storage>>> {
-        let secret = state.filesystem(&user.username);
-        let revision = secret.map(|secret| secret.revision);
-        let is_open = self.open.lock().get(&user.username).is_some_and(|opened| opened.revision == revision);
-        if let Some((factory, secret)) = self.factory.as_ref().zip(secret).filter(|_| !is_open) {
-            self.insert(&user.username, factory.open(secret)?, revision);
-        }
+    fn put(&self, key: String, storage: Arc<dyn Storage>, revision: Option<LogIndex>) {
+        let Ok(name) = StorageName::parse(storage.name()) else { return };
+        let state = StorageState::unmarked(storage, name, revision.is_some());
+        self.open.lock().insert(key, CachedStorage { state, revision, used: Instant::now() });
+    }
+
+    fn get(&self, key: &str, root: &Root) -> Option<Arc<StorageState>> {
         let mut open = self.open.lock();
-        let opened = open.get_mut(&user.username).filter(|opened| opened.storage.name() == user.home.storage.as_str());
-        Ok(opened.map(|opened| {
-            opened.used = Instant::now();
-            Arc::clone(&opened.storage)
-        }))
+        let opened = open.get_mut(key).filter(|opened| opened.state.storage.name() == root.storage.as_str())?;
+        opened.used = Instant::now();
+        Some(Arc::clone(&opened.state))
     }
 
-    /// Checks that the passphrase of a per-user storage fits the stored files, at the first login after the storage was
-    /// opened. Storages in the node's configuration are checked through their marker file instead.
-    pub async fn check_passphrase(
-        &self,
-        username: &Username,
-        storage: &Arc<dyn Storage>,
-        root: &dyn flotilla_vfs::Root,
-    ) -> VfsResult<()> {
-        let is_due = |opened: &CachedStorage| !opened.is_checked && Arc::ptr_eq(&opened.storage, storage);
-        if self.open.lock().get(username).is_some_and(is_due) {
-            sample::check_passphrase(root).await?;
-            self.open
-                .lock()
-                .get_mut(username)
-                .filter(|opened| is_due(opened))
-                .into_iter()
-                .for_each(|opened| opened.is_checked = true);
+    /// Returns the storage of `root`, if that is the user's home and this node has the user's keys for it.
+    pub fn of_home(&self, state: &State, user: &User, root: &Root) -> VfsResult<Option<Arc<StorageState>>> {
+        match state.home_secret(user) {
+            _ if user.home != *root => Ok(None),
+            Some(secret) => self.sealed(secret, root),
+            None => Ok(self.get(&SealedSecret::name_for(&user.username), root)),
         }
-        Ok(())
+    }
+
+    /// Returns the storage that `secret` describes, if it holds `root`.
+    pub fn sealed(&self, secret: &SealedSecret, root: &Root) -> VfsResult<Option<Arc<StorageState>>> {
+        let revision = Some(secret.revision);
+        let is_open = self.open.lock().get(&secret.name).is_some_and(|opened| opened.revision == revision);
+        if let Some(factory) = self.factory.as_ref().filter(|_| !is_open) {
+            self.put(secret.name.clone(), factory.open(secret)?, revision);
+        }
+        Ok(self.get(&secret.name, root))
     }
 
     /// Evicts idle storages periodically. Never returns.
@@ -115,7 +83,7 @@ impl UserStorageCache {
         loop {
             tokio::time::sleep(IDLE_TIMEOUT / 30).await;
             self.open.lock().retain(|_, opened| {
-                if Arc::strong_count(&opened.storage) > 1 {
+                if Arc::strong_count(&opened.state) > 1 || Arc::strong_count(&opened.state.storage) > 1 {
                     opened.used = Instant::now();
                 }
                 opened.used.elapsed() < IDLE_TIMEOUT

@@ -15,6 +15,7 @@ mod real_path;
 mod remove;
 mod remove_dir;
 mod rename;
+mod rename_across;
 mod rename_guard;
 mod resume;
 mod set_stat;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 
 pub(crate) use self::make_dir::NEW_FOLDER_MODE;
+pub(crate) use self::rename_guard::RenameGuard;
 use crate::files::*;
 use crate::session::Session;
 
@@ -59,6 +61,9 @@ impl Files for Session {
         self.home.root.has_objects()
     }
 
+    fn start_path(&self) -> &[u8] {
+        self.start_folder().as_bytes()
+    }
     fn owner(&self) -> &str {
         self.username().as_str()
     }

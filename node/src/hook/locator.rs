@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use flotilla_cluster::Cluster;
-use flotilla_model::FileEvent;
+use flotilla_model::{FileEvent, FolderSpec};
 
 use crate::config::StorageSection;
 use crate::stores::{Location, UserStores};
@@ -28,16 +28,22 @@ impl FileLocator {
         FileLocator { configured: sections.iter().map(entry).collect(), own, cluster }
     }
 
-    /// Returns the base path and the object store address of the storage that holds the event's file. The path is empty
-    /// for a store configured per user.
+    /// Returns the base path and the object store address of the storage that holds one of the event's paths. The base
+    /// is empty for the own store of a user, group or folder.
     ///
-    /// Returns `None` if this node does not know the storage. That includes a per-user store that no longer holds the
-    /// user's home.
-    pub(super) fn of(&self, event: &FileEvent) -> Option<(PathBuf, Location)> {
-        self.configured.get(event.home.storage.as_str()).cloned().or_else(|| {
+    /// Returns `None` if this node does not know the storage, or if the home or folder has left that store.
+    pub(super) fn of(&self, event: &FileEvent, path: &[u8]) -> Option<(PathBuf, Location)> {
+        let (root, _) = event.locate(path);
+        self.configured.get(root.storage.as_str()).cloned().or_else(|| {
             let state = self.cluster.state();
-            state.user(&event.username).filter(|user| user.home.storage == event.home.storage)?;
-            Some((PathBuf::new(), self.own.location(&event.home, state.filesystem(&event.username).map(Arc::as_ref))?))
+            let (current, secret) = match event.mount_of(path).map(|mount| &mount.folder) {
+                Some(folder) => {
+                    (state.record::<FolderSpec>(folder)?.spec.root.as_ref()?, state.secret_of_folder(folder))
+                }
+                None => state.user(&event.username).map(|user| (&user.home, state.home_secret(user)))?,
+            };
+            let location = self.own.location(root, secret.map(Arc::as_ref))?;
+            (current.storage == root.storage).then(|| (PathBuf::new(), location))
         })
     }
 }

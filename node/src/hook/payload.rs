@@ -11,20 +11,30 @@ use rustix::fs::OFlags;
 use serde_json::Value;
 
 use super::FileLocator;
+use crate::stores::Location;
 
 /// The details of a file operation that are sent to the hook, as pairs of JSON field name and value.
 pub(super) struct HookPayload {
-    texts: [(&'static str, OsString); 16],
+    texts: [(&'static str, OsString); 18],
     numbers: [(&'static str, u64); 7],
 }
 
 impl HookPayload {
     pub fn of(&HookCall { action, event, id, flags, staged }: &HookCall<'_>, places: &FileLocator) -> Self {
-        let (base, store) = places.of(event).map(|(base, store)| (Some(base), store)).unwrap_or_default();
-        let prefix = (store.provider != 0).then(|| PathBuf::from(&store.key_prefix));
+        let storage_of = |path: &[u8]| {
+            let (base, store) = places.of(event, path).map(|(base, store)| (Some(base), store)).unwrap_or_default();
+            (base, (store.provider != 0).then(|| PathBuf::from(&store.key_prefix)), store)
+        };
+        let (base, prefix, store) = storage_of(&event.path);
+        let (target_base, target_prefix, target_store) = storage_of(&event.target);
+        let is_across = !event.target.is_empty() && event.mount_of(&event.path) != event.mount_of(&event.target);
+        let target_store = if is_across { target_store } else { Location::default() };
         let bytes = |path: &[u8]| PathBuf::from(OsString::from_vec(path.to_vec()));
-        let in_home = |path: &[u8]| Some(Path::new(event.home.path()).join(bytes(path.strip_prefix(b"/")?)));
-        let (own, target) = (in_home(&event.path), in_home(&event.target));
+        let in_storage = |path: &[u8]| {
+            let (root, path) = event.locate(path);
+            Some(Path::new(root.path()).join(bytes(path.strip_prefix(b"/")?)))
+        };
+        let (own, target) = (in_storage(&event.path), in_storage(&event.target));
         let file = staged.map(bytes).or(own.clone());
         let join = |top: &Option<PathBuf>, path: &Option<PathBuf>| {
             top.as_ref().zip(path.as_ref()).map(|(top, path)| top.join(path).into()).unwrap_or_default()
@@ -34,14 +44,16 @@ impl HookPayload {
             ("username", event.username.as_str().into()),
             ("path", join(&base, &file)),
             ("final_path", join(&base, &own.filter(|_| staged.is_some()))),
-            ("target_path", join(&base, &target)),
+            ("target_path", join(&target_base, &target)),
             ("key", join(&prefix, &file)),
-            ("target_key", join(&prefix, &target)),
+            ("target_key", join(&target_prefix, &target)),
             ("virtual_path", OsString::from_vec(event.path.clone())),
             ("virtual_target_path", OsString::from_vec(event.target.clone())),
             ("ssh_cmd", event.command.as_str().into()),
             ("bucket", store.bucket.into()),
             ("endpoint", store.endpoint.into()),
+            ("target_bucket", target_store.bucket.into()),
+            ("target_endpoint", target_store.endpoint.into()),
             ("protocol", event.protocol.as_str().into()),
             ("ip", event.address.as_str().into()),
             ("session_id", event.session.to_string().into()),

@@ -1,23 +1,21 @@
-//! Object stores that are configured per user. Encrypts their settings for the admin API, and connects to the stores
-//! for sessions.
+//! The own object stores of users, groups and folders. Encrypts their settings for the admin API, and connects to the
+//! stores for sessions.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use flotilla_api::{FilesystemError, Filesystems, WithSecret};
-use flotilla_model::{Root, SealedSecret, UserSpec};
-use flotilla_session::{ExternalUser, LoginUnavailable, UserStorageFactory};
-use flotilla_stores::{Swift, SwiftSettings};
+use flotilla_model::{Root, SealedSecret};
+use flotilla_session::UserStorageFactory;
 use flotilla_vfs::{Storage, VfsError, VfsResult, sample};
 use serde_json::{Value, json};
 
-use super::filesystem::{Filesystem, Provider, root_at};
+use super::filesystem::{Filesystem, Provider};
+use super::pass_through::is_passed;
 use super::{Location, Stores};
 use crate::secrets::Keyring;
 
 const MAX_SETTINGS_BYTES: usize = 16 << 10;
-/// The prefix of the storage name for users whose passwords are verified by Swift (`stores.pass_through`).
-const PASS_THROUGH_PREFIX: &str = "passed";
 
 pub struct UserStores {
     pub stores: Stores,
@@ -32,12 +30,13 @@ impl std::fmt::Debug for UserStores {
 }
 
 impl UserStores {
+    fn plaintext(&self, secret: &SealedSecret) -> Result<Vec<u8>, String> {
+        self.keyring.open(&self.cluster_id, secret.sealed_as(), &secret.sealed).map_err(|error| error.to_string())
+    }
+
     fn unsealed(&self, secret: &SealedSecret) -> Result<Filesystem, String> {
-        let plain = self
-            .keyring
-            .open(&self.cluster_id, secret.sealed_as(), &secret.sealed)
-            .map_err(|error| error.to_string())?;
-        serde_json::from_slice(&plain).map_err(|_| format!("secret {} is of a newer version", secret.name))
+        serde_json::from_slice(&self.plaintext(secret)?)
+            .map_err(|_| format!("secret {} is of a newer version", secret.name))
     }
 
     /// Returns the address of a user's object store. It comes from the encrypted settings in `secret`, or from the
@@ -46,7 +45,7 @@ impl UserStores {
         if let Some(secret) = secret {
             return Some(self.unsealed(secret).ok()?.location());
         }
-        let through = self.stores.section.pass_through.as_ref().filter(|_| self.checks_password(Some(home)))?;
+        let through = self.stores.section.pass_through.as_ref().filter(|_| is_passed(home))?;
         Some(Location {
             provider: Provider::Swift as u8,
             endpoint: through.swift.auth_url.clone(),
@@ -111,45 +110,16 @@ impl Filesystems for UserStores {
     }
 
     fn reseal(&self, secret: &SealedSecret) -> Result<Vec<u8>, FilesystemError> {
-        self.unsealed(secret)
-            .and_then(|settings| self.sealed(secret.sealed_as(), &settings))
-            .map_err(FilesystemError::Secret)
+        let plain = self.plaintext(secret).map_err(FilesystemError::Secret)?;
+        let sealed = self.keyring.seal(&self.cluster_id, secret.sealed_as(), &plain);
+        sealed.map_err(|error| FilesystemError::Secret(error.to_string()))
     }
 }
 
-#[async_trait]
 impl UserStorageFactory for UserStores {
     fn open(&self, filesystem: &SealedSecret) -> VfsResult<Arc<dyn Storage>> {
         let opened = self.unsealed(filesystem).and_then(|settings| settings.open(&self.stores));
         opened.map(|(_, storage)| storage).map_err(VfsError::StorageRefused)
-    }
-
-    fn checks_password(&self, home: Option<&Root>) -> bool {
-        let is_passed = |home: &Root| {
-            home.path().is_empty() && home.storage.as_str().split('-').next() == Some(PASS_THROUGH_PREFIX)
-        };
-        self.stores.section.pass_through.is_some() && home.is_none_or(is_passed)
-    }
-
-    async fn log_in(&self, username: &str, password: &str) -> Result<Option<ExternalUser>, LoginUnavailable> {
-        let Some(through) = &self.stores.section.pass_through else { return Ok(None) };
-        let settings = SwiftSettings { username: username.to_owned(), ..through.swift.clone() };
-        let swift = Swift::new(settings, password, self.stores.clients()?.unrestricted.clone())?;
-        let Some((url, username)) = swift.identify().await.map_err(|error| error.to_string())? else { return Ok(None) };
-        // A user name cannot contain a colon.
-        let username = flotilla_auth::name::username(&username.replace(':', "+")).map_err(|error| error.to_string())?;
-        // Identify the home by the Swift account only, because nodes may reach it through different proxies.
-        let home = root_at(PASS_THROUGH_PREFIX, &[url.rsplit('/').next().unwrap_or_default()], "")?;
-        let storage =
-            self.stores.storage(home.storage.as_str(), Box::new(swift), "", through.upload_part_size, None)?;
-        let spec = UserSpec {
-            max_sessions: through.max_sessions,
-            quota_size: through.quota_size,
-            quota_files: through.quota_files,
-            description: "added at its first login through Swift".into(),
-            ..UserSpec::new(home)
-        };
-        Ok(Some(ExternalUser { username, spec, storage }))
     }
 }
 

@@ -94,7 +94,11 @@ impl Storage for EncryptedStorage {
     }
 
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
-        let inner = self.inner.open_root_as(path, account, owner).await?;
+        self.open_subpath(path, path, account, owner).await
+    }
+
+    async fn open_subpath(&self, top: &str, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        let inner = self.inner.open_subpath(top, path, account, owner).await?;
         Ok(Arc::new(EncryptedRoot { inner, passphrase: self.passphrase.clone(), memory: Arc::clone(&self.memory) }))
     }
 

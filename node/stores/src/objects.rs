@@ -122,8 +122,12 @@ impl Storage for ObjectStorage {
         if draft.id.is_empty() { Ok(()) } else { home.store.abort(&draft, guard).await }
     }
 
-    async fn open_root_as(&self, path: &str, account: u64, _owner: Owner) -> VfsResult<Arc<dyn Root>> {
-        let (home, guard) = (self.home(path, account)?, &NoGuard::shared());
+    async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        self.open_subpath(path, path, account, owner).await
+    }
+
+    async fn open_subpath(&self, top: &str, path: &str, account: u64, _owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        let (home, guard) = (self.home(path, account)?.inside(self.home(top, account)?), &NoGuard::shared());
         // This request makes wrong credentials or a missing bucket fail the login.
         if home.peek(&home.prefix, guard).await?.is_empty() {
             home.store.prepare(&home.prefix, guard).await?;

@@ -146,6 +146,10 @@ pub trait Storage: Send + Sync + 'static {
     /// Like [`Self::open_root`], but assigns a new root and all new entries to `owner`, as far as the process is
     /// allowed to.
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>>;
+    /// Like [`Self::open_root_as`], for a folder `path` inside the account's root `top`. Both are relative to the
+    /// storage. Path resolution never leaves `path`, and a fence of `top` also ends the uploads begun here.
+    async fn open_subpath(&self, top: &str, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>>;
+
     /// Returns whether the root exists and is not empty.
     async fn is_root_used(&self, path: &str) -> VfsResult<bool>;
     /// Durably removes the folder for the account's unfinished uploads under the ended node lease `epoch`, so that the

@@ -298,6 +298,11 @@ impl Storage for LocalStorage {
         Ok(Arc::new(root::LocalRoot(Arc::new(opened))))
     }
 
+    /// The staging folders depend only on the account, so a subpath is a root like any other.
+    async fn open_subpath(&self, _top: &str, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        self.open_root_as(path, account, owner).await
+    }
+
     async fn is_root_used(&self, path: &str) -> VfsResult<bool> {
         let path = path.to_owned();
         self.run(move |shared| open_root::is_root_used(shared, &path)).await

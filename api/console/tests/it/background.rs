@@ -33,6 +33,7 @@ fn give_up_call(site: &Site, session: SessionId) -> u64 {
         size: 1,
         elapsed_ms: 1,
         at_ms: 5,
+        mounts: Vec::new(),
     };
     let batch = BatchId { node: session.node, epoch: session.epoch, sequence: site.cluster.state().applied_index() };
     let reports = vec![FileReport { event, details: Vec::new(), owes_action: true }];

@@ -27,6 +27,7 @@ pub fn upload(site: &Site, session: SessionId, status: FileStatus, paths: &[&str
         size: 1_024,
         elapsed_ms: 0,
         at_ms: 1,
+        mounts: Vec::new(),
     };
     let reports = paths.iter().map(event).map(|event| FileReport { event, details: Vec::new(), owes_action: false });
     let batch = BatchId { node: session.node, epoch: session.epoch, sequence: state.applied_index() };

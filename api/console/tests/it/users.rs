@@ -43,6 +43,7 @@ fn upload(site: &Site, name: &str) {
         size: 1,
         elapsed_ms: 1,
         at_ms: 5,
+        mounts: Vec::new(),
     };
     let batch = BatchId { node: session.node, epoch: session.epoch, sequence: site.service.applied_index() };
     let reports = vec![FileReport { event, details: Vec::new(), owes_action: false }];

@@ -5,17 +5,18 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use flotilla_model::command::OpenSession;
-use flotilla_model::{Amount, Command, CommandId, Filters, LogIndex, Permission, Refusal, State, User};
+use flotilla_model::{Amount, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, Refusal, State, User};
 use flotilla_session::filters::{LoginAttempt, LoginForbidden, check_login, matching_range};
 use flotilla_session::{HomeStorage, Protocol, VPath, rights};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::apply_to_clone;
+use super::rules;
 use crate::access::Verb;
 use crate::error::ApiError;
-use crate::service::checks::LOGIN_METHODS;
 use crate::service::{Caller, Service, wall_ms};
+use flotilla_session::rules::{LocalTime, TimeZone};
 
 /// What to check. Each field may be empty.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
@@ -31,6 +32,8 @@ pub struct AccessQuestion {
     pub folder: String,
     /// `SSH` (the default) or `FTP`.
     pub protocol: String,
+    /// A name in the folder, to check against the file patterns.
+    pub file: String,
 }
 
 /// The result of an access check.
@@ -46,7 +49,7 @@ pub struct AccessAnswer {
 /// The result of one step of an access check.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Finding {
-    /// `login`, `credential`, `session`, `storage` or `permission`.
+    /// `login`, `credential`, `session`, `storage`, `mount`, `permission`, `pattern` or `transfer`.
     pub check: &'static str,
     pub allowed: bool,
     /// The rule that decides, in words.
@@ -54,7 +57,7 @@ pub struct Finding {
 }
 
 /// The rule that allows a step, or the one that refuses it.
-type Verdict = Result<String, String>;
+pub(super) type Verdict = Result<String, String>;
 
 /// Returns the permissions that an operation can need. The others stand for several of these, or have no effect.
 pub fn operations() -> impl Iterator<Item = Permission> {
@@ -75,7 +78,7 @@ impl Service {
     }
 
     /// Checks a login and one operation. It touches no files, so it sees no symlinks or missing folders. It
-    /// does not check listeners, bans, quotas or hooks.
+    /// does not check listeners, bans, storage quotas or hooks.
     pub async fn check_access(
         &self,
         caller: &Caller,
@@ -85,18 +88,28 @@ impl Service {
         caller.authorize(Verb::GetUser)?;
         let (state, user) = self.find(caller, username, false).await?;
         let home = self.home_storage(&user);
+        let local_time = self.core.as_ref().map_or_else(|| LocalTime::now(&TimeZone::UTC), |core| core.local_time());
         let (address, protocol) = (question.address(&user.filters)?, question.protocol()?);
-        let login_by = |method| login(&user, LoginAttempt { address, protocol, method, wall_ms: wall_ms() });
+        let login_by =
+            |method| login(&user, LoginAttempt { address, protocol, method, wall_ms: wall_ms(), local_time });
         let merit = |method: &&'static str| (credential(&user, method, home).is_ok(), login_by(*method).is_ok());
         let method = question.methods(protocol).max_by_key(merit);
         let method = method.ok_or_else(|| ApiError::field("method", "it is neither password nor publickey"))?;
 
+        let operation = question.operation()?;
+        let operation = operation.as_ref();
+        let (storage, mount) = operation.and_then(|asked| self.check_mount(&state, &user, asked)).unzip();
+        let storage = storage.unwrap_or(home);
         let verdicts = [
             ("login", Some(login_by(method))),
             ("credential", Some(credential(&user, method, home))),
+            ("credential", crate::service::login_methods::later_steps(&state, &user, protocol, home)),
             ("session", session(&state, &user, protocol, method)),
             ("storage", home.is_refused.then(|| Err(format!("this node cannot use storage {}", user.home.storage)))),
-            ("permission", question.operation()?.map(|(wanted, folder)| permission(&user, home, wanted, &folder))),
+            ("mount", mount),
+            ("permission", operation.map(|(wanted, folder)| permission(&user, storage, *wanted, folder))),
+            ("pattern", operation.and_then(|it| rules::pattern(&user, storage.case_folding, it, &question.file))),
+            ("transfer", operation.and_then(|(wanted, _)| rules::transfer(&state, &user, *wanted))),
         ];
         let findings = Vec::from_iter(verdicts.into_iter().filter_map(|(check, verdict)| {
             verdict.map(|verdict| Finding { check, allowed: verdict.is_ok(), rule: verdict.unwrap_or_else(|why| why) })
@@ -125,13 +138,16 @@ impl AccessQuestion {
 
     fn methods(&self, protocol: Protocol) -> impl Iterator<Item = &'static str> {
         let offered =
-            LOGIN_METHODS.into_iter().filter(move |method| protocol == Protocol::Ssh || *method == "password");
+            LoginMethods::BASIC.into_iter().filter(move |method| protocol == Protocol::Ssh || *method == "password");
         offered.filter(|method| self.method.is_empty() || self.method == *method)
     }
 
     fn operation(&self) -> Result<Option<(Permission, VPath)>, ApiError> {
+        if self.file.contains('/') || self.file.len() > 255 {
+            return Err(ApiError::field("file", "give a name of at most 255 bytes, without its folder"));
+        }
         let wanted = match self.permission.as_str() {
-            "" if self.folder.is_empty() => return Ok(None),
+            "" if self.folder.is_empty() && self.file.is_empty() => return Ok(None),
             "" => Permission::List,
             name => operations().find(|one| one.name() == name).ok_or_else(|| {
                 let known = Vec::from_iter(operations().map(Permission::name)).join(", ");
@@ -161,10 +177,14 @@ fn login(user: &User, attempt: LoginAttempt) -> Verdict {
 fn credential(user: &User, method: &str, home: HomeStorage) -> Verdict {
     let has_password = user.password_hash.is_some();
     match method {
+        _ if !user.rules.checked_by.is_empty() => {
+            Ok(format!("directory {} decides, and was not asked", user.rules.checked_by))
+        }
         "password" if home.checks_password => Ok("the user's store checks the password".into()),
         "password" if has_password => Ok("user has a password".into()),
         "password" => Err("user has no password".into()),
         _ if !user.public_keys.is_empty() => Ok("user has a public key".into()),
+        _ if user.rules.allow_certificates => Ok("user may present a certificate".into()),
         _ if has_password || home.checks_password => Err("user has no public key".into()),
         _ => Err("user has neither a public key nor a password".into()),
     }

@@ -57,6 +57,7 @@ fn upload(server: &Server, name: &str, path: &str) -> FileEvent {
         size: 7,
         elapsed_ms: 0,
         at_ms: 1,
+        mounts: Vec::new(),
     }
 }
 

@@ -62,7 +62,7 @@ struct Tracer<'a> {
 }
 
 impl Tracer<'_> {
-    /// Returns the place of a user's path, in the home where the user last used it, or else in its current home.
+    /// Returns the place of a user's path, as it was when the user last used it, or else as it is now.
     async fn locate(&mut self, username: String, path: String, until_time: u64) -> Option<Vec<u8>> {
         let user = Username::parse(&username).ok().and_then(|username| self.state.user(&username));
         let user = user
@@ -70,8 +70,14 @@ impl Tracer<'_> {
         let bytes = text::path_bytes(path.as_bytes());
         let used =
             self.find(EventFilter { username, path, until_time, ..Default::default() }, 1..=u64::MAX, true).await;
-        let home = used.first().and_then(|event| event.file()).map(|file| &file.home);
-        Some(place::of(home.or(user.map(|user| &user.home))?, &bytes))
+        if let Some(file) = used.first().and_then(|event| event.file()) {
+            return Some(place::in_event(file, &bytes));
+        }
+        let user = user?;
+        match user.rules.mount_of(&bytes) {
+            Some((mount, within)) => Some(place::of(&self.state.mounted_root(user, mount)?, within)),
+            None => Some(place::of(&user.home, &bytes)),
+        }
     }
 
     async fn trace(&mut self, place: Vec<u8>, until_time: u64) {
@@ -187,11 +193,11 @@ fn with_folders(place: &[u8]) -> Vec<Vec<u8>> {
 
 /// Returns whether the operation's path or target is exactly this place.
 fn names(file: &FileEvent, place: &[u8]) -> bool {
-    place::paths(file).any(|path| place::of(&file.home, path) == place)
+    place::paths(file).any(|path| place::in_event(file, path) == place)
 }
 
 fn effect(file: &FileEvent, place: &[u8]) -> Effect {
-    let (path, target) = (place::of(&file.home, &file.path), place::of(&file.home, &file.target));
+    let (path, target) = (place::in_event(file, &file.path), place::in_event(file, &file.target));
     let moved = |from: &[u8], to: &[u8]| {
         place
             .strip_prefix(from)

@@ -150,6 +150,7 @@ pub fn report(line: &str) -> FileReport {
         size: 0,
         elapsed_ms: 0,
         at_ms: 0,
+        mounts: Vec::new(),
     };
     FileReport { event, details: Vec::new(), owes_action: false }
 }

@@ -9,15 +9,18 @@ use tokio::sync::OwnedSemaphorePermit;
 use crate::files::{FileError, OpenDir};
 use crate::mount::Mount;
 use crate::path::VPath;
+use crate::rules::patterns::NameAccess;
 
 pub(crate) struct OpenDirectory {
     pub mount: Mount,
     pub path: VPath,
-    pub dir: Box<dyn Dir>,
-    /// The user's interrupted uploads, which are listed first.
+    /// The path with symlinks resolved, if the user's rules differ by folder.
+    pub resolved: Option<VPath>,
+    /// `None` for a mount point's parent that is not stored.
+    pub dir: Option<Box<dyn Dir>>,
+    /// The user's interrupted uploads and mount points, which are listed first.
     pub kept: Vec<DirEntry>,
-    /// The names of the user's interrupted uploads in this directory. Stored files with these names are omitted from
-    /// the listing.
+    /// The names in `kept`. Stored files with these names are omitted from the listing.
     pub hidden: HashSet<Vec<u8>>,
     pub _handle: OwnedSemaphorePermit,
 }
@@ -30,9 +33,14 @@ impl OpenDir for OpenDirectory {
             return Ok(self.kept.drain(..max.min(self.kept.len())).collect());
         }
         loop {
-            let mut entries = self.dir.next(max, &work.guard).await.map_err(|error| self.mount.failure(error))?;
+            let Some(dir) = &mut self.dir else { return Ok(Vec::new()) };
+            let mut entries = dir.next(max, &work.guard).await.map_err(|error| self.mount.failure(error))?;
             let is_end = entries.is_empty();
             entries.retain(|entry| !self.hidden.contains(&entry.name));
+            let user = self.mount.user()?;
+            for folder in self.resolved.iter().filter(|it| **it != self.path).chain([&self.path]) {
+                entries.retain(|entry| user.check_name(folder, &entry.name, NameAccess::Look).is_ok());
+            }
             if is_end || !entries.is_empty() {
                 self.mount.note_listed(&self.path, &entries);
                 return Ok(entries);

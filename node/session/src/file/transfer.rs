@@ -72,6 +72,16 @@ impl Transfer {
         }
     }
 
+    /// Charges bytes to the transfer quota before they are sent, and counts them.
+    pub async fn charge_read(&self, mount: &Mount, offset: u64, bytes: usize) -> Result<(), FileError> {
+        if self.via != RequestSource::Command {
+            let charged = mount.session.charge_transfer(crate::Direction::Download, bytes).await;
+            charged.map_err(|failure| self.read_failed(failure))?;
+        }
+        self.note_read(mount, offset, bytes);
+        Ok(())
+    }
+
     pub fn read_failed(&self, failure: FileError) -> FileError {
         self.read_error.get_or_init(|| failure.to_string());
         failure
@@ -105,7 +115,7 @@ impl Transfer {
             upload: for_writing,
             started_at: started.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
             size: moved.load(Ordering::Relaxed),
-            path: self.path.to_log_string(),
+            path: mount.client_path(&self.path).to_log_string(),
         }
     }
 
@@ -162,7 +172,7 @@ impl Transfer {
             size_bytes = event.size,
             username = %mount.session.username(),
             file_path = mount.file_path(&self.path),
-            virtual_path = self.path.to_log_string(),
+            virtual_path = mount.client_path(&self.path).to_log_string(),
             connection_id = %mount.session.id(),
             protocol = event.protocol,
             error,

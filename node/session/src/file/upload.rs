@@ -53,6 +53,10 @@ pub(crate) struct Upload {
     /// Whether the Raft log records that this upload replaces a stored file. That record stays even if the upload fails
     /// (protocol rule 11.7).
     pub replaces: AtomicBool,
+    /// Whether the upload's source is removed afterwards. It is then synced whatever the configured durability.
+    pub is_rename: AtomicBool,
+    /// Whether publishing fails if the name is taken.
+    pub is_exclusive: AtomicBool,
     /// The minimum file size for CLOSE to succeed, or 0 for no minimum. With a minimum, the written data must also have
     /// no gaps. Used if the upload replaces a stored file but was opened without TRUNC.
     min_size: AtomicU64,
@@ -99,6 +103,8 @@ impl Upload {
             written: Mutex::new(WrittenRanges::new(size)),
             note: AsyncMutex::new(note),
             replaces: AtomicBool::new(false),
+            is_rename: AtomicBool::new(false),
+            is_exclusive: AtomicBool::new(false),
             min_size: AtomicU64::new(0),
             may_resume_blindly: AtomicBool::new(false),
             unstaged: CancellationToken::new(),

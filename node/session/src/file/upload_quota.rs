@@ -108,7 +108,7 @@ impl UploadQuota {
         for _ in 0..MAX_CLAIM_ATTEMPTS {
             let Some((file, _)) = place.replaced(mount, work).await else { break };
             mount.session.await_dead_sessions(|state| borrowers(state, mount, file)).await;
-            let submit = |step| mount.session.submit_upload(UploadCommand::Loan { file, step });
+            let submit = |step| mount.submit_upload(UploadCommand::Loan { file, step });
             if submit(LoanStep::Claim).await?.reply.is_err() {
                 break;
             }
@@ -180,7 +180,7 @@ impl UploadQuota {
     pub async fn end_loan(&self, mount: &Mount) {
         let Some((file, _)) = self.loan.lock().await.take() else { return };
         mount.session.services.captures.wait_until_measured(mount.account_id).await;
-        if mount.session.submit_upload(UploadCommand::Loan { file, step: LoanStep::End }).await.is_err() {
+        if mount.submit_upload(UploadCommand::Loan { file, step: LoanStep::End }).await.is_err() {
             self.write_off(mount);
         }
     }

@@ -39,8 +39,11 @@ impl Deref for Change<'_> {
 
 impl Mount {
     pub(crate) async fn begin_change<'a>(&'a self, work: &'a Work) -> Result<Change<'a>, FileError> {
+        if self.read_only {
+            return Err(FileError::Denied);
+        }
         self.end_download_series();
-        let account = self.account()?;
+        let account = self.enter_account(work).await?;
         account.before_change(&work.guard).await.map_err(|error| self.failure(error))?;
         Ok(Change { work, mount: self, account })
     }

@@ -11,7 +11,7 @@ use crate::session::RequestSource;
 #[derive(Default)]
 pub(crate) struct Line<'a> {
     pub path: Option<&'a VPath>,
-    pub target: Option<&'a VPath>,
+    pub target: Option<(&'a Mount, &'a VPath)>,
     pub attributes: SetStat,
     pub ssh_command: Option<&'a str>,
 }
@@ -49,9 +49,9 @@ impl Mount {
             remote_addr = %self.session.connection.remote(),
             username = %self.session.username,
             file_path = path.map(|path| self.file_path(path)),
-            target_path = target.map(|target| self.file_path(target)),
-            virtual_path = path.map(VPath::to_log_string),
-            virtual_target_path = target.map(VPath::to_log_string),
+            target_path = target.map(|(mount, target)| mount.file_path(target)),
+            virtual_path = path.map(|path| self.client_path(path).to_log_string()),
+            virtual_target_path = target.map(|(mount, target)| mount.client_path(target).to_log_string()),
             filemode = attributes.mode.map(|mode| format!("{:04o}", mode & 0o777)),
             uid = attributes.owner.map(|(uid, _)| uid),
             gid = attributes.owner.map(|(_, gid)| gid),

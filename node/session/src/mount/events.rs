@@ -24,8 +24,9 @@ impl Mount {
             role: self.user().ok().and_then(|user| user.role.clone()),
             address: self.session.connection.remote().ip().to_string(),
             protocol: self.session.protocol(via).to_owned(),
-            home: self.location.clone(),
-            path: path.map(VPath::absolute).unwrap_or_default(),
+            home: self.session.home.location.clone(),
+            mounts: Vec::from_iter(self.folder.clone()),
+            path: path.map(|path| self.client_path(path).absolute()).unwrap_or_default(),
             target: Vec::new(),
             command: String::new(),
             size: 0,
@@ -38,6 +39,7 @@ impl Mount {
     /// called for an existing file.
     ///
     /// Skips the hook if the user has none of the permissions in `any`, because the operation is refused anyway.
+    /// An empty list stands for an operation that needs none.
     pub(crate) async fn call_pre_hook(
         &self,
         verb: FileVerb,
@@ -48,7 +50,7 @@ impl Mount {
         let Some(actions) = &self.config().actions else { return Ok(None) };
         let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(None) };
         let (work, user) = (self.begin().await?, self.user()?);
-        if !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
+        if !any.is_empty() && !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
             return Ok(None);
         }
         let size = self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size);
@@ -69,22 +71,23 @@ impl Mount {
 
     /// Logs a refused OPEN, and adds it to the history. The hook is not called, because no transfer has begun.
     ///
-    /// `path` holds the client's bytes if they are no valid path.
-    pub(crate) async fn report_refusal(&self, verb: FileVerb, path: Result<VPath, &[u8]>, error: &FileError) {
+    /// `path` holds the client's bytes if they lead to no mount.
+    pub(crate) async fn report_refusal(&self, verb: FileVerb, path: Result<VPath, Vec<u8>>, error: &FileError) {
         let (session, via) = (&self.session, RequestSource::current());
         // The job keeps the session open until the event is queued.
         let job = session.connection.job();
         if via == RequestSource::Command || session.check().is_err() {
             return;
         }
-        let sent = path.as_ref().map_or_else(|sent| sent[..sent.len().min(256)].to_vec(), VPath::absolute);
+        let client_path = path.as_ref().map(|path| self.client_path(path));
+        let sent = client_path.as_ref().map_or_else(|sent| sent[..sent.len().min(256)].to_vec(), VPath::absolute);
         tracing::info!(
             sender = "open_refused",
             operation = verb.name(),
             remote_addr = %session.connection.remote(),
             username = %session.username,
             file_path = path.as_ref().ok().map(|path| self.file_path(path)),
-            virtual_path = path.as_ref().map_or_else(|_| flotilla_archive::text::path(&sent), VPath::to_log_string),
+            virtual_path = flotilla_archive::text::path(&sent[..sent.len().min(256)]),
             connection_id = %session.id,
             protocol = session.protocol(via),
             %error,
@@ -136,8 +139,25 @@ impl Mount {
         path: &VPath,
         target: Option<&VPath>,
     ) -> Result<(), FileError> {
+        self.report_names(verb, path, target.map(|target| (self, target))).await
+    }
+
+    /// Logs and reports a rename into the mount `other`.
+    pub(crate) async fn report_rename_to(&self, path: &VPath, other: &Mount, target: &VPath) -> Result<(), FileError> {
+        self.report_names(FileVerb::Rename, path, Some((other, target))).await
+    }
+
+    async fn report_names(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        target: Option<(&Mount, &VPath)>,
+    ) -> Result<(), FileError> {
         let mut event = self.event(verb, RequestSource::current(), Some(path));
-        event.target = target.map(VPath::absolute).unwrap_or_default();
+        if let Some((mount, target)) = target {
+            event.target = mount.client_path(target).absolute();
+            event.mounts.extend(mount.folder.clone().filter(|_| mount.at != self.at));
+        }
         self.log_command(
             &self.session.sender(verb),
             RequestSource::current(),

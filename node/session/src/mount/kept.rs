@@ -122,8 +122,8 @@ impl Mount {
         stored: Option<&FileStat>,
     ) -> Result<Option<FileStat>, FileError> {
         // curl asks for a download's size after its OPEN.
-        let is_read =
-            || self.session.transfers().iter().any(|(_, open)| !open.upload && open.path == path.to_log_string());
+        let sent = self.client_path(path).to_log_string();
+        let is_read = || self.session.transfers().iter().any(|(_, open)| !open.upload && open.path == sent);
         if !self.is_offered(noted, stored) || is_read() {
             stored.inspect(|stored| self.shown_sizes.add(&noted.target, ShownSize::OfStored(stored.size)));
             return Ok(None);

@@ -64,7 +64,7 @@ impl Mount {
         let state = self.session.state();
         let notes = self.own_notes(&state, |noted| at(&noted.target) && Some(&*noted.file) != except);
         for noted in &notes {
-            self.session.note(&noted.file, NoteStep::Forget).await?;
+            self.note(&noted.file, NoteStep::Forget).await?;
             if noted.has_file() {
                 self.delete_part(&noted.file).await?;
             }
@@ -101,7 +101,7 @@ impl Mount {
         } else {
             NoteStep::Forget
         };
-        if self.session.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
+        if self.note(file, step).await? { self.delete_part(file).await } else { Ok(()) }
     }
 
     /// Deletes the partial file of an upload that is no longer resumable, and frees its quota. A file still in a

@@ -9,7 +9,7 @@ use flotilla_vfs::{File, VfsError};
 
 use super::{Mount, ReadOnly};
 use crate::files::FileError;
-use crate::ledger::{AccountHandle, QuotaError};
+use crate::ledger::QuotaError;
 use crate::open_inodes::InodeHandle;
 use crate::path::VPath;
 use crate::rights::{self, RightsGuard, StorageUser};
@@ -19,18 +19,17 @@ impl Mount {
     /// Begins an operation. It fails if the session has ended or the storage is not usable.
     pub(crate) async fn begin(&self) -> Result<Work, FileError> {
         let work = self.session.begin_job().await?;
-        self.storage.check()?;
-        Ok(work)
+        self.check_storage().map(|()| work)
+    }
+
+    pub(crate) fn check_storage(&self) -> Result<(), FileError> {
+        Ok(self.storage.check()?)
     }
     /// Returns the user's current record from the local state, so that added permissions apply at once. Revoking a
     /// permission ends the session instead.
     pub(crate) fn user(&self) -> Result<StorageUser, FileError> {
-        Ok(StorageUser::new(self.session.user_record()?, self.storage.storage.capability().case_folding))
-    }
-
-    pub(crate) fn account(&self) -> Result<Arc<AccountHandle>, FileError> {
-        let account = self.account.lock().clone();
-        account.ok_or_else(|| self.session.session_over_error())
+        let user = StorageUser::new(self.session.user_record()?, self.storage.storage.capability().case_folding);
+        Ok(user.in_mount(self.at.clone(), self.read_only))
     }
 
     pub(crate) fn failure(&self, error: VfsError) -> FileError {

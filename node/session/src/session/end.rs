@@ -4,6 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::Session;
+use crate::mount::Mount;
 
 impl Session {
     /// Ends the session. Call it once the connection is gone. Later calls do nothing.
@@ -19,7 +20,7 @@ impl Session {
         self.lifecycle.closed().await;
     }
 
-    /// Ends the handles that the client left open, and releases the quota account. Call it after all operations have
+    /// Ends the handles that the client left open, and releases the quota accounts. Call it after all operations have
     /// returned and no new one can begin.
     ///
     /// The "session ended" log line is written before the release, which may wait for a quorum.
@@ -31,15 +32,18 @@ impl Session {
         for file in open {
             file.abandon().await;
         }
-        let home = self.home();
-        for upload in home.all_uploads() {
-            upload.abandon(&home).await;
+        let mounts = self.open_mounts();
+        for mount in &mounts {
+            for upload in mount.all_uploads() {
+                upload.abandon(mount).await;
+            }
         }
         // Wait for captured files that are still being measured. Their credits belong to this session.
         self.connection.jobs_done().await;
         self.log_end(reason);
         // The session is closed only after its events, so the history knows whose events a crash may have lost.
-        tokio::join!(self.flush_events(), home.leave_account());
+        self.return_shares().await;
+        tokio::join!(self.flush_events(), futures::future::join_all(mounts.iter().map(Mount::leave_account)));
         metrics::gauge!("flotilla_sessions").decrement(1.0);
     }
 

@@ -1,10 +1,9 @@
-//! Submits a session's upload commands to the Raft log, and waits for state changes (protocol sections 10 and 11).
+//! Submits a session's commands to the Raft log, and waits for state changes (protocol sections 10 and 11).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_cluster::{RetriedCommand, RetryPolicy, SubmitOutcome};
-use flotilla_model::command::{AccountCommand, NoteStep, UploadCommand};
 use flotilla_model::level::{REPLACEMENTS, TRANSFERS};
 use flotilla_model::{Command, CreditedInode, SessionId, State};
 use flotilla_vfs::{GuardRef, InodeName};
@@ -12,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::Session;
 use crate::files::FileError;
-use crate::ledger::{LeaseGuard, counted};
+use crate::ledger::LeaseGuard;
 use crate::slot::{self, DEAD_SESSION_WAIT};
 
 pub(crate) fn credited_inode(InodeName { inode, birth_ns }: InodeName) -> CreditedInode {
@@ -52,15 +51,6 @@ impl Session {
             submitted = self.services.cluster.submit_with_retry(retried, drop) => submitted,
         };
         submitted.map_err(|why| FileError::SessionOver(why.to_string()))
-    }
-
-    pub(crate) async fn submit_upload(&self, command: UploadCommand) -> Result<SubmitOutcome, FileError> {
-        self.submit(counted(AccountCommand::Upload { session: self.id.number, command })).await
-    }
-
-    /// Submits a change to the Raft log's record of an unfinished upload, and returns whether it was accepted.
-    pub(crate) async fn note(&self, file: &str, step: NoteStep) -> Result<bool, FileError> {
-        Ok(self.submit_upload(UploadCommand::Note { file: file.to_owned(), step }).await?.reply.is_ok())
     }
 
     /// Waits for the replicated state to satisfy the predicate, and returns whether it does. Gives up if the session is

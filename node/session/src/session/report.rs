@@ -21,6 +21,8 @@ pub enum RequestSource {
     Scp,
     /// An SSH command that reads files without sending their content to the client.
     Command,
+    /// A retention run, which has no client.
+    Retention,
 }
 
 tokio::task_local!(static VIA: RequestSource);
@@ -41,6 +43,7 @@ impl Session {
         match via {
             RequestSource::Sftp => self.connection.protocol().name(),
             RequestSource::Scp => "SCP",
+            RequestSource::Retention => flotilla_model::RetentionRun::PROTOCOL,
             RequestSource::Command => "SSH",
         }
     }
@@ -105,17 +108,21 @@ impl Session {
     }
 
     pub async fn report_ssh_command(&self, command: &str, path: Option<&VPath>, is_ok: bool) {
-        let home = self.home();
-        let Ok(_work) = home.begin().await else { return };
+        let resolved = match path {
+            Some(path) => self.resolve(&path.absolute()).await.ok(),
+            None => None,
+        };
+        let (mount, path) = resolved.as_ref().map_or((self.home(), path), |(mount, path)| (mount.clone(), Some(path)));
+        let Ok(_work) = mount.begin().await else { return };
         let status = if is_ok { FileStatus::Ok } else { FileStatus::Failed };
         if is_ok {
-            home.log_command(
+            mount.log_command(
                 "SSHCommand",
                 RequestSource::Command,
                 Line { path, ssh_command: Some(command), ..Line::default() },
             );
         }
-        let event = home.event(FileVerb::SshCommand, RequestSource::Command, path);
+        let event = mount.event(FileVerb::SshCommand, RequestSource::Command, path);
         // The error is ignored, because a session that is over sends nothing more.
         let _ = self.report(FileEvent { command: command.to_owned(), status, ..event }, Vec::new()).await;
     }

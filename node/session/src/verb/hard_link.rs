@@ -14,7 +14,10 @@ use crate::rights;
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
-    let (mount, from, to) = session.resolve_pair(from, to)?;
+    let ((mount, from), (target, to)) = (session.resolve_source(from).await?, session.resolve_target(to).await?);
+    if mount.at != target.at {
+        return Err(flotilla_vfs::VfsError::CrossDevice.into());
+    }
     let work = mount.begin().await?;
     let needed = needed(&mount)?;
     mount.authorize(&work, &from.parent(), &needed)?;
@@ -28,7 +31,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     }
     let change = mount.begin_change(&work).await?;
     let charge = mount.charge_now(&work, found.size, 1).await?;
-    let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, &rights));
+    let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights.guard()));
     if let Err(error) = change.root().hard_link(from.as_bytes(), to.as_bytes(), durability, &guard).await {
         end_uncertain(&mount, charge, &error)?;
         return Err(mount.failure(error));

@@ -12,7 +12,10 @@ use crate::session::Session;
 pub(crate) const NEW_FOLDER_MODE: u32 = 0o777;
 
 pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> Result<(), FileError> {
-    let (mount, path) = session.resolve(path)?;
+    if session.leads_to_mount(&session.parse(path)?) {
+        return Err(FileError::Exists);
+    }
+    let (mount, path) = session.resolve_target(path).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::CreateDirs])?;
     if path.is_root() {
@@ -32,7 +35,7 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
 pub(super) async fn with_parents(mount: &Mount, mut folder: VPath) -> Result<(), FileError> {
     let (mut missing, work) = (Vec::new(), mount.begin().await?);
     while !folder.is_root() && mount.root.stat(folder.as_bytes(), true, &work.guard).await.is_err() {
-        missing.push(folder.absolute());
+        missing.push(mount.client_path(&folder).absolute());
         folder = folder.parent();
     }
     drop(work);

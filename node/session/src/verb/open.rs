@@ -22,6 +22,7 @@ use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::mount::Mount;
 use crate::path::VPath;
 use crate::session::Session;
+use crate::{Direction, RequestSource};
 
 pub(super) async fn run(
     session: &Session,
@@ -29,12 +30,17 @@ pub(super) async fn run(
     flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
-    let (mount, path, opened) = match session.resolve(path) {
+    let resolved = if changes(flags) { session.resolve_target(path).await } else { session.resolve_source(path).await };
+    let (mount, path, opened) = match resolved {
         Ok((mount, path)) => {
             let opened = open_with_hooks(&mount, &path, flags, attributes).await;
             (mount, Ok(path), opened)
         }
-        Err(error) => (session.home(), Err(path), Err(error)),
+        Err(error) => (
+            session.home(),
+            Err(session.parse(path).map_or_else(|_| path.to_vec(), |path| path.absolute())),
+            Err(error),
+        ),
     };
     if let Err(error) = &opened {
         mount.report_refusal(if changes(flags) { FileVerb::Upload } else { FileVerb::Download }, path, error).await;
@@ -53,9 +59,13 @@ async fn open_with_hooks(
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     if changes(flags) {
+        mount.session.check_transfer_quota(Direction::Upload).await?;
         mount.call_pre_hook(FileVerb::Upload, path, &[Permission::Upload, Permission::Overwrite], flags).await?;
     }
     if flags.read || !(flags.write || flags.append) {
+        if !changes(flags) && RequestSource::current() != RequestSource::Command {
+            mount.session.check_transfer_quota(Direction::Download).await?;
+        }
         mount.call_pre_hook(FileVerb::Download, path, &[Permission::Download], flags).await?;
     }
     match open(mount, path.clone(), flags, attributes).await {

@@ -4,16 +4,37 @@ use flotilla_model::Permission;
 
 use crate::file::OpenDirectory;
 use crate::files::{FileError, OpenDir};
+use crate::rules::patterns::NameAccess;
 use crate::session::Session;
+use flotilla_vfs::VfsError;
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
-    let (mount, path) = session.resolve(path)?;
+    let (mount, path) = session.resolve(path).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path, &[Permission::List])?;
+    let user = mount.user()?;
+    user.check_name(&path, b"", NameAccess::Look)?;
     let handle = session.take_handle()?;
-    let dir = mount.root.open_dir(path.as_bytes(), &rights.guard()).await.map_err(|error| mount.failure(error))?;
-    let kept = mount.kept_in(&work, &path).await?;
+    let mounted = session.mount_entries(&mount.client_path(&path))?;
+    let (dir, mut kept) = match mount.root.open_dir(path.as_bytes(), &rights.guard()).await {
+        Ok(dir) => (Some(dir), mount.kept_in(&work, &path).await?),
+        Err(VfsError::NotFound | VfsError::NotDirectory) if !mounted.is_empty() && !path.is_root() => {
+            (None, Vec::new())
+        }
+        Err(error) => return Err(mount.failure(error)),
+    };
+    kept.retain(|upload| mounted.iter().all(|entry| entry.name != upload.name));
+    kept.extend(mounted);
+    kept.retain(|entry| user.check_name(&path, &entry.name, NameAccess::Look).is_ok());
     let hidden = kept.iter().map(|entry| entry.name.clone()).collect();
     mount.note_listing(&path);
-    Ok(Box::new(OpenDirectory { mount: mount.clone(), path, dir, kept, hidden, _handle: handle }))
+    Ok(Box::new(OpenDirectory {
+        mount: mount.clone(),
+        path,
+        resolved: rights.reached(),
+        dir,
+        kept,
+        hidden,
+        _handle: handle,
+    }))
 }

@@ -26,6 +26,8 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
         }
     }
     mount.check_readable(work, &path).await?;
+    // A file that is removed while it is open is credited at its CLOSE, so a reader needs the account too.
+    mount.enter_account(work).await?;
     let opened = mount.open_to_read(&path, &rights.guard()).await;
     let file = match opened {
         Ok(file) => file,

@@ -16,7 +16,10 @@ use crate::rights::RightsGuard;
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
-    let (mount, from, to) = session.resolve_pair(from, to)?;
+    let ((mount, from), (target, to)) = (session.resolve_source(from).await?, session.resolve_target(to).await?);
+    if mount.at != target.at {
+        return Box::pin(super::rename_across::run((mount, from), (target, to), true)).await;
+    }
     let work = mount.begin().await?;
     if from.is_root() || to.is_root() {
         return Err(FileError::Denied);
@@ -60,7 +63,7 @@ async fn replace(
         replace_own(mount, replaced).await;
         return Ok(());
     }
-    let (guard, measuring) = (RenameGuard::guard(mount, change, rights), change.account.begin_capture());
+    let (guard, measuring) = (RenameGuard::guard(mount, change, rights.guard()), change.account.begin_capture());
     let renamed = root.rename_over(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
     drop(guard);
     if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {

@@ -8,7 +8,7 @@ use crate::files::FileError;
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError> {
-    let (mount, path) = session.resolve(path)?;
+    let (mount, path) = session.resolve_source(path).await?;
     let hook_saw = mount.call_pre_hook(FileVerb::Delete, &path, &[Permission::DeleteFiles], Default::default()).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::DeleteFiles])?;

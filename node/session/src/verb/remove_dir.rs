@@ -6,7 +6,7 @@ use crate::files::FileError;
 use crate::session::{Session, credited_inode};
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError> {
-    let (mount, path) = session.resolve(path)?;
+    let (mount, path) = session.resolve_source(path).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::DeleteDirs])?;
     if path.is_root() {

@@ -14,7 +14,10 @@ use crate::rights::RightsGuard;
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
-    let (mount, from, to) = session.resolve_pair(from, to)?;
+    let ((mount, from), (target, to)) = (session.resolve_source(from).await?, session.resolve_target(to).await?);
+    if mount.at != target.at {
+        return Box::pin(super::rename_across::run((mount, from), (target, to), false)).await;
+    }
     let work = mount.begin().await?;
     if from.is_root() || to.is_root() {
         return Err(FileError::Denied);
@@ -39,7 +42,7 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     let renamed = if let Some(objects) = root.objects() {
         ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
     } else {
-        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, &rights));
+        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights.guard()));
         root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {

@@ -8,11 +8,10 @@ use flotilla_vfs::{Guard, GuardRef, InodeName, NameUse, RealPath, Stopped, VfsEr
 
 use crate::ledger::MoveGuard;
 use crate::mount::{Change, Mount};
-use crate::rights::RightsGuard;
 use crate::session::credited_inode;
 
-pub(super) struct RenameGuard {
-    rights: Arc<RightsGuard>,
+pub(crate) struct RenameGuard {
+    rights: GuardRef,
     account: AccountId,
     state: Arc<State>,
     _moving: MoveGuard,
@@ -24,14 +23,9 @@ impl RenameGuard {
     /// The rename is registered with the quota engine before the replicated state is read. So a concurrent request to
     /// borrow cannot be missed. Either the state already shows the request, or this node answers the request only after
     /// the guard is dropped.
-    pub fn guard(mount: &Mount, change: &Change<'_>, rights: &Arc<RightsGuard>) -> GuardRef {
+    pub fn guard(mount: &Mount, change: &Change<'_>, rights: GuardRef) -> GuardRef {
         let _moving = change.account.begin_rename();
-        Arc::new(RenameGuard {
-            rights: Arc::clone(rights),
-            account: mount.account_id,
-            state: mount.session.state(),
-            _moving,
-        })
+        Arc::new(RenameGuard { rights, account: mount.account_id, state: mount.session.state(), _moving })
     }
 }
 
@@ -51,7 +45,7 @@ impl Guard for RenameGuard {
     fn may_move(&self, file: InodeName) -> VfsResult<()> {
         match self.state.is_lent(self.account, credited_inode(file)) {
             true => Err(VfsError::Invalid("the file is being replaced, and the quota has no room for both")),
-            false => Ok(()),
+            false => self.rights.may_move(file),
         }
     }
 }

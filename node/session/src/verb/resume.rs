@@ -69,7 +69,7 @@ async fn take(
     NotedUpload { file, length, .. }: &NotedUpload,
     replaces: bool,
 ) -> Result<Arc<Upload>, FileError> {
-    if !mount.session.note(file, NoteStep::Resume { length: *length }).await? {
+    if !mount.note(file, NoteStep::Resume { length: *length }).await? {
         return Err(FileError::UploadTaken);
     }
     let _moving = change.account.begin_rename();
@@ -78,7 +78,7 @@ async fn take(
         Err(error) => {
             // The part may have been moved into staging before the error.
             let _ = mount.parts()?.set_aside(file, mount.session.epoch(), &mount.session.lease_guard()).await;
-            mount.session.note_length(file, *length, true).await?;
+            mount.note_length(file, *length, true).await?;
             return Err(mount.failure(error));
         }
     };

@@ -11,9 +11,17 @@ use crate::path::VPath;
 use crate::session::{Session, Work};
 
 pub(super) async fn run(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
-    let (mount, path) = session.resolve(path)?;
+    if is_ignored(session, path, &wanted)? {
+        return session.check();
+    }
+    let (mount, path) = session.resolve_source(path).await?;
     let wanted = session.effective_attributes(wanted);
     change(&mount, &path, wanted).await.inspect(|()| mount.log_attributes(&path, wanted))
+}
+
+/// Mount points have fixed attributes. A change is ignored, because an error would fail a recursive upload.
+fn is_ignored(session: &Session, path: &[u8], wanted: &SetStat) -> Result<bool, FileError> {
+    Ok(wanted.size.is_none() && session.leads_to_mount(&session.parse(path)?))
 }
 
 async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), FileError> {
@@ -39,7 +47,10 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
 }
 
 pub(super) async fn of_link(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
-    let (mount, path) = session.resolve(path)?;
+    if is_ignored(session, path, &wanted)? {
+        return session.check();
+    }
+    let (mount, path) = session.resolve_source(path).await?;
     let wanted = session.effective_attributes(wanted);
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &attributes::needed(&wanted))?;

@@ -8,12 +8,12 @@ use crate::ledger::RemainingQuota;
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8]) -> Result<SpaceLeft, FileError> {
-    let (mount, path) = session.resolve(path)?;
+    let (mount, path) = session.resolve(path).await?;
     let work = mount.begin().await?;
     mount.authorize_resolved(&work, &path, &[Permission::List]).await?;
     let space = mount.root.space(&work.guard).await.map_err(|error| mount.failure(error))?;
-    let room = mount.account()?.remaining_quota();
-    Ok(SpaceLeft { space: fold(space, room), read_only: false })
+    let room = mount.enter_account(&work).await?.remaining_quota();
+    Ok(SpaceLeft { space: fold(space, room), read_only: mount.read_only })
 }
 
 fn fold(space: Space, room: RemainingQuota) -> Space {

@@ -5,6 +5,8 @@ use flotilla_model::Permission;
 use flotilla_vfs::FileStat;
 
 use crate::files::{FileError, Replacement};
+use crate::mount::mount_point_stat;
+use crate::rules::patterns::NameAccess;
 use crate::session::Session;
 
 pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<FileStat, FileError> {
@@ -17,9 +19,16 @@ async fn with_permission(
     follow: bool,
     needed: Permission,
 ) -> Result<FileStat, FileError> {
-    let (mount, path) = session.resolve(path)?;
+    let sent = session.parse(path)?;
+    if session.leads_to_mount(&sent) {
+        let home = session.home();
+        home.user()?.check_path(&sent, NameAccess::Look)?;
+        return home.authorize(&home.begin().await?, &sent.parent(), &[needed]).map(|_| mount_point_stat(&sent));
+    }
+    let (mount, path) = session.resolve(path).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[needed])?;
+    mount.user()?.check_path(&path, NameAccess::Look)?;
     if let Some(upload) = mount.find_upload(&work, &path).await? {
         mount.authorize_own(&work, &path, &upload, &[needed]).await?;
         return upload.stat(&mount, &work).await;
@@ -41,7 +50,7 @@ impl Session {
     /// Returns the user's unfinished upload over the stored file that the last stat of `path` showed. A client that
     /// retries that upload would take the old size for its progress.
     pub async fn hidden_replacement(&self, path: &[u8]) -> Result<Option<Replacement>, FileError> {
-        let (mount, path) = self.resolve(path)?;
+        let (mount, path) = self.resolve(path).await?;
         mount.hidden_replacement(&mount.begin().await?, &path).await
     }
 
@@ -54,10 +63,14 @@ impl Session {
     /// Returns whether `path` is a folder. Fails with `NotAllowed` unless the user may write to it or list it.
     pub async fn is_folder(&self, path: &[u8]) -> Result<bool, FileError> {
         use Permission::*;
-        let (mount, path) = self.resolve(path)?;
+        let (mount, path) = self.resolve(path).await?;
         let (work, user) = (mount.begin().await?, mount.user()?);
         if ![Upload, Overwrite, CreateDirs, List].into_iter().any(|right| crate::rights::allows(&user, &path, right)) {
             return Err(FileError::NotAllowed("list"));
+        }
+        user.check_path(&path, NameAccess::Look)?;
+        if self.leads_to_mount(&mount.client_path(&path)) {
+            return Ok(true);
         }
         let found = mount.stored_at(&work, &path, true).await?.ok_or(FileError::NotFound)?;
         Ok(found.kind == flotilla_vfs::FileKind::Directory)

@@ -79,6 +79,15 @@ impl Storage for DiskStorage {
     ) -> VfsResult<Arc<dyn flotilla_vfs::Root>> {
         Err(VfsError::Unsupported("no roots in this test"))
     }
+    async fn open_subpath(
+        &self,
+        _top: &str,
+        path: &str,
+        account: u64,
+        owner: flotilla_vfs::Owner,
+    ) -> VfsResult<Arc<dyn flotilla_vfs::Root>> {
+        self.open_root_as(path, account, owner).await
+    }
     async fn is_root_used(&self, _path: &str) -> VfsResult<bool> {
         Ok(self.0.stored.lock().unwrap().values().any(|usage| usage.files > 0))
     }
@@ -299,6 +308,7 @@ impl Fleet {
 fn verb(command: &AccountCommand) -> &'static str {
     match command {
         AccountCommand::Upload { .. } | AccountCommand::ExpireUploads(_) => "upload",
+        AccountCommand::Visit { .. } => "visit",
         AccountCommand::Grant(_) => "grant",
         AccountCommand::Settle(_) => "settle",
         AccountCommand::Answer(_) => "answer",

@@ -78,6 +78,9 @@ impl Storage for Troubled<dyn Storage> {
         let root = self.inner.open_root_as(path, account, owner).await?;
         Ok(Troubled::new(root, &self.troubles))
     }
+    async fn open_subpath(&self, top: &str, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
+        Ok(Troubled::new(self.inner.open_subpath(top, path, account, owner).await?, &self.troubles))
+    }
     async fn is_root_used(&self, path: &str) -> VfsResult<bool> {
         self.inner.is_root_used(path).await
     }

@@ -67,6 +67,7 @@ fn report(user: &str, verb: FileVerb, path: &str, target: &str) -> FileReport {
         size: 77,
         elapsed_ms: 0,
         at_ms: 1,
+        mounts: Vec::new(),
     };
     FileReport { event, details: Vec::new(), owes_action: false }
 }

@@ -47,6 +47,8 @@ pub struct Shared {
 pub struct ObjectRoot {
     shared: Arc<Shared>,
     pub prefix: String,
+    /// The prefix of the account's root, where the fence looks for drafts. It differs from `prefix` in a subpath.
+    top: String,
     pub account: u64,
 }
 
@@ -70,7 +72,16 @@ pub fn child_prefix(key: &str) -> String {
 impl ObjectRoot {
     pub fn new(shared: Arc<Shared>, path: &str, account: u64) -> VfsResult<Self> {
         let prefix = child_prefix(&shared.options.prefix) + &child_prefix(path);
-        if is_internal(&prefix) { Err(VfsError::Denied) } else { Ok(ObjectRoot { shared, prefix, account }) }
+        if is_internal(&prefix) {
+            Err(VfsError::Denied)
+        } else {
+            Ok(ObjectRoot { shared, top: prefix.clone(), prefix, account })
+        }
+    }
+
+    /// Makes this root a subpath of the account's root `top`.
+    pub fn inside(self, top: ObjectRoot) -> Self {
+        ObjectRoot { top: top.prefix, ..self }
     }
 
     pub fn key(&self, path: &[u8]) -> VfsResult<String> {
@@ -99,11 +110,11 @@ impl ObjectRoot {
     }
 
     pub fn staging(&self) -> String {
-        format!("{}{INTERNAL_DIR}/{}/", self.prefix, self.account)
+        format!("{}{INTERNAL_DIR}/{}/", self.top, self.account)
     }
 
     pub async fn conditions(&self, guard: &GuardRef) -> VfsResult<Conditions> {
-        self.store.conditions(&format!("{}{INTERNAL_DIR}/", self.prefix), guard).await
+        self.store.conditions(&format!("{}{INTERNAL_DIR}/", self.top), guard).await
     }
 
     /// Returns the first few entries of a folder. They may include the empty object that represents the folder itself.
@@ -130,7 +141,12 @@ impl ObjectRoot {
         }
         // Prefer the listing's error, because a HEAD response has no error text.
         let (inside, found) = tokio::join!(self.peek(&prefix, guard), self.store.head(key, guard));
-        if inside?.is_empty() { found } else { Ok(Some(Object::folder(key))) }
+        if inside?.is_empty() {
+            return found;
+        }
+        let mut folder = Object::folder(key);
+        folder.attributes.no_write = found.is_ok_and(|found| found.is_some_and(|link| link.attributes.no_write));
+        Ok(Some(folder))
     }
 
     /// Fails if a parent of `key` is a file, such as `a` for `a/b`. The store would accept the key, and the file would
@@ -166,7 +182,8 @@ impl ObjectRoot {
 
     pub fn stat_of(&self, object: &Object) -> FileStat {
         let (kind, mode) = match (object.is_folder, object.attributes.no_write) {
-            (true, _) => (FileKind::Directory, 0o040_755),
+            (true, true) => (FileKind::Directory, 0o040_555),
+            (true, false) => (FileKind::Directory, 0o040_755),
             (false, true) => (FileKind::File, 0o100_444),
             (false, false) => (FileKind::File, 0o100_644),
         };

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::extensible::extensible;
 use crate::{Epoch, Name, NodeId, Root, SessionId, Username};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +44,7 @@ pub enum FileStatus {
 }
 
 /// A user's file operation, as the history and the hooks see it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileEvent {
     pub verb: FileVerb,
     pub status: FileStatus,
@@ -63,6 +64,40 @@ pub struct FileEvent {
     pub elapsed_ms: u64,
     /// Unix milliseconds, by the node's clock.
     pub at_ms: u64,
+    /// The virtual folders that hold `path` and `target`. A path outside them is in `home`.
+    pub mounts: Vec<EventMount>,
+}
+
+extensible!(FileEvent: verb status session username role address protocol home path target [command + mounts]
+    size elapsed_ms at_ms);
+
+/// A virtual folder as it was mounted at the time of an event.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventMount {
+    pub folder: Name,
+    pub virtual_path: String,
+    /// The location of the mounted files, including any subpath.
+    pub root: Root,
+}
+
+impl FileEvent {
+    /// Returns the virtual folder that holds a client's absolute path.
+    pub fn mount_of(&self, path: &[u8]) -> Option<&EventMount> {
+        self.mounts
+            .iter()
+            .find(|mount| matches!(path.strip_prefix(mount.virtual_path.as_bytes()), Some([] | [b'/', ..])))
+    }
+
+    /// Returns the root that holds a client's absolute path, and the absolute path within that root.
+    pub fn locate<'a>(&'a self, path: &'a [u8]) -> (&'a Root, &'a [u8]) {
+        self.mount_of(path).map_or((&self.home, path), |mount| (&mount.root, &path[mount.virtual_path.len()..]))
+    }
+
+    /// Returns the total length of the event's paths, which make up most of its size.
+    pub fn path_bytes(&self) -> usize {
+        let mounts = self.mounts.iter().map(|mount| mount.virtual_path.len() + mount.root.path().len());
+        self.home.path().len() + self.path.len() + self.target.len() + mounts.sum::<usize>()
+    }
 }
 
 /// The id of a node's batch of file events. Each batch has a greater id than the one before. The state retains each

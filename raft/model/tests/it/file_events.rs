@@ -34,6 +34,7 @@ pub fn upload(session: SessionId) -> FileReport {
         size: 1,
         elapsed_ms: 2,
         at_ms: 3,
+        mounts: Vec::new(),
     };
     FileReport { event, details: Vec::new(), owes_action: true }
 }

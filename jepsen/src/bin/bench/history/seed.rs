@@ -74,6 +74,7 @@ fn apply_batch(state: &mut State, first: u64, at_ms: u64) -> Result<()> {
             size: 100_000,
             elapsed_ms: 200,
             at_ms,
+            mounts: Vec::new(),
         };
         Ok(FileReport { event, details: Vec::new(), owes_action: false })
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::command::NoteStep;
-use flotilla_vfs::{GuardRef, VfsError};
+use flotilla_vfs::{Durability, GuardRef, VfsError};
 
 use super::note::NoteState;
 use super::publish_guard::PublishGuard;
@@ -94,7 +94,8 @@ impl Upload {
     /// Handles a CLOSE. The first one publishes the file. `Ok` means that the file is stored (promise P5).
     pub async fn close(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let change = mount.begin_change(work).await?;
-        let durability = mount.config().durability;
+        let durability =
+            if self.is_rename.load(Ordering::Acquire) { Durability::Close } else { mount.config().durability };
         let mut phase = self.phase.write().await;
         self.state.check()?;
         let is_published = matches!(*phase, Phase::Published(_));
@@ -118,7 +119,8 @@ impl Upload {
             RightsGuard::new(&work.guard, mount.user()?, &[]).guard()
         };
         let (account, size) = (Arc::downgrade(&change.account), self.size.load(Ordering::Acquire));
-        let guard: GuardRef = Arc::new(PublishGuard { rights, account, size });
+        let is_exclusive = self.is_exclusive.load(Ordering::Acquire);
+        let guard: GuardRef = Arc::new(PublishGuard { rights, account, size, is_exclusive });
         if !self.pass_review(mount, &change, &guard).await? {
             self.end_replacement(mount, NoteStep::Forget).await?;
             *phase = self.unstage(mount, "the hook has taken the file", UnstageReason::Failed).await;

@@ -12,7 +12,6 @@ use tokio::time::sleep;
 use super::Upload;
 use crate::files::FileError;
 use crate::mount::Mount;
-use crate::session::Session;
 
 /// The longest interval between two records of an upload's length in the Raft log. The interval doubles until it
 /// reaches this value.
@@ -59,7 +58,7 @@ impl Upload {
         while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
             && self.replaces.load(Ordering::Acquire)
         {
-            let _ = mount.session.note_length(self.staged.name(), 0, false).await;
+            let _ = mount.note_length(self.staged.name(), 0, false).await;
         }
     }
 
@@ -84,7 +83,7 @@ impl Upload {
         self.sync(mount, &mount.begin().await?).await?;
         let note = self.note.lock().await;
         let stands = *note == NoteState::Confirmed && self.state.check().is_ok();
-        Ok((stands && mount.session.note_length(self.staged.name(), length, false).await?).then_some(length))
+        Ok((stands && mount.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
     /// On the first call, records the upload in the Raft log if it can be made resumable. An upload that replaces a
@@ -97,7 +96,7 @@ impl Upload {
             if can_keep && self.replaces.load(Ordering::Acquire) {
                 *note = NoteState::Confirmed;
             } else if can_keep && self.is_name_free(mount).await {
-                let begun = mount.session.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
+                let begun = mount.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
                 *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
             }
         }
@@ -125,8 +124,8 @@ impl Upload {
         let mut note = self.note.lock().await;
         if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {
             match self.replaces.load(Ordering::Acquire) {
-                true => mount.session.note_length(self.staged.name(), 0, false).await?,
-                false => mount.session.note(self.staged.name(), NoteStep::Forget).await?,
+                true => mount.note_length(self.staged.name(), 0, false).await?,
+                false => mount.note(self.staged.name(), NoteStep::Forget).await?,
             };
         }
         *note = NoteState::Never;
@@ -147,7 +146,7 @@ impl Upload {
         *self.note.lock().await = NoteState::Never;
         let length = self.length_to_keep();
         self.make_part(mount, length).await?;
-        if !mount.session.note_length(self.staged.name(), length, true).await? {
+        if !mount.note_length(self.staged.name(), length, true).await? {
             // The user has stored another file at the name meanwhile.
             return mount.delete_part(self.staged.name()).await;
         }
@@ -169,13 +168,13 @@ impl Upload {
     }
 }
 
-impl Session {
+impl Mount {
     pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, FileError> {
         self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
     }
 
     pub(super) fn note_lifetime_ms(&self) -> u64 {
-        let lifetime = Some(self.services.config.keep).filter(|keep| !keep.is_zero()).unwrap_or(NOTE_LIFETIME);
+        let lifetime = Some(self.config().keep).filter(|keep| !keep.is_zero()).unwrap_or(NOTE_LIFETIME);
         u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
     }
 }

@@ -1,6 +1,6 @@
 //! The permission, lease and quota checks that the storage calls while it gives an upload its final name.
 
-use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsResult};
+use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
 use crate::ledger::AccountHandle;
 use crate::mount::settle;
@@ -11,6 +11,8 @@ pub(super) struct PublishGuard {
     /// retains this guard.
     pub account: std::sync::Weak<AccountHandle>,
     pub size: u64,
+    /// Whether no file may be replaced.
+    pub is_exclusive: bool,
 }
 
 impl Guard for PublishGuard {
@@ -23,6 +25,9 @@ impl Guard for PublishGuard {
     }
 
     fn may_use(&self, name: &[u8], how: NameUse, real: RealPath<'_>) -> VfsResult<()> {
+        if self.is_exclusive && matches!(how, NameUse::Replace(_)) {
+            return Err(VfsError::Exists);
+        }
         self.rights.may_use(name, how, real)
     }
 

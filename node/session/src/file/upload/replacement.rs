@@ -15,9 +15,9 @@ impl Upload {
     pub async fn note_replacement(&self, mount: &Mount, min_size: u64) -> Result<(), FileError> {
         self.min_size.store(min_size, Ordering::Release);
         let (file, target) = (self.staged.name(), self.noted_target());
-        let step = NoteStep::Replace { target: target.clone(), keep_ms: mount.session.note_lifetime_ms() };
-        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.session.note(file, step).await? {
-            return Err(FileError::Invalid("too many files are being replaced in this home: try again".into()));
+        let step = NoteStep::Replace { target: target.clone(), keep_ms: mount.note_lifetime_ms() };
+        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(file, step).await? {
+            return Err(FileError::Invalid("too many files are being replaced here: try again".into()));
         }
         mount.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
     }
@@ -35,7 +35,7 @@ impl Upload {
     /// nothing for other uploads, whose record is already removed.
     pub(super) async fn end_replacement(&self, mount: &Mount, step: NoteStep) -> Result<(), FileError> {
         if self.replaces.swap(false, Ordering::AcqRel) {
-            mount.session.note(self.staged.name(), step).await?;
+            mount.note(self.staged.name(), step).await?;
         }
         Ok(())
     }
