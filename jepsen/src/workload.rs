@@ -208,6 +208,8 @@ pub enum Workload {
     W6,
     /// Uploads through a balancer, with retries.
     W10,
+    /// W4's uploads and checks, by several users in a shared folder with a quota.
+    W11,
 }
 
 impl Workload {
@@ -219,6 +221,7 @@ impl Workload {
             Workload::W4 => quota::prepare(world).await,
             Workload::W5 => exclusive::prepare(world).await,
             Workload::W10 => balanced::prepare(world).await,
+            Workload::W11 => quota::folder::prepare(world).await,
         }
     }
 
@@ -228,7 +231,8 @@ impl Workload {
             Workload::W1 => users::run(world).await,
             Workload::W2 => slots::run(world).await,
             Workload::W3 => revocation::run(world).await,
-            Workload::W4 => quota::run(world).await,
+            Workload::W4 => quota::run(world, quota::USERS).await,
+            Workload::W11 => quota::run(world, quota::folder::USERS).await,
             Workload::W6 => events::run(world).await,
             Workload::W5 => exclusive::run(world).await,
             Workload::W10 => balanced::run(world).await,
@@ -242,7 +246,8 @@ impl Workload {
             Workload::W1 => users::settle(world).await,
             Workload::W2 => slots::settle(world).await,
             Workload::W3 => revocation::settle(world).await,
-            Workload::W4 => quota::settle(world).await,
+            Workload::W4 => quota::settle(world, quota::USERS).await,
+            Workload::W11 => quota::settle(world, quota::folder::USERS).await,
             Workload::W6 => events::settle(world).await,
             Workload::W5 => exclusive::settle(world).await,
             Workload::W10 => balanced::settle(world).await,

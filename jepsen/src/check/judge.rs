@@ -19,6 +19,7 @@ use anyhow::Result;
 use super::linear::Budget;
 use super::{Findings, JUDGED_AT_REST, archive, cluster, users};
 use crate::history::{Operation, Record, pair};
+use crate::workload::quota::folder::OBSERVER;
 
 /// The name of the history records which report that the run could not continue, or that the cluster did not recover.
 /// Such a record makes the run's verdict "unknown".
@@ -78,8 +79,17 @@ pub fn check_history(records: &[Record], budget: Budget) -> Result<Vec<Findings>
         if at_rest > 0 {
             // The fault-free period after the recovery is long enough for each of these.
             quota.require(in_use::SCANNED, 1);
+        }
+        // W11 records its operations as W4 does, but changes no file in place.
+        let of_w11 = |one: &Operation| text(one, "user") == OBSERVER;
+        if at_rest > 0 && operations.iter().any(|one| one.f.starts_with("W4.") && !of_w11(one)) {
             quota.require(in_use::CONCURRENT_CHANGES, 1);
             in_use::CHANGE_KINDS.iter().for_each(|way| quota.require(&format!("shared names: {way}"), 1));
+        }
+        if operations.iter().any(of_w11) {
+            let stored = operations.iter().filter(|one| of_w11(one) && one.f == "W4.put" && one.is_ok());
+            quota.count("uploads into the shared folder", stored.count() as u64);
+            quota.require("uploads into the shared folder", 10);
         }
         all.push(min(storage::check_files(&operations), "uploads stored", 10));
     }

@@ -36,7 +36,7 @@ async fn uploads(world: &World) -> Result<Value> {
     let rows = world.fleet.command(1, &["events", "--kind", "upload", "--status", "ok", "-o", "json"]).await?;
     let upload = |row: &Value| {
         let size = row["details"]["size"].as_str().and_then(|size| size.parse::<u64>().ok());
-        json!([row["details"]["username"], row["object_name"], size])
+        json!([row["details"]["username"].as_str().map(super::quota::folder::user_of), row["object_name"], size])
     };
     Ok(serde_json::from_str::<Vec<Value>>(&rows)?.iter().map(upload).collect())
 }

@@ -3,6 +3,7 @@
 //!
 //! Meanwhile, a background task measures the real usage directly on the storage.
 
+pub mod folder;
 mod resumed;
 mod scans;
 mod shared;
@@ -16,6 +17,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::json;
 
+use self::folder::{at, login};
 use super::World;
 use super::sampler::Account;
 use super::session::{Protocol, Session};
@@ -24,8 +26,9 @@ use crate::check::quota::{IdleUsage, Quota};
 use crate::content::{content, recognise};
 
 const MIB: u64 = 1 << 20;
-/// The users and their quotas.
-const USERS: [(&str, Quota); 3] = [
+/// A workload's users and their quotas. The first one also resumes uploads.
+pub type Users = &'static [(&'static str, Quota)];
+pub const USERS: Users = &[
     ("w4-bytes", Quota { bytes: 4 * MIB, files: 0 }),
     ("w4-files", Quota { bytes: 0, files: 5 }),
     (shared::USER, Quota { bytes: 4 * MIB, files: 0 }),
@@ -46,12 +49,12 @@ const LOGIN: Duration = Duration::from_secs(10);
 /// concurrently, so each user's index is added to make the size unique.
 const PROBE: usize = 54_321;
 fn probe_size(user: &str) -> Option<usize> {
-    Some(PROBE + USERS.iter().position(|(name, _)| *name == user)?)
+    Some(PROBE + USERS.iter().chain(folder::USERS).position(|(name, _)| *name == user)?)
 }
 
 /// An upper bound on the size of a probe upload. The test harness starts such an upload, and searches the storage for
 /// it to find a user's folder for temporary files.
-pub const MAX_PROBE_BYTES: u64 = (PROBE + USERS.len()) as u64;
+pub const MAX_PROBE_BYTES: u64 = (PROBE + USERS.len() + folder::USERS.len()) as u64;
 /// How long clients run without faults at the very end, to provoke quota errors that can be checked.
 const CALM: Duration = Duration::from_secs(5);
 /// How long the reported usage may take to match the storage after the last session. This allows for sessions to close,
@@ -59,15 +62,19 @@ const CALM: Duration = Duration::from_secs(5);
 const AT_REST: Duration = Duration::from_secs(60);
 
 pub async fn prepare(world: &World) -> Result<()> {
-    for (user, quota) in USERS {
+    for &(user, quota) in USERS {
         world.make_user(user, 0, quota.bytes, quota.files).await?;
-        world.recorder.observe("W4.quota", json!({"user": user, "bytes": quota.bytes, "files": quota.files}));
+        record_quota(world, user, quota);
     }
     Ok(())
 }
 
-pub async fn run(world: Arc<World>) {
-    let clients = USERS.into_iter().flat_map(|(user, _)| (0..CLIENTS).map(move |client| (user, client)));
+fn record_quota(world: &World, user: &str, quota: Quota) {
+    world.recorder.observe("W4.quota", json!({"user": user, "bytes": quota.bytes, "files": quota.files}));
+}
+
+pub async fn run(world: Arc<World>, users: Users) {
+    let clients = users.iter().flat_map(|&(user, _)| (0..CLIENTS).map(move |client| (user, client)));
     let mut tasks: Vec<_> = clients
         .map(|(user, client)| {
             let world = Arc::clone(&world);
@@ -79,13 +86,13 @@ pub async fn run(world: Arc<World>) {
             })
         })
         .collect();
-    for (user, _) in USERS {
+    for &(user, _) in users {
         let world = Arc::clone(&world);
         tasks.push(tokio::spawn(async move {
             tokio::join!(sample(&world, user), scans::scan(&world, user));
         }));
     }
-    tokio::join!(futures::future::join_all(tasks), resumed::one_client(&world, USERS[0].0));
+    tokio::join!(futures::future::join_all(tasks), resumed::one_client(&world, users[0].0));
 }
 
 /// A client, which reconnects to a random node when its session is lost.
@@ -97,6 +104,8 @@ struct Client<'a> {
     node: usize,
     protocol: Protocol,
     session: Option<Session>,
+    /// The name with which the client logs in. It stays the same, because only its own user can resume an upload.
+    name: &'static str,
     /// The id of the current session in the history.
     login: u64,
     next_content: u64,
@@ -120,6 +129,7 @@ impl<'a> Client<'a> {
             node: 1,
             protocol: Protocol::Sftp,
             session: None,
+            name: login(user, number),
             login: process,
             next_content,
             own: vec![],
@@ -139,7 +149,7 @@ impl<'a> Client<'a> {
         self.login = self.world.recorder.process();
         let route = self.world.route(self.node, self.login);
         self.protocol = route.protocol;
-        Session::login(self.world, route, self.user, LOGIN).await.ok()
+        Session::login(self.world, route, self.name, LOGIN).await.ok()
     }
 
     async fn put(&mut self, session: &Session, path: &str, size: usize, cut_after: Option<usize>) -> ChangeOutcome {
@@ -165,9 +175,9 @@ impl<'a> Client<'a> {
     async fn move_own(&mut self, session: &Session) -> ChangeOutcome {
         if self.own.is_empty() || (self.own.len() < MAX_PRIVATE_FILES && self.random.random_ratio(1, 3)) {
             self.next_content += 1;
-            let path = format!("{PRIVATE_FOLDER}/own-{}", self.next_content);
+            let path = at(self.user, &format!("{PRIVATE_FOLDER}/own-{}", self.next_content));
             // The folder may already exist.
-            let _ = tokio::time::timeout(STEP, session.make_folder(PRIVATE_FOLDER)).await;
+            let _ = tokio::time::timeout(STEP, session.make_folder(&at(self.user, PRIVATE_FOLDER))).await;
             self.own.push((path.clone(), vec![path.clone()]));
             let size = self.random.random_range(100..60_000);
             return self.put(session, &path, size, None).await;
@@ -175,7 +185,7 @@ impl<'a> Client<'a> {
         let (path, mut names) = self.own.swap_remove(self.random.random_range(0..self.own.len()));
         if self.random.random_bool(0.5) {
             self.next_content += 1;
-            let to = format!("{PRIVATE_FOLDER}/moved-{}", self.next_content);
+            let to = at(self.user, &format!("{PRIVATE_FOLDER}/moved-{}", self.next_content));
             let mut asked = self.asked(&path);
             asked["to"] = json!(to);
             let open = self.world.recorder.invoke(self.process, "W4.move", asked);
@@ -241,7 +251,7 @@ async fn one_client(world: &World, user: &'static str, number: u64, over: impl F
             tokio::time::sleep(Duration::from_millis(200)).await;
             continue;
         };
-        let path = format!("/n{}", client.random.random_range(0..NAMES));
+        let path = at(user, &format!("/n{}", client.random.random_range(0..NAMES)));
         // The user with a file limit uploads many small files.
         let max = if user == "w4-files" { 2_000 } else { 1_200_000 };
         let size = client.random.random_range(200..max);
@@ -321,15 +331,15 @@ async fn find_account(world: &World, user: &'static str) -> Option<Account> {
 
 async fn find_account_at(world: &World, user: &'static str, node: SocketAddr) -> Option<Account> {
     use russh_sftp::protocol::{FileAttributes, OpenFlags};
-    let session = ssh::login(node, user, LOGIN).await.ok()?;
+    let session = ssh::login(node, login(user, 0), LOGIN).await.ok()?;
     let flags = OpenFlags::WRITE | OpenFlags::CREATE | OpenFlags::TRUNCATE;
-    let handle = session.raw.open("/probe", flags, FileAttributes::empty()).await.ok()?.handle;
+    let handle = session.raw.open(at(user, "/probe"), flags, FileAttributes::empty()).await.ok()?.handle;
     let size = probe_size(user)?;
     session.raw.write(&handle, 0, vec![1; size]).await.ok()?;
     let account = Account::find(&world.fleet.files(), world.fleet.files().join(user), size as u64);
     let account = account.map(|found| Account { staged_grow: user != shared::USER, ..found });
     // A slow probe would be retained for resuming, and then evicted for the final upload that must be refused.
-    ssh::remove(&session, "/probe", STEP).await;
+    ssh::remove(&session, &at(user, "/probe"), STEP).await;
     session.leave().await;
     account
 }
@@ -362,13 +372,15 @@ async fn waits_for_scan(world: &World, user: &str) -> Result<bool> {
 
 /// Runs the final checks for each user: records the reported and the real usage, reads the files through every node,
 /// and fills the quota.
-pub async fn settle(world: &World) -> Result<()> {
-    let all = futures::future::join_all(USERS.map(|(user, quota)| settle_one(world, user, quota))).await;
+pub async fn settle(world: &World, users: Users) -> Result<()> {
+    let all = futures::future::join_all(users.iter().map(|&(user, quota)| settle_one(world, user, quota))).await;
     all.into_iter().collect()
 }
 
 async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<()> {
-    resumed::remove_kept(world, user).await?;
+    for name in folder::logins(user) {
+        resumed::remove_kept(world, user, name).await?;
+    }
     let account = tokio::time::timeout(AT_REST, async {
         loop {
             if let Some(account) = find_account(world, user).await {
@@ -398,7 +410,7 @@ async fn settle_one(world: &World, user: &'static str, quota: Quota) -> Result<(
 /// It runs after recovery, when no dead node holds reserved quota. So only the clients' own uploads can fill the quota.
 async fn refuse_in_calm(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
-    let session = Session::Sftp(super::login_after_recovery(world, 1, user).await?);
+    let session = Session::Sftp(super::login_after_recovery(world, 1, login(user, 0)).await?);
     for path in paths(world, user) {
         let removed = client.remove(&session, &path).await;
         ensure!(!matches!(removed, ChangeOutcome::Unknown(_)), "removing {path} after the recovery: {removed:?}");
@@ -420,12 +432,12 @@ fn paths(world: &World, user: &str) -> Vec<String> {
         let files = entries.flatten().filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_file()));
         files.map(|file| format!("{folder}/{}", file.file_name().to_string_lossy())).collect::<Vec<_>>()
     };
-    [files_in(""), files_in(PRIVATE_FOLDER)].concat()
+    ["", PRIVATE_FOLDER].map(|folder| files_in(&at(user, folder))).concat()
 }
 
 async fn make_room(world: &World, user: &'static str) -> Result<()> {
     let mut client = Client::new(world, user, 0);
-    let session = Session::Sftp(super::login_after_recovery(world, 1, user).await?);
+    let session = Session::Sftp(super::login_after_recovery(world, 1, login(user, 0)).await?);
     for path in paths(world, user) {
         if client.remove(&session, &path).await == ChangeOutcome::Done {
             break;
@@ -439,9 +451,12 @@ async fn read_all(world: &World, user: &'static str) -> Result<()> {
     for node in world.fleet.places() {
         let mut client = Client::new(world, user, 0);
         client.node = node;
-        let session = Session::Sftp(super::login_after_recovery(world, node, user).await?);
+        let session = Session::Sftp(super::login_after_recovery(world, node, login(user, node as u64)).await?);
         for name in 0..NAMES {
-            ensure!(client.read(&session, &format!("/n{name}")).await, "/n{name} on node {node} after the recovery");
+            ensure!(
+                client.read(&session, &at(user, &format!("/n{name}"))).await,
+                "/n{name} on node {node} after the recovery"
+            );
         }
         session.leave().await;
     }
@@ -451,17 +466,18 @@ async fn read_all(world: &World, user: &'static str) -> Result<()> {
 /// Fills the quota exactly, then uploads one more file. Returns whether only that last upload was refused.
 async fn fill(world: &World, user: &'static str, quota: Quota, used: (u64, u64)) -> Result<bool> {
     let mut client = Client::new(world, user, 0);
-    let session = Session::Sftp(super::login_after_recovery(world, 1, user).await?);
+    let session = Session::Sftp(super::login_after_recovery(world, 1, login(user, 0)).await?);
     let mut stored = true;
     if quota.bytes != 0 {
         let left = quota.bytes.saturating_sub(used.0) as usize;
-        stored &= client.put(&session, "/fill", left, None).await == ChangeOutcome::Done;
+        stored &= client.put(&session, &at(user, "/fill"), left, None).await == ChangeOutcome::Done;
     } else {
         for number in used.1..quota.files {
-            stored &= client.put(&session, &format!("/fill{number}"), 100, None).await == ChangeOutcome::Done;
+            stored &=
+                client.put(&session, &at(user, &format!("/fill{number}")), 100, None).await == ChangeOutcome::Done;
         }
     }
-    let over = client.put(&session, "/over", 1, None).await;
+    let over = client.put(&session, &at(user, "/over"), 1, None).await;
     session.leave().await;
     Ok(stored && matches!(over, ChangeOutcome::Failed(_)))
 }

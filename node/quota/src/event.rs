@@ -160,8 +160,8 @@ impl Spender {
     pub fn limits(&self, state: &State, account: AccountId) -> Option<Limits> {
         state.account(account).filter(|row| row.is_limited())?;
         let user = state.user(&self.username).filter(|user| user.incarnation == self.incarnation);
-        // A deleted user cannot spend anything.
-        Some(user.map_or(Limits { bytes: 0, files: 0 }, |user| user.limits()))
+        // A user who was deleted, or has lost the home or the mount, cannot spend anything.
+        Some(user.and_then(|user| state.limits_in(user, account)).unwrap_or(Limits::ZERO))
     }
 }
 

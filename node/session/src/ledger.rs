@@ -8,7 +8,7 @@
 //! A session uses the ledger as follows:
 //!
 //! 1. It calls [`Ledger::enter`] once, after this node has applied its `OpenSession` and before its first file
-//!    operation.
+//!    operation. It calls [`Ledger::enter_folder`] before it first opens or changes a file in a mounted folder.
 //! 2. It calls [`AccountHandle::before_change`] before every change to the storage. That call charges nothing.
 //! 3. It reserves quota with a [`Charge`] for each upload, in-place growth or link. [`Charge::try_raise`] is the fast
 //!    path, with one short lock. If that fails, [`Charge::raise`] waits up to about 10 s. A staged upload that is
@@ -39,6 +39,7 @@ mod scan_guards;
 mod scan_live;
 mod settle;
 mod submit;
+mod visit;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -116,6 +117,8 @@ pub enum EnterError {
     NoStorage(String),
     #[error("account cannot be inspected: {0}")]
     Unavailable(String),
+    #[error("the folder cannot be entered: {0}")]
+    NotEntered(String),
 }
 
 /// Identifies a session that starts to use a quota account. The values come from its applied `OpenSession` command.

@@ -173,6 +173,12 @@ impl CreditsModel {
         }
     }
 
+    /// Moves the files to a folder, which each node changes for another user (protocol rule 17.1).
+    #[must_use]
+    pub fn in_folder(self) -> Self {
+        CreditsModel { logs: LogCache::after(world::in_folder(LIMIT, Amount::new(FIRST_SIZE, 1))), ..self }
+    }
+
     /// Checks that the account is charged for at least the bytes on disk.
     ///
     /// [`Storage::LinksSeenLate`] is exempt. There, a file's quota can be freed while another node's staging folder

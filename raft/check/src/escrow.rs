@@ -159,6 +159,12 @@ impl EscrowModel {
         EscrowModel { variant, budget, limit, uploads: uploads.to_vec(), succeed, logs }
     }
 
+    /// Moves the quota to a folder, into which each node uploads for another user (protocol rule 17.2).
+    #[must_use]
+    pub fn in_folder(self) -> Self {
+        EscrowModel { logs: LogCache::after(world::in_folder(self.limit as u64, Amount::ZERO)), ..self }
+    }
+
     fn stored(s: &ModelState) -> i64 {
         s.published + s.uploads.iter().map(|upload| upload.written).sum::<i64>()
     }

@@ -19,4 +19,5 @@ pub mod quota;
 pub mod replace;
 pub mod scan;
 pub mod slots;
+pub mod visits;
 mod world;

@@ -10,6 +10,8 @@ use flotilla_quota::{Action, ChargeAmount, Event, ProposalKind, QuotaEngine, Spe
 
 use crate::logs::{LogCache, ToEnvelope, register, unnumbered};
 use crate::world::{USER, USER_AT};
+use flotilla_model::command::UpdateUser;
+use flotilla_model::{Rule, UserPatch};
 
 pub const ACCOUNT: AccountId = AccountId(USER_AT);
 
@@ -34,6 +36,8 @@ pub enum ModelEntry {
         command: AccountCommand,
     },
     Plain(AccountCommand),
+    /// Takes all mounts away from the first user.
+    Unmount,
     Expire {
         node: u64,
         epoch: u64,
@@ -74,6 +78,10 @@ impl ToEnvelope for ModelEntry {
                 numbered(*node, *epoch, *number, Command::Account(command.clone()))
             }
             ModelEntry::Plain(command) => unnumbered(Command::Account(command.clone())),
+            ModelEntry::Unmount => {
+                let patch = UserPatch { rules: vec![Rule::Mounts(Vec::new())], ..UserPatch::default() };
+                unnumbered(Command::UpdateUser(UpdateUser { username: user(), expected_revision: None, patch }))
+            }
             ModelEntry::Expire { node, epoch } => {
                 unnumbered(Command::Expire(Expire { node: NodeId(*node), epoch: Epoch(*epoch), last_renewal: 0 }))
             }
@@ -91,7 +99,7 @@ pub fn row(state: &State) -> &Account {
 }
 
 pub fn limits(state: &State) -> Limits {
-    state.user(&user()).expect("the user").limits()
+    state.limits_in(state.user(&user()).expect("the user"), ACCOUNT).expect("its home or its mount")
 }
 
 pub fn bytes(bytes: i64) -> Amount {
@@ -129,6 +137,7 @@ pub struct Process {
     pub decided: Vec<(u64, bool)>,
     /// The log index of the usage scan that this process is delaying until its older writes finish.
     pub awaits_writes: Option<LogIndex>,
+    spender: Spender,
     commands: u64,
     begun: u64,
 }
@@ -153,7 +162,8 @@ impl Process {
             flights,
             decided,
             awaits_writes,
-            commands: 1,
+            spender: Spender { username: session.username.clone(), incarnation: session.incarnation },
+            commands: state.visits().find(|visit| visit.session == session.id).map_or(1, |visit| visit.number),
             begun: 0,
         }
     }
@@ -217,7 +227,7 @@ impl Process {
     }
 
     pub fn request_quota(&mut self, state: &State, upload: u64, total: Amount) {
-        let spender = &Spender { username: user(), incarnation: USER_AT };
+        let spender = &self.spender.clone();
         self.on(Event::Request { upload, want: ChargeAmount::Total(total), spender, state });
     }
 

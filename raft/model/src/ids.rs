@@ -251,6 +251,19 @@ impl Root {
         &self.path
     }
 
+    /// Returns whether the root is on a store that a record brings itself. Such a storage's name ends with a dash and
+    /// 24 hexadecimal digits, which are a hash of the store's address.
+    pub fn is_on_own_store(&self) -> bool {
+        let hash = self.storage.as_str().rsplit_once('-').map_or("", |(_, hash)| hash);
+        hash.len() == 24 && hash.bytes().all(|digit| digit.is_ascii_hexdigit())
+    }
+
+    /// Returns the folder at a relative path within this one. The empty path gives this folder.
+    pub fn join(&self, subpath: &str) -> Result<Root, InvalidName> {
+        let separator = if self.path.is_empty() || subpath.is_empty() { "" } else { "/" };
+        Root::new(self.storage.clone(), &format!("{}{separator}{subpath}", self.path))
+    }
+
     /// Returns whether `other` lies strictly inside this root on the same storage.
     pub fn contains(&self, other: &Root) -> bool {
         self.storage == other.storage

@@ -9,7 +9,7 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags, StatusCode};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Client, PRIVATE_FOLDER, STEP, Session, World, ssh};
+use super::{Client, PRIVATE_FOLDER, STEP, Session, World, at, ssh};
 use crate::check::archive::UNANSWERED;
 use crate::client::Sftp;
 use crate::client::ftps::Ftps;
@@ -27,7 +27,7 @@ pub(super) async fn one_client(world: &World, user: &'static str) {
     while !world.stopping() {
         client.next_content += 1;
         let (id, size) = (client.next_content, client.random.random_range(1_000..ssh::CHUNK));
-        let path = format!("/resumed-{id}");
+        let path = at(user, &format!("/resumed-{id}"));
         let asked = json!({"user": user, "path": path, "content": id, "size": size});
         let (open, whole) = (world.recorder.invoke(client.process, "W4.put", asked), content(id, size));
         match send(&mut client, &path, &whole).await {
@@ -102,9 +102,9 @@ async fn by_sftp(client: &mut Client<'_>, session: &Sftp, path: &str, whole: &[u
 /// user's folder on the storage.
 ///
 /// A later check expects an upload to exceed the quota, and the server would evict these files to make it fit.
-pub(super) async fn remove_kept(world: &World, user: &str) -> Result<()> {
-    let session = crate::workload::login_after_recovery(world, 1, user).await?;
-    for folder in ["", PRIVATE_FOLDER] {
+pub(super) async fn remove_kept(world: &World, user: &str, login: &str) -> Result<()> {
+    let session = crate::workload::login_after_recovery(world, 1, login).await?;
+    for folder in ["", PRIVATE_FOLDER].map(|folder| at(user, folder)) {
         let Ok(listing) = session.raw.opendir(format!("{folder}/")).await else { continue };
         while let Ok(names) = session.raw.readdir(&listing.handle).await {
             for path in names.files.iter().map(|file| format!("{folder}/{}", file.filename)) {

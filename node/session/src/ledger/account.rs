@@ -9,6 +9,7 @@ use flotilla_quota::{EngineKey, Event, QuotaEngine, Spender};
 
 use super::charge_context::ChargeContext;
 use super::driver::Driver;
+use super::visit::VisitGuard;
 use super::{CaptureGuard, Charge, EnterError, EnterRequest, Inner};
 
 /// A user's remaining quota, for `statvfs`. A field is `None` if it has no limit.
@@ -33,6 +34,8 @@ pub struct AccountHandle {
     /// The value of `Inner::epoch_changes` when this session last cleaned up after nodes that lost their lease. If that
     /// counter has risen since, the session must check for their staged uploads again.
     pub(super) fenced_at: AtomicU64,
+    /// Set if the session uses the account through a mounted folder.
+    pub(super) visit: Option<VisitGuard>,
 }
 
 pub(super) async fn enter(
@@ -46,7 +49,7 @@ pub(super) async fn enter(
     let driver = driver.ok_or(EnterError::NoSession(request.account))?;
     let spender = Spender { username: request.username, incarnation: request.incarnation };
     let context = Arc::new(ChargeContext { driver, spender, progress: request.progress });
-    let handle = AccountHandle { context, fenced_at: AtomicU64::new(0) };
+    let handle = AccountHandle { context, fenced_at: AtomicU64::new(0), visit: None };
     inner.touch(request.account);
     if !row.inspected {
         inner.inspect(&handle.context.driver).await?;
@@ -128,16 +131,25 @@ impl AccountHandle {
     /// Call it after all quota reservations and file operations have ended, and before `CloseSession`.
     pub async fn leave(self) {
         let driver = Arc::clone(&self.context.driver);
+        let left = self.visit.as_ref().map(|visit| visit.left.clone());
         drop(self);
-        let (inner, changes) = (&driver.inner, driver.lock().engine().unsettled().changes());
-        while inner.cluster.state().epoch_alive(driver.key.node, driver.key.epoch) {
-            let changed = driver.changed.notified();
-            if driver.lock().engine().may_close(changes) {
-                return;
-            }
-            inner.schedule_settlement(driver.key, true);
-            let _ = tokio::time::timeout(inner.config.settle_every, changed).await;
+        match left {
+            Some(left) => left.cancelled().await,
+            None => settled(&driver).await,
         }
+    }
+}
+
+/// Waits until the Raft log has the usage of a session that has left the engine, or the node's lease has ended.
+pub(super) async fn settled(driver: &Arc<Driver>) {
+    let (inner, changes) = (&driver.inner, driver.lock().engine().unsettled().changes());
+    while inner.cluster.state().epoch_alive(driver.key.node, driver.key.epoch) {
+        let changed = driver.changed.notified();
+        if driver.lock().engine().may_close(changes) {
+            return;
+        }
+        inner.schedule_settlement(driver.key, true);
+        let _ = tokio::time::timeout(inner.config.settle_every, changed).await;
     }
 }
 

@@ -19,7 +19,7 @@ impl Inner {
         let Some(row) = state.account(user.account).filter(|row| row.is_limited() && !row.has_waiting()) else {
             return Amount::ZERO;
         };
-        let limits = user.limits();
+        let limits = state.limits_in(user, row.id).unwrap_or(user.limits());
         let here: Amount = self.engines_of(row.id).iter().map(|engine| engine.lock().engine().spendable(limits)).sum();
         let enough = Amount::new(INITIAL_PREFETCH.bytes / 2, INITIAL_PREFETCH.files / 2).fits(here);
         if enough { Amount::ZERO } else { INITIAL_PREFETCH }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flotilla_cluster::{Lease, RetriedCommand, RetryPolicy, SubmitError};
-use flotilla_model::command::AccountCommand;
+use flotilla_model::command::{AccountCommand, VisitStep};
 use flotilla_model::{Command, CommandId, Reply};
 
 use super::Inner;
@@ -80,7 +80,9 @@ fn verb(command: &AccountCommand) -> &'static str {
         AccountCommand::ScanGiveUp(_) => "scan_give_up",
         AccountCommand::Recount { .. } => "recount",
         AccountCommand::WantScan { .. } => "want_scan",
-        AccountCommand::Upload { .. } => "upload",
+        AccountCommand::Upload { .. } | AccountCommand::Visit { step: VisitStep::Upload(_), .. } => "upload",
+        AccountCommand::Visit { step: VisitStep::Enter, .. } => "enter",
+        AccountCommand::Visit { step: VisitStep::Leave(_), .. } => "leave",
         AccountCommand::ExpireUploads(_) => "expire_uploads",
     }
 }

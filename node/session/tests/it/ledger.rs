@@ -18,7 +18,7 @@ fn commands(fleet: &Fleet) -> u64 {
     fleet.commands.lock().unwrap().values().sum()
 }
 
-async fn eventually(what: &str, condition: impl Fn() -> bool) {
+pub async fn eventually(what: &str, condition: impl Fn() -> bool) {
     for _ in 0..2_000 {
         if condition() {
             return;

@@ -25,3 +25,4 @@ mod storages;
 mod support;
 mod troubled;
 mod uploads;
+mod visits;

@@ -3,6 +3,7 @@
 
 mod credits;
 mod escrow;
+mod folders;
 mod lease;
 mod live;
 mod objects;

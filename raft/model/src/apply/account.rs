@@ -12,6 +12,7 @@ mod decide;
 mod fenced;
 mod grant;
 mod inspected;
+mod limits;
 mod loan;
 mod moved;
 mod noted;
@@ -22,18 +23,20 @@ mod scan_schedule;
 mod settle;
 mod settle_dead;
 mod update;
+mod visit;
 mod wait_over;
 
+pub(super) use limits::{folder_changed, user_changed};
 pub(super) use moved::{check_idle_and_fenced, hand_over};
 pub(super) use noted::remove_upload;
 pub(crate) use presence::MAX_ENDED;
-pub(super) use presence::{may_open, session_closed, session_opened, session_swept, user_changed};
+pub(super) use presence::{may_open, session_closed, session_opened, session_swept};
 use update::{Sender, edit};
 
 use super::Scope;
 use crate::command::{AccountCommand, UploadCommand};
 use crate::reply::AccountRefusal;
-use crate::{CommandId, Refusal, Reply, Session, SessionId};
+use crate::{AccountId, CommandId, Refusal, Reply, Session, SessionId};
 
 pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AccountCommand) -> Reply {
     match command {
@@ -52,16 +55,19 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &AccountComma
         AccountCommand::ScanReport(command) => scan_live::report(scope, Sender::of(id)?, command),
         AccountCommand::ScanGiveUp(command) => scan_live::give_up(scope, command),
         AccountCommand::WantScan { account, force } => scan::want(scope, *account, *force),
-        AccountCommand::Upload { session, command } => upload(scope, Sender::of(id)?, *session, command),
+        AccountCommand::Upload { session, command } => upload(scope, Sender::of(id)?.session(*session), None, command),
+        AccountCommand::Visit { session, account, step } => {
+            visit::apply(scope, Sender::of(id)?, *session, *account, step)
+        }
         AccountCommand::Recount { account, cause } => scan::recount(scope, *account, *cause),
         AccountCommand::ExpireUploads(account) => edit(scope, *account, noted::expire),
     }
 }
 
-fn upload(scope: &mut Scope<'_>, Sender { node, epoch, .. }: Sender, number: u64, command: &UploadCommand) -> Reply {
-    let session = scope.get::<Session>(&SessionId { node, epoch, number });
-    let session = session.ok_or(Refusal::Account(AccountRefusal::NoSession))?;
-    edit(scope, session.account, |update| match command {
+/// Applies a command about an upload in the `visited` account, or else in the session's home.
+fn upload(scope: &mut Scope<'_>, session: SessionId, visited: Option<AccountId>, command: &UploadCommand) -> Reply {
+    let session = scope.get::<Session>(&session).ok_or(Refusal::Account(AccountRefusal::NoSession))?;
+    edit(scope, visited.unwrap_or(session.account), |update| match command {
         UploadCommand::Note { file, step } => noted::apply(update, &session, file, step),
         UploadCommand::Loan { file, step } => loan::apply(update, &session, *file, *step),
     })

@@ -1,7 +1,8 @@
 //! The rules for nested home folders (roots), and the mapping from homes to quota accounts (protocol rule 4.1).
 //!
 //! No home may lie inside a home that has a quota. A home may contain one that has a quota only if the outer home's
-//! users are read-only. So no user can write into a folder without being charged to its quota.
+//! users are read-only. So no user can write into a folder without being charged to its quota. A virtual folder
+//! counts as a user who writes (protocol rule 17.1).
 
 use imbl::OrdMap;
 
@@ -9,67 +10,87 @@ use super::{Scope, moves, raise_feature_level};
 use crate::history::FormerHome;
 use crate::index::AccountUsers;
 use crate::level::IMPORTS;
-use crate::{Account, AccountId, Effect, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username, rights};
+use crate::{Account, AccountId, Effect, FolderSpec, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username};
+
+/// One user or folder, with its root.
+type Member<'a> = (&'a Root, AccountUsers);
 
 /// Refuses a home that would overlap another illegally. `before` is the user's current row, which is left out of the
 /// check.
 pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
     moves::check_home(state, before, spec)?;
-    let members = |account: &AccountId| others(state, before, *account);
-    let same = state.indices.accounts_by_root.get(&spec.home).map(members).unwrap_or_default();
-    let limited = spec.is_limited() || same.limited > 0;
-    let writing = same.writing > 0 || rights::allow_changes(&spec.permissions);
-    let own = AccountUsers { users: 1, limited: limited.into(), writing: writing.into() };
+    let before = before.map(|user| (&user.home, AccountUsers::of_user(user)));
+    check_member(state, before, (&spec.home, AccountUsers::of_home(spec.is_limited(), &spec.permissions)))
+}
+
+/// Does for a folder what [`check`] does for a user.
+pub(super) fn check_folder(state: &State, before: Option<&FolderSpec>, spec: &FolderSpec) -> Result<(), Refusal> {
+    let Some(root) = &spec.root else { return Ok(()) };
+    let is_near = |other: &Root| root == other || root.contains(other) || other.contains(root);
+    if let Some(row) = state.moves().find(|row| row.reserved().any(is_near)) {
+        return Err(crate::MoveRefusal::Moving { username: row.username.clone() }.into());
+    }
+    let before = before.and_then(|folder| Some((folder.root.as_ref()?, AccountUsers::of_folder(folder))));
+    check_member(state, before, (root, AccountUsers::of_folder(spec)))
+}
+
+fn check_member(state: &State, before: Option<Member<'_>>, (root, member): Member<'_>) -> Result<(), Refusal> {
+    let own = others(state, before, root).with(u32::wrapping_add, member);
+    // A deletion can leave such a root behind. That must not block the other changes of its members.
+    if own.bypasses_folder_quota() && before != Some((root, member)) {
+        return Err(Refusal::Invalid(format!(
+            "quota: a folder with a quota cannot share {root} with a home or a folder that is written without one"
+        )));
+    }
     let readers_may = state.feature_level() >= IMPORTS;
-    let in_the_way = |(other, account): &(Root, AccountId)| {
-        let others = members(account);
-        let (outer, inner) = if other.contains(&spec.home) { (others, own) } else { (own, others) };
+    let in_the_way = |other: &Root| {
+        let others = others(state, before, other);
+        let (outer, inner) = if other.contains(root) { (others, own) } else { (own, others) };
         others.users > 0 && (outer.limited > 0 || inner.limited > 0 && (outer.writing > 0 || !readers_may))
     };
-    match overlapping(state, &spec.home).find(in_the_way) {
+    match overlapping(state, root).find(in_the_way) {
         None => Ok(()),
-        Some((other, _)) => Err(Refusal::RootOverlaps { root: spec.home.to_string(), other: other.to_string() }),
+        Some(other) => Err(Refusal::RootOverlaps { root: root.to_string(), other: describe(state, &other) }),
     }
 }
 
-/// Returns another user's home that equals `home`, lies inside it, or contains it with write access.
+/// Formats a root for a refusal. It names a folder that lives there, because no list of homes shows it.
+fn describe(state: &State, root: &Root) -> String {
+    state.folders_in(root).next().map_or_else(|| root.to_string(), |folder| format!("{root} (folder {})", folder.name))
+}
+
+/// Returns the root of another user or of a folder that equals `home`, lies inside it, or contains it with write
+/// access.
 pub(super) fn shared_with(state: &State, user: &User, home: &Root) -> Option<Root> {
-    let same = state.indices.accounts_by_root.get(home).map(|account| (home.clone(), *account));
-    let reaches = |(other, account): &(Root, AccountId)| {
-        let others = others(state, Some(user), *account);
+    let reaches = |other: &Root| {
+        let others = others(state, Some((&user.home, AccountUsers::of_user(user))), other);
         if other.contains(home) { others.writing > 0 } else { others.users > 0 }
     };
-    same.into_iter().chain(overlapping(state, home)).find(reaches).map(|(other, _)| other)
+    std::iter::once(home.clone()).chain(overlapping(state, home)).find(reaches)
 }
 
-/// Counts the users of an account, without the one that is being changed.
-fn others(state: &State, before: Option<&User>, account: AccountId) -> AccountUsers {
-    let mut count = state.indices.account_users.get(&account).copied().unwrap_or_default();
-    if let Some(user) = before.filter(|user| user.account == account) {
-        count.users -= 1;
-        count.writing -= u32::from(rights::allow_changes(&user.permissions));
-        count.limited -= u32::from(!user.limits().is_none());
-    }
-    count
+/// Counts the users and folders of a root, without the one that is being changed.
+fn others(state: &State, before: Option<Member<'_>>, root: &Root) -> AccountUsers {
+    let changed = before.filter(|before| before.0 == root).map(|before| before.1).unwrap_or_default();
+    state.indices.members_of(root).with(u32::wrapping_sub, changed)
 }
 
-/// Returns the homes that contain `root`, and a sample of the homes inside it: up to two of any kind and up to two with
-/// a quota.
+/// Returns the paths that contain `root`, and a sample of the roots inside it. For users and for folders, the sample
+/// has up to two roots of any kind and up to two with a quota.
 ///
-/// The sample is enough to find a conflict. If `root` has a quota, any home inside it conflicts. Otherwise only a home
+/// The sample is enough to find a conflict. If `root` has a quota, any root inside it conflicts. Otherwise only a root
 /// with a quota can.
-fn overlapping<'a>(state: &'a State, root: &'a Root) -> impl Iterator<Item = (Root, AccountId)> + 'a {
-    let above = root.ancestors().filter_map(|above| {
-        let account = *state.indices.accounts_by_root.get(&above)?;
-        Some((above, account))
-    });
-    let below = |roots: &'a OrdMap<Root, AccountId>| {
-        inside(roots, root).take(2).map(|(other, account)| (other.clone(), *account))
-    };
-    above.chain(below(&state.indices.used_roots)).chain(below(&state.indices.limited_roots))
+fn overlapping<'a>(state: &'a State, root: &'a Root) -> impl Iterator<Item = Root> + 'a {
+    fn sample<'a, V>(roots: &'a OrdMap<Root, V>, root: &'a Root) -> impl Iterator<Item = Root> + 'a {
+        inside(roots, root).take(2).map(|(other, _)| other.clone())
+    }
+    let indices = &state.indices;
+    let homes = sample(&indices.used_roots, root).chain(sample(&indices.limited_roots, root));
+    let folders = sample(&indices.folder_roots, root).chain(sample(&indices.limited_folder_roots, root));
+    root.ancestors().chain(homes).chain(folders)
 }
 
-fn inside<'a>(roots: &'a OrdMap<Root, AccountId>, root: &'a Root) -> impl Iterator<Item = (&'a Root, &'a AccountId)> {
+fn inside<'a, V>(roots: &'a OrdMap<Root, V>, root: &'a Root) -> impl Iterator<Item = (&'a Root, &'a V)> {
     roots.range(root.first_inside()..).take_while(|(other, _)| root.contains(other))
 }
 
@@ -78,8 +99,8 @@ const MAX_NESTED_HOMES: usize = 2_000;
 
 /// Checks that an admin with `role` may assign `home`.
 ///
-/// The home must not equal, contain or lie inside the home of a user without that role. It must also belong to the
-/// role, which owns:
+/// The home must not equal, contain or lie inside the root of a folder, or the home of a user without that role. It
+/// must also belong to the role, which owns:
 ///
 /// - the homes of its users, and every folder inside them;
 /// - the user's default home, unless other users' files may be there. That is the folder with the user's name at the
@@ -93,6 +114,12 @@ pub(super) fn check_own(
 ) -> Result<(), Refusal> {
     let refuse = |why: &str| Err(Refusal::HomeOfOthers { role: role.clone(), home: home.to_string(), why: why.into() });
     let used = |root: &Root| state.indices.used_roots.get(root).copied();
+    if std::iter::once(home.clone())
+        .chain(overlapping(state, home))
+        .any(|root| state.indices.folder_roots.contains_key(&root))
+    {
+        return refuse("it overlaps with a virtual folder: give another folder, or ask an admin without a role");
+    }
     let mut is_own = false;
     if used(home).is_some_and(|account| is_shared(state, role, account)) {
         return refuse("it is the home of users whom you do not administer: give another folder");
@@ -166,8 +193,13 @@ fn is_written(state: &State, home: &Root) -> bool {
 
 /// Records the home that a user leaves, with the user's role.
 pub(super) fn record_former_home(scope: &mut Scope<'_>, user: &User) {
+    record_former_root(scope, &user.home, user.role.as_ref());
+}
+
+/// Records that the files left in `root` belong to `role`, or to no tenant.
+pub(super) fn record_former_root(scope: &mut Scope<'_>, root: &Root, role: Option<&Name>) {
     if raise_feature_level::remembers(scope.state) {
-        let row = FormerHome { root: user.home.clone(), role: user.role.clone(), index: scope.index };
+        let row = FormerHome { root: root.clone(), role: role.cloned(), index: scope.index };
         scope.meter.write(crate::snapshot::HOMES, &row.root, Some(&row));
         scope.state.history.homes.put(row);
     }

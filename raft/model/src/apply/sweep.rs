@@ -1,4 +1,4 @@
-//! Deletes the sessions and stored replies of node leases that have ended, in one bounded batch after each log entry.
+//! Deletes the sessions, visits and stored replies of ended node leases, in one bounded batch after each log entry.
 //!
 //! This is only cleanup. The rows have had no effect since the lease ended.
 
@@ -21,6 +21,7 @@ pub(super) fn sweep(scope: &mut Scope<'_>) {
         let Some(dead) = scope.state.dead_epochs.first().cloned() else { return };
         scope.actor = "cluster".into();
         left = left.saturating_sub(sweep_sessions(scope, &dead, left));
+        left = left.saturating_sub(sweep_visits(scope, &dead, left));
         left = left.saturating_sub(once::clear_answered(scope, dead.epoch, u64::MAX, left));
         if left > 0 {
             scope.remove::<DeadEpoch>(&dead.epoch);
@@ -37,6 +38,15 @@ fn sweep_sessions(scope: &mut Scope<'_>, dead: &DeadEpoch, at_most: usize) -> us
         }
     }
     ids.len()
+}
+
+fn sweep_visits(scope: &mut Scope<'_>, dead: &DeadEpoch, at_most: usize) -> usize {
+    let rows = scope.state.visits_of_epoch(dead.node, dead.epoch).take(at_most);
+    let keys: Vec<_> = rows.map(|row| (row.session, row.number)).collect();
+    for key in &keys {
+        scope.remove::<crate::Visit>(key);
+    }
+    keys.len()
 }
 
 fn closed(scope: &mut Scope<'_>, dead: &DeadEpoch, row: &Session) {

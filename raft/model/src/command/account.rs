@@ -8,8 +8,8 @@ use crate::{
 
 /// A command on a quota account.
 ///
-/// `Grant`, `Settle`, `Answer`, `WaitOver`, `Confirm`, `ScanConfirm`, `ScanReport` and `Upload` must be sent with a
-/// `CommandId::Node`, which names the node and lease that they act for. The other commands are conditional or
+/// `Grant`, `Settle`, `Answer`, `WaitOver`, `Confirm`, `ScanConfirm`, `ScanReport`, `Upload` and `Visit` must be sent
+/// with a `CommandId::Node`, which names the node and lease that they act for. The other commands are conditional or
 /// idempotent, and so are safe to repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum AccountCommand {
@@ -48,6 +48,21 @@ pub enum AccountCommand {
         account: AccountId,
         cause: RecountCause,
     },
+    /// A session's command in the account of a folder. `session` is the number in its `SessionId`.
+    Visit {
+        session: u64,
+        account: AccountId,
+        step: VisitStep,
+    },
+}
+
+/// A step of a session's use of a folder's account (protocol rule 17.4).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum VisitStep {
+    Enter,
+    /// Ends the visit that the `Enter` with this number began. The node has settled its usage before.
+    Leave(u64),
+    Upload(super::UploadCommand),
 }
 
 /// The reason to suspect that another program has changed a home.

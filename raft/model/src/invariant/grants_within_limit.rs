@@ -17,7 +17,7 @@ fn within(state: &State, row: &Account) -> Result<(), Violation> {
     if !bytes && !files {
         return Ok(());
     }
-    let limits = state.users_of_account(row.id).map(|user| user.limits());
+    let limits = state.limits_of_account(row);
     let largest =
         limits.fold(Amount::ZERO, |largest, limits| largest.max_each(Amount::new(limits.bytes, limits.files)));
     let taken = state.committed(row);

@@ -15,6 +15,8 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     state.admins.rows().for_each(|row| Row::index(&mut rebuilt, None, Some(&**row)));
     state.groups.rows().for_each(|row| Row::index(&mut rebuilt, None, Some(&**row)));
     state.origins.rows().for_each(|row| rebuilt.origin(None, Some(row)));
+    state.folders.rows().for_each(|row| rebuilt.folder(None, Some(row)));
+    state.bans.rows().for_each(|row| Row::index(&mut rebuilt, None, Some(&**row)));
     let kept = &state.indices;
     let agree = |what: &'static str, same: bool| holds("indices_agree", same, || what.to_owned());
     agree("sessions by age", kept.sessions_by_age == rebuilt.sessions_by_age)?;
@@ -25,10 +27,15 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     agree("users by role", kept.role_users == rebuilt.role_users)?;
     agree("used roots", kept.used_roots == rebuilt.used_roots)?;
     agree("limited roots", kept.limited_roots == rebuilt.limited_roots)?;
+    agree("limits of homes", kept.home_limits == rebuilt.home_limits)?;
+    agree("roots of folders", kept.folder_roots == rebuilt.folder_roots)?;
+    agree("limited roots of folders", kept.limited_folder_roots == rebuilt.limited_folder_roots)?;
+    agree("accounts of folders", kept.folder_roots.keys().all(|root| state.account_by_root(root).is_some()))?;
     agree("referrers", kept.referrers == rebuilt.referrers)?;
     agree("tokens by hash", kept.tokens_by_hash == rebuilt.tokens_by_hash)?;
     agree("tokens by admin", kept.tokens_by_admin == rebuilt.tokens_by_admin)?;
     agree("users by source", kept.source_users == rebuilt.source_users)?;
+    agree("bans by end", kept.bans_by_end == rebuilt.bans_by_end)?;
     agree("hidden users", state.user_count() == state.users_after(None).count())?;
     let orphan = state.users.rows().find(|user| state.account_by_root(&user.home).is_none_or(|a| a.id != user.account));
     holds("indices_agree", orphan.is_none(), || format!("account of {:?}", orphan.map(|user| &user.username)))

@@ -1,19 +1,18 @@
-//! Checks that no home lies inside a home that has a quota, and that only read-only users have a home above one
-//! (protocol rule 4.1).
+//! Checks that no root lies inside a root that has a quota, and that only read-only users have a home above one
+//! (protocol rules 4.1 and 17.1).
 
 use super::{Violation, holds};
-use crate::{AccountId, State, rights};
+use crate::{Account, State, rights};
 
-/// Checks that no home with a quota contains another home or lies inside a writable one. The lookup relies on a
-/// folder's descendants being contiguous in sort order.
+/// Compares each root of a user or a folder with the roots above it.
 pub fn roots_apart(state: &State) -> Result<(), Violation> {
-    let used = &state.indices.used_roots;
-    let is_written =
-        |account: &AccountId| state.users_of_account(*account).any(|user| rights::allow_changes(&user.permissions));
-    state.indices.limited_roots.keys().try_for_each(|limited| {
-        let above = limited.ancestors().find(|above| used.get(above).is_some_and(is_written));
-        let inside = used.range(limited.first_inside()..).next().filter(|(other, _)| limited.contains(other));
-        let other = above.or_else(|| inside.map(|(other, _)| other.clone()));
-        holds("roots_apart", other.is_none(), || format!("{limited} and {other:?}"))
+    let is_written = |row: &Account| {
+        state.folders_in(&row.root).next().is_some()
+            || state.users_of_account(row.id).any(|user| rights::allow_changes(&user.permissions))
+    };
+    state.accounts().filter(|row| state.is_account_used(row)).try_for_each(|inner| {
+        let mut above = inner.root.ancestors().filter_map(|root| state.account_by_root(&root));
+        let outer = above.find(|outer| outer.is_limited() || inner.is_limited() && is_written(outer));
+        holds("roots_apart", outer.is_none(), || format!("{} and {:?}", inner.root, outer.map(|row| &row.root)))
     })
 }

@@ -102,12 +102,20 @@ pub struct Limits {
 
 impl Limits {
     pub const NONE: Limits = Limits { bytes: i64::MAX, files: i64::MAX };
+    /// The limits under which nothing can be stored.
+    pub const ZERO: Limits = Limits { bytes: 0, files: 0 };
 
     /// Converts a user record's fields, where 0 means unlimited.
     pub fn of(quota_size: u64, quota_files: u64) -> Self {
         let limit = |value| if value == 0 { i64::MAX } else { clamp(value) };
         Limits { bytes: limit(quota_size), files: limit(quota_files) }
     }
+    /// Returns the lower limit in each dimension.
+    #[must_use]
+    pub fn min_each(self, other: Limits) -> Limits {
+        Limits { bytes: self.bytes.min(other.bytes), files: self.files.min(other.files) }
+    }
+
     pub fn is_none(self) -> bool {
         self == Limits::NONE
     }
@@ -171,6 +179,7 @@ pub struct Holder {
     pub since: LogIndex,
     /// The start counter of the node's process. Once the node registers with a higher one, this process has exited.
     pub start: u64,
+    /// The number of the node's sessions and visits in the account.
     pub sessions: u32,
     /// The reserved quota that the node has neither reported as used nor returned, grouped by the limits under which it
     /// was reserved.
@@ -366,7 +375,7 @@ pub struct Account {
     /// Whether the real usage may exceed `used`. If so, and the account has a limit, no quota can be reserved until a
     /// scan.
     pub uncertain: bool,
-    /// The number of users with a limit. The account is limited if there is one.
+    /// The number of users and folders with a limit. The account is limited if there is one.
     pub limited_users: u32,
     /// The log index at which the account last went from having no user with a quota to having one.
     pub limited_since: LogIndex,

@@ -151,7 +151,7 @@ impl State {
     pub fn is_expired(&self, account: AccountId, noted: &NotedUpload) -> bool {
         let owner = self.user(&noted.username).filter(|user| user.incarnation == noted.incarnation);
         let is_empty = noted.length == 0 && self.feature_level() < REPLACEMENTS;
-        let is_useless = is_empty || owner.is_none_or(|user| user.account != account);
+        let is_useless = is_empty || owner.is_none_or(|user| self.limits_in(user, account).is_none());
         self.living_writer(noted).is_none() && (is_useless || noted.expires <= self.time())
     }
 

@@ -64,6 +64,16 @@ fn scans_of_an_account_in_use_leave_nothing_uncounted() {
     assert!(seen.live_scans > 5_000 && seen.exact > 1_000, "{seen:?}");
 }
 
+#[test]
+fn guests_on_three_nodes_keep_the_limit_of_a_folder_and_leave_nothing_uncounted() {
+    let seen = play(Rules::of(40, 0).in_folder(), 8_000..8_020, 10_000);
+    assert!(seen.refused > 100 && seen.waits_granted > 100 && seen.replaced > 50, "{seen:?}");
+    let seen = play(Rules::of(40, 0).in_folder().dying(), 8_100..8_130, 10_000);
+    assert!(seen.late > 15 && seen.fenced > 15 && seen.scans > 15, "{seen:?}");
+    let seen = play(Rules::of(150, 0).in_folder().live().dying().changing(), 8_200..8_230, 10_000);
+    assert!(seen.confirmed > 15 && seen.live_scans > 15, "{seen:?}");
+}
+
 /// Breaks each rule for scanning an account in use, one at a time, and expects a simulation to fail. Some failures need
 /// a rare sequence of steps, so their search starts near a known seed.
 #[test]

@@ -2,17 +2,22 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod accounts;
+mod bans;
 mod bounds;
 mod credentials;
+mod directories;
 mod ended_epochs;
 mod escrow;
 mod event_details;
 mod file_events;
+mod folders;
 mod golden;
+mod groups;
 mod history;
 mod imports;
 mod kept_uploads;
 mod live_scans;
+mod logins;
 mod membership;
 mod moves;
 mod once;
@@ -21,6 +26,7 @@ mod records;
 mod reference;
 mod registration;
 mod restore;
+mod rules;
 mod sessions;
 mod settings;
 mod snapshots;

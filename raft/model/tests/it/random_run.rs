@@ -3,6 +3,7 @@
 
 mod driver;
 mod files;
+mod folders;
 mod generate;
 mod judge;
 

@@ -122,9 +122,11 @@ pub(super) fn expire(update: &mut AccountUpdate<'_>) -> Result<AccountOutput, Ac
 pub(in crate::apply) fn remove_upload(scope: &mut Scope<'_>, command: &RemoveUpload) -> Reply {
     let RemoveUpload { username, file, role } = command;
     let user = scope.state.user(username).filter(|user| role.is_none() || user.role == *role);
-    let account = user.ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?.account;
-    let kept = scope.state.resumable_uploads(account).find(|noted| noted.file == *file && noted.username == *username);
-    let kept = kept.cloned().ok_or_else(|| Refusal::NameNotFound { name: format!("upload {file} of {username}") })?;
+    let user = user.ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
+    let is_meant = |noted: &&NotedUpload| noted.file == *file && noted.username == *username;
+    let kept_in = |account| Some((account, scope.state.resumable_uploads(account).find(is_meant)?.clone()));
+    let kept = scope.state.accounts_of(user).find_map(kept_in);
+    let (account, kept) = kept.ok_or_else(|| Refusal::NameNotFound { name: format!("upload {file} of {username}") })?;
     edit(scope, account, |update| {
         if !update.state().is_at_rest(account, &kept) {
             return Err(AccountRefusal::UploadInUse);

@@ -1,12 +1,10 @@
-//! Updates an account when its sessions, its users or their limits change (protocol rules 4.1 and 4.4).
-
-use std::collections::BTreeSet;
+//! Updates an account when a session begins or ends its use of it (protocol rules 4.4 and 17.4).
 
 use super::decide::decide;
 use super::update::{AccountUpdate, Sender, edit};
 use super::{Scope, grant, scan_live};
 use crate::reply::{AccountOutput, AccountRefusal};
-use crate::{AccountId, Amount, Epoch, FirstGrant, Holder, Limits, NodeId, Refusal, Session, SessionId, State, User};
+use crate::{AccountId, Amount, Epoch, FirstGrant, Holder, NodeId, Refusal, Session, SessionId, State};
 
 /// The number of ended node leases whose quota reservations an account tracks separately. Beyond it, the reservations
 /// of those that can no longer write are counted as used. That may over-count until a scan, but never under-counts.
@@ -57,43 +55,51 @@ pub(super) fn fold_ended_epochs(update: &mut AccountUpdate<'_>) {
 /// Counts a new session in its quota account. Returns the quota reserved for its first writes, at most `wanted`.
 pub(in crate::apply) fn session_opened(scope: &mut Scope<'_>, session: &Session, wanted: Amount) -> Option<FirstGrant> {
     let SessionId { node, epoch, number } = session.id;
-    let start = scope.state.node(node).map_or(0, |node| node.start);
     let mut first = None;
     let _ = edit(scope, session.account, |update| {
-        fold_ended_epochs(update);
-        let limited = update.row.is_limited();
-        let (index, limited_since) = (update.index, update.row.limited_since);
-        let holder = update.row.holders.entry((node, epoch)).or_insert_with(|| Holder {
-            since: index,
-            start,
-            sessions: 0,
-            outstanding: Default::default(),
-            settled_total: Default::default(),
-            last_grant: 0,
-            confirmed: if limited { limited_since } else { 0 },
-            unlimited: false,
-            answer: None,
-            settled_through: index,
-            fenced: false,
-            settled: false,
-        });
-        holder.sessions += 1;
-        holder.unlimited |= !limited;
-        update.row.activity = index;
+        enter(update, session.id);
         first = grant::first(update, Sender { node, epoch, number }, session, wanted);
         Ok(AccountOutput::Nothing)
     });
     first
 }
 
+/// Counts a session or a visit in the account.
+pub(super) fn enter(update: &mut AccountUpdate<'_>, SessionId { node, epoch, .. }: SessionId) {
+    let start = update.state().node(node).map_or(0, |node| node.start);
+    fold_ended_epochs(update);
+    let limited = update.row.is_limited();
+    let (index, limited_since) = (update.index, update.row.limited_since);
+    let holder = update.row.holders.entry((node, epoch)).or_insert_with(|| Holder {
+        since: index,
+        start,
+        sessions: 0,
+        outstanding: Default::default(),
+        settled_total: Default::default(),
+        last_grant: 0,
+        confirmed: if limited { limited_since } else { 0 },
+        unlimited: false,
+        answer: None,
+        settled_through: index,
+        fenced: false,
+        settled: false,
+    });
+    holder.sessions += 1;
+    holder.unlimited |= !limited;
+    update.row.activity = index;
+}
+
 /// Stops counting a closed session in its quota account, unless its node's lease has ended. The usage does not change,
 /// because the node reports it before the close.
 pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session) {
-    let (node, epoch) = (session.id.node, session.id.epoch);
-    if !scope.state.epoch_alive(node, epoch) {
-        return;
+    if scope.state.epoch_alive(session.id.node, session.id.epoch) {
+        leave(scope, session.account, session.id);
     }
-    let _ = edit(scope, session.account, |update| {
+}
+
+/// Stops counting a session or a visit in the account.
+pub(super) fn leave(scope: &mut Scope<'_>, account: AccountId, SessionId { node, epoch, .. }: SessionId) {
+    let _ = edit(scope, account, |update| {
         if let Some(holder) = update.row.holders.get_mut(&(node, epoch)) {
             holder.sessions = holder.sessions.saturating_sub(1);
         }
@@ -107,64 +113,3 @@ pub(in crate::apply) fn session_closed(scope: &mut Scope<'_>, session: &Session)
 /// The hook for deleting a session whose node lost its lease. It deliberately leaves the quota account unchanged, so
 /// that the node's reservations stay charged.
 pub(in crate::apply) fn session_swept(_scope: &mut Scope<'_>, _session: &Session) {}
-
-/// Updates the quota accounts of a user that was created (`before` is `None`), changed, or deleted (`after` is `None`).
-///
-/// The user's row must already be updated, and its account must exist. A new or lowered limit makes all nodes return
-/// their unused quota. Returns the nodes that must confirm the limit before it takes effect.
-pub(in crate::apply) fn user_changed(
-    scope: &mut Scope<'_>,
-    before: Option<&User>,
-    after: Option<&User>,
-) -> BTreeSet<NodeId> {
-    let place = |user: &User| (user.account, user.limits());
-    let (before, after) = (before.map(place), after.map(place));
-    let mut concerned = BTreeSet::new();
-    if before == after {
-        return concerned;
-    }
-    let mut accounts: Vec<AccountId> = before.iter().chain(&after).map(|place| place.0).collect();
-    accounts.dedup();
-    for account in accounts {
-        let there = |place: Option<(AccountId, Limits)>| place.filter(|place| place.0 == account).map(|place| place.1);
-        let (was, is) = (there(before), there(after));
-        let _ = edit(scope, account, |update| {
-            if limits_changed(update, was, is) {
-                concerned.extend(update.live_holders().map(|(node, _)| node));
-            }
-            decide(update);
-            Ok(AccountOutput::Nothing)
-        });
-    }
-    concerned
-}
-
-/// Records a change of one user's limits. Returns whether a limit is new or lower.
-fn limits_changed(update: &mut AccountUpdate<'_>, was: Option<Limits>, is: Option<Limits>) -> bool {
-    let limited = |limits: Option<Limits>| u32::from(limits.is_some_and(|limits| !limits.is_none()));
-    let had_limit = update.row.is_limited();
-    update.row.limited_users = (update.row.limited_users + limited(is)).saturating_sub(limited(was));
-    if !had_limit && update.row.is_limited() {
-        update.row.limited_since = update.index;
-    }
-    if had_limit && !update.row.is_limited() {
-        // Nodes now write without grants. If one dies, its unreported usage is unknown.
-        let living: Vec<_> = update.row.holders.keys().filter(|key| update.alive(key.0, key.1)).copied().collect();
-        for key in living {
-            update.row.holders.entry(key).and_modify(|holder| holder.unlimited = true);
-        }
-    }
-    let falls = |was: Limits, is: Limits| is.bytes < was.bytes || is.files < was.files;
-    if was.is_some_and(|was| is.is_none_or(|is| falls(was, is))) {
-        update.row.excused = update.index;
-    }
-    let lowered = match (was, is) {
-        (_, None) => false,
-        (None, Some(is)) => !is.is_none(),
-        (Some(was), Some(is)) => falls(was, is),
-    };
-    if lowered && !update.row.holders.is_empty() {
-        update.row.recall = update.index;
-    }
-    lowered
-}

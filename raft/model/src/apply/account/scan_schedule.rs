@@ -64,7 +64,7 @@ impl State {
         if row.is_limited() && (row.has_waiting() || self.account_is_uncertain(row)) {
             return (0, 0);
         }
-        let limits = self.users_of_account(row.id).map(|user| user.limits()).filter(|limits| !limits.is_none());
+        let limits = self.limits_of_account(row).filter(|limits| !limits.is_none());
         let taken = row.taken().at_least_zero();
         let left =
             limits.map(|limits| thousandths(limits.bytes, taken.bytes).min(thousandths(limits.files, taken.files)));

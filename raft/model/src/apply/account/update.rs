@@ -4,7 +4,7 @@ use crate::event::EventKind;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{
     Account, AccountId, Amount, CommandId, CommandOutput, Effect, Epoch, Holder, Limits, LogIndex, NodeId, Refusal,
-    Reply, State, Uploads, Username, WallTime,
+    Reply, SessionId, State, Uploads, Username, WallTime,
 };
 
 use super::{Scope, scan_live};
@@ -24,6 +24,11 @@ impl Sender {
             _ => Err(Refusal::Account(AccountRefusal::Unnumbered)),
         }
     }
+
+    /// Returns the id of the sender's session with this number.
+    pub fn session(self, number: u64) -> SessionId {
+        SessionId { node: self.node, epoch: self.epoch, number }
+    }
 }
 
 /// A working copy of an account and its uploads, with read access to the state before the update.
@@ -38,8 +43,8 @@ pub(super) struct AccountUpdate<'a> {
 
 /// Runs `rule` on a copy of the account, and stores the copy unless `rule` returns an error.
 ///
-/// Removes the account once no user has it and no node uses it. A later user of the same folder gets a new account, and
-/// any files left there are counted again.
+/// Removes the account once no user or folder has it and no node uses it. A later user of the same root gets a new
+/// account, and any files left there are counted again.
 pub(super) fn edit(
     scope: &mut Scope<'_>,
     account: AccountId,
@@ -59,7 +64,7 @@ pub(super) fn edit(
     if !lent.fits(uploads.lent(&changed)) {
         changed.excused = index;
     }
-    let is_removed = changed.holders.is_empty() && scope.state.users_of_account(account).next().is_none();
+    let is_removed = changed.holders.is_empty() && !scope.state.is_account_used(&changed);
     let removed = is_removed.then(|| EventKind::AccountRemoved { account, root: changed.root.to_string() });
     if is_removed {
         scope.remove::<Account>(&account);
@@ -97,10 +102,10 @@ impl<'a> AccountUpdate<'a> {
         self.state
     }
 
-    /// Returns a user's current limits, or `None` if the user was deleted, recreated or given another home.
+    /// Returns a user's current limits, or `None` if the user was deleted or recreated, or has no home or mount here.
     pub fn limits_of(&self, username: &Username, incarnation: LogIndex) -> Option<Limits> {
-        let user = self.state.user(username)?;
-        (user.incarnation == incarnation && user.account == self.row.id).then(|| user.limits())
+        let user = self.state.user(username).filter(|user| user.incarnation == incarnation)?;
+        self.state.limits_in(user, self.row.id)
     }
 
     pub fn holder(&mut self, sender: Sender) -> Result<&mut Holder, AccountRefusal> {

@@ -1,6 +1,7 @@
 //! The simulation: random steps of several nodes on one log, checked against the files that are really stored.
 
 mod ends;
+mod folder;
 mod in_place;
 mod live;
 mod log;
@@ -16,6 +17,7 @@ use flotilla_model::*;
 pub use live::BROKEN;
 
 use super::process::*;
+use crate::folders::{account_at, put_folder};
 use crate::world::*;
 
 #[derive(Clone, Copy)]
@@ -31,11 +33,25 @@ pub struct Rules {
     pub broken: Option<live::Broken>,
     /// Whether the simulation runs only back-to-back scans and the file operations that can make a scan miscount.
     pub scans_only: bool,
+    /// Whether the account belongs to a folder that several users mount. It then has no limit of files.
+    pub in_folder: bool,
 }
 
 impl Rules {
     pub fn of(byte_limit: i64, file_limit: i64) -> Self {
-        Rules { dying: false, changing: false, byte_limit, file_limit, live: false, broken: None, scans_only: false }
+        Rules {
+            dying: false,
+            changing: false,
+            byte_limit,
+            file_limit,
+            live: false,
+            broken: None,
+            scans_only: false,
+            in_folder: false,
+        }
+    }
+    pub fn in_folder(self) -> Self {
+        Rules { in_folder: true, ..self }
     }
     pub fn dying(self) -> Self {
         Rules { dying: true, ..self }
@@ -128,11 +144,16 @@ const NODES: u64 = 3;
 
 impl Game {
     pub fn new(seed: u64, rules: Rules) -> Self {
-        let mut world = World::new(NODES);
-        let quota =
-            UserSpec { quota_size: rules.byte_limit as u64, quota_files: rules.file_limit as u64, ..spec("home") };
-        world.create("demo", quota);
-        let account = world.state.user(&name("demo")).unwrap().account;
+        let mut world = if rules.in_folder {
+            folder::world(rules.byte_limit as u64)
+        } else {
+            let mut world = World::new(NODES);
+            let quota =
+                UserSpec { quota_size: rules.byte_limit as u64, quota_files: rules.file_limit as u64, ..spec("home") };
+            world.create("demo", quota);
+            world
+        };
+        let account = account_at(&world, "home");
         world
             .run(Command::Account(AccountCommand::Inspected(RootInspection {
                 account,
@@ -169,7 +190,8 @@ impl Game {
     }
 
     fn limits(&self) -> Limits {
-        self.world.state.user(&name("demo")).unwrap().limits()
+        let of_folder = self.world.state.record::<FolderSpec>(&kept("home")).map(|folder| folder.spec.limits());
+        of_folder.unwrap_or_else(|| self.world.state.user(&name("demo")).unwrap().limits())
     }
 
     fn row(&self) -> Arc<Account> {
@@ -334,6 +356,10 @@ impl Game {
             _ => 20 + self.roll(40),
         };
         self.seen.commands += 1;
-        self.world.update("demo", UserPatch { quota_size: Some(quota_size), ..UserPatch::default() }).unwrap();
+        if self.rules.in_folder {
+            put_folder(&mut self.world, "home", "home", quota_size).unwrap();
+        } else {
+            self.world.update("demo", UserPatch { quota_size: Some(quota_size), ..UserPatch::default() }).unwrap();
+        }
     }
 }

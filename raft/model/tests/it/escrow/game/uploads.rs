@@ -15,11 +15,15 @@ impl Game {
             return self.deliver(process);
         }
         process.commands += 1;
-        let command = self.world.open_command("demo");
+        let user = self.user_of(process);
+        let command = self.world.open_command(user);
         if let Ok(CommandOutput::Opened { session }) = self.run(process.id(process.commands), command) {
+            if self.rules.in_folder {
+                self.enter(process, session);
+            }
             process.view = self.world.state.clone();
-            let incarnation = process.view.user(&name("demo")).unwrap().incarnation;
-            process.session = Some((session, Spender { username: name("demo"), incarnation }));
+            let incarnation = process.view.user(&name(user)).unwrap().incarnation;
+            process.session = Some((session, Spender { username: name(user), incarnation }));
             (process.book, process.left) = (QuotaEngine::open(&self.row(), process.node, process.epoch), None);
             process.note(Event::Enter);
         }
@@ -146,7 +150,7 @@ impl Game {
         let Some(&(session, _)) = process.session.as_ref().filter(|_| quiet) else { return };
         match process.left {
             Some(changes) if process.book().may_close(changes) => {
-                process.send(ProposalKind::Notice, close_command(session))
+                process.send(ProposalKind::Notice, self.leave_or_close(session))
             }
             Some(_) => {}
             None => {
