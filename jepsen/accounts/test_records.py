@@ -107,6 +107,8 @@ def test_a_member_shows_its_own_values_and_keeps_nothing_of_a_group_that_it_leav
     assert {"field": "quota_size", "value": 4096, "group": group} in shown["inherited"]
     assert re.search(rf"quota_size +{group} +4 KiB", table(cluster, "user", "show", user.name))
     assert json.loads(cluster.cli("user", "list", user.name))[0]["quota_size"] == 4096
+    moved = ok(cluster.rest("PUT", f"users/{user.name}", shown | {"home_dir": f"{user.home}-new"}))
+    assert "primary group stays in force" in moved.headers["flotilla-warning"]
     ok(cluster.rest("PUT", f"users/{user.name}", shown))
     cluster.cli("user", "update", user.name, "--primary-group", "")
     assert (user.quota()["quota_size"], user.quota()["home_dir"]) == (0, str(user.home))

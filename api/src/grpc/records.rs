@@ -35,10 +35,12 @@ fn mask(paths: Option<flotilla_proto::FieldMask>) -> Result<Vec<String>, ApiErro
 
 macro_rules! records {
     (
-        $service:path, $spec:ty, $field:ident, $list_field:ident, $key:ident, $shown:ident, $spec_of:ident, $edit_of:ident,
+        $service:path, $spec:ty, $field:ident, $list_field:ident, $key:ident,
+        $shown:ident, $spec_of:ident, $edit_of:ident,
         create: $create:ident $create_request:ident, get: $get:ident $get_request:ident $get_response:ident,
         list: $list:ident $list_request:ident $list_response:ident, update: $update:ident $update_request:ident,
-        delete: $delete:ident $delete_request:ident $delete_response:ident, change: $change:ident $(, and: $($more:tt)+)?
+        delete: $delete:ident $delete_request:ident $delete_response:ident, change: $change:ident
+        $(, and: $($more:tt)+)?
     ) => {
         #[tonic::async_trait]
         impl $service for GrpcAdapter {

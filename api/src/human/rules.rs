@@ -161,7 +161,8 @@ mod tests {
 
         #[test]
         fn a_displayed_rule_parses_back(
-            word in WORD, allowed in vec(WORD, 0..3), denied in vec(WORD, 0..3), flag in any::<bool>(), hours in 0..50u32,
+            word in WORD, allowed in vec(WORD, 0..3), denied in vec(WORD, 0..3),
+            flag in any::<bool>(), hours in 0..50u32,
         ) {
             let (path, folder) = (format!("/{word}"), name::record_name("a=b").unwrap());
             let mount = Mount { subpath: word, read_only: flag, ..Mount::new(folder, &path) };

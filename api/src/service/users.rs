@@ -14,7 +14,7 @@ use super::mounts::{mounts_of, take_quotas};
 use super::omitted::OmittedFields;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
-use super::{AppliedChange, Caller, Service, wall_ms};
+use super::{AppliedChange, Caller, Service, request_context, wall_ms};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 
@@ -170,10 +170,30 @@ impl Service {
             Some(_) => {}
             None => self.warn_of_dropped_store(&change),
         }
+        let member = self.local_state().user(change.username()).filter(|user| user.own.is_some()).cloned();
         let (owner, mounts) = (Referrer::User(change.username().clone()), take_quotas(mounts_of(&mut change)));
         let command = self.user_command(caller, change, sealed).await?;
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
-        self.change(caller, id, command).await
+        let changed = self.change(caller, id, command).await?;
+        if let Some(before) = member
+            && let Some(after) = self.local_state().user(&before.username)
+        {
+            warn_of_overridden(&before.spec(), after);
+        }
+        Ok(changed)
+    }
+}
+
+/// Adds a warning to the response if a changed value has no effect, because the user's primary group replaces it.
+fn warn_of_overridden(before: &UserSpec, after: &User) {
+    let own = after.spec();
+    let top = own.permissions.get("/");
+    let fields = [
+        ("home_dir", own.home != before.home && own.home != after.home),
+        ("permissions of /", top != before.permissions.get("/") && top != after.permissions.get("/")),
+    ];
+    for (field, _) in fields.into_iter().filter(|(_, is_overridden)| *is_overridden) {
+        request_context::warn(format!("{field}: the value is stored, but that of the primary group stays in force"));
     }
 }
 

@@ -40,7 +40,8 @@ trait Message {
 macro_rules! noun {
     (
         $command:ident, $fields:ident, $run:ident, $word:literal, $message:ident, $field:ident, $rows:ident,
-        $client:ident, $create:ident $create_request:ident, $get:ident $get_request:ident, $list:ident $list_request:ident,
+        $client:ident,
+        $create:ident $create_request:ident, $get:ident $get_request:ident, $list:ident $list_request:ident,
         $update:ident $update_request:ident, $delete:ident $delete_request:ident
     ) => {
         #[derive(Subcommand, Clone, Debug)]

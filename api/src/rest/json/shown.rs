@@ -103,7 +103,7 @@ impl MergeableFields {
                 .rules
                 .mounts
                 .iter()
-                .map(|mount| MountShown::of(service, None, state, mount))
+                .filter_map(|mount| MountShown::of(service, None, state, mount))
                 .collect(),
         }
     }

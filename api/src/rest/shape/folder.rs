@@ -64,46 +64,48 @@ pub fn folder_of_json(text: &str) -> Result<(Name, FolderInput), ApiError> {
 #[schemars(rename = "Folder")]
 pub(crate) struct FolderShown {
     #[serde(flatten)]
+    fields: FolderFields,
+    #[serde(skip_serializing_if = "is_unset")]
+    quota_size: u64,
+    #[serde(skip_serializing_if = "is_unset")]
+    quota_files: u64,
+    /// The names of the users who mount the folder themselves.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    users: Vec<String>,
+}
+
+/// The fields of a folder that its mounts show too.
+#[derive(Serialize, JsonSchema)]
+struct FolderFields {
+    #[serde(flatten)]
     base: Base,
     name: String,
     mapped_path: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     description: String,
-    #[serde(skip_serializing_if = "is_unset")]
-    quota_size: u64,
-    #[serde(skip_serializing_if = "is_unset")]
-    quota_files: u64,
     /// The bytes that the quota is held against. A folder inside a home has the usage of that home.
     used_quota_size: u64,
     used_quota_files: u64,
     last_quota_update: u64,
-    /// The names of the users who mount the folder themselves.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    users: Vec<String>,
     /// The names of the groups that mount the folder.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     groups: Vec<String>,
     filesystem: Filesystem,
 }
 
-impl FolderShown {
-    /// Shows a folder. Its users and groups are listed only for a `caller`.
-    fn of(service: &Service, caller: Option<&Caller>, state: &State, row: &Folder) -> FolderShown {
-        let by =
-            caller.map(|caller| visible_referrers(caller, state, RecordKind::Folder, &row.name)).unwrap_or_default();
+impl FolderFields {
+    fn of(service: &Service, state: &State, row: &Folder, groups: Vec<String>) -> FolderFields {
         let (used_quota_size, used_quota_files) = folder_usage(state, &row.spec);
-        FolderShown {
+        FolderFields {
             base: Base::of(row),
             name: row.name.to_string(),
             mapped_path: row.spec.mapped_path.clone(),
             description: row.spec.description.clone(),
-            quota_size: row.spec.quota_size,
-            quota_files: row.spec.quota_files,
+
             used_quota_size,
             used_quota_files,
             last_quota_update: 0,
-            users: by.users,
-            groups: by.groups,
+            groups,
             filesystem: Filesystem::of(service.record_filesystem(state, RecordKind::Folder, &row.name)),
         }
     }
@@ -140,7 +142,9 @@ impl JsonRecord for FolderSpec {
     }
 
     fn show(service: &Service, caller: &Caller, state: &State, row: &Folder) -> FolderShown {
-        FolderShown::of(service, Some(caller), state, row)
+        let by = visible_referrers(caller, state, RecordKind::Folder, &row.name);
+        let fields = FolderFields::of(service, state, row, by.groups);
+        FolderShown { fields, quota_size: row.spec.quota_size, quota_files: row.spec.quota_files, users: by.users }
     }
 }
 
@@ -149,7 +153,7 @@ impl JsonRecord for FolderSpec {
 #[schemars(rename = "Mount")]
 pub(crate) struct MountShown {
     #[serde(flatten)]
-    folder: Mounted,
+    folder: FolderFields,
     virtual_path: String,
     /// The folder's limit in bytes, or -1 if the mount was saved with that.
     quota_size: i64,
@@ -161,29 +165,14 @@ pub(crate) struct MountShown {
     read_only: bool,
 }
 
-#[derive(Serialize, JsonSchema)]
-#[serde(untagged)]
-enum Mounted {
-    Folder(Box<FolderShown>),
-    /// A folder that is known only by name.
-    Name {
-        name: String,
-    },
-}
-
 impl MountShown {
-    /// Shows a mount. The groups of its folder are listed only for a `caller`.
-    pub(crate) fn of(service: &Service, caller: Option<&Caller>, state: &State, mount: &Mount) -> MountShown {
+    /// Shows a mount, unless its folder is gone. The folder's groups are listed only for a `caller`.
+    pub(crate) fn of(service: &Service, caller: Option<&Caller>, state: &State, mount: &Mount) -> Option<MountShown> {
         let Mount { folder, virtual_path, quota_size, quota_files, subpath, read_only } =
             convert::with_folder_quota(state, mount);
-        let folder = match state.record::<FolderSpec>(&folder).map(|row| FolderShown::of(service, caller, state, row)) {
-            // The limits would stand twice, and the users once for each mount.
-            Some(shown) => {
-                Mounted::Folder(Box::new(FolderShown { quota_size: 0, quota_files: 0, users: Vec::new(), ..shown }))
-            }
-            None => Mounted::Name { name: folder.to_string() },
-        };
+        let by = caller.map(|caller| visible_referrers(caller, state, RecordKind::Folder, &folder)).unwrap_or_default();
+        let folder = FolderFields::of(service, state, state.record::<FolderSpec>(&folder)?, by.groups);
         let subpath = if subpath.is_empty() { subpath } else { format!("/{subpath}") };
-        MountShown { folder, virtual_path, quota_size, quota_files, subpath, read_only }
+        Some(MountShown { folder, virtual_path, quota_size, quota_files, subpath, read_only })
     }
 }

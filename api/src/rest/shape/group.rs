@@ -196,7 +196,7 @@ impl JsonRecord for GroupSpec {
                 rules: RulesShown::of(&settings.filters, &row.spec.rules, Totp::default()),
                 filesystem: Filesystem::of(service.record_filesystem(state, RecordKind::Group, &row.name)),
             },
-            virtual_folders: row.spec.virtual_folders.iter().map(mounted).collect(),
+            virtual_folders: row.spec.virtual_folders.iter().filter_map(mounted).collect(),
             users: visible_referrers(caller, state, RecordKind::Group, &row.name).users,
         }
     }

@@ -40,10 +40,14 @@ pub(in crate::cli) async fn run(client: &Client, command: FolderCommand) -> Resu
         }
         FolderCommand::Scans => {
             let scans = client.folders().list_folder_scans(v1::ListFolderScansRequest {}).await?.into_inner().scans;
-            let row = |v1::FolderScan { name, running, waits_for, .. }| json!({"name": name, "scanning": running, "scan_waits_for": waits_for});
-            Ok(Output::many(&["name", "scanning", "scan_waits_for"], scans.into_iter().map(row).collect()))
+
+            Ok(Output::many(&["name", "scanning", "scan_waits_for"], scans.into_iter().map(scan_row).collect()))
         }
     }
+}
+
+fn scan_row(scan: v1::FolderScan) -> Value {
+    json!({"name": scan.name, "scanning": scan.running, "scan_waits_for": scan.waits_for})
 }
 
 #[derive(Args, Clone, Debug, Default)]
