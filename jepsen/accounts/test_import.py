@@ -129,6 +129,7 @@ def test_a_group_follows_the_source_until_an_admin_edits_it(cluster, old):
     assert old.stored() == []
 
 
+@pytest.mark.long
 def test_a_killed_import_of_large_groups_goes_on(cluster, old):
     groups = [old.group(g, *(mount(old.folder(f"{g}{at}"), f"/{g}{at}") for at in range(64))) for g in "ab"]
     users = [old.user(f"u{at}", *groups) for at in range(90)]
@@ -167,9 +168,10 @@ def test_buckets_come_sealed_and_an_undo_restores_their_keys(cluster, old, s3):
             store["s3config"]["access_secret"] = secret
         assert old.move_in() == dict.fromkeys(changed, "change: filesystem")
     old.undo()
-    cluster.client(ann, 1).write("a", b"1")
-    cluster.sftp(bob, f"put {key} b\nput {key} shared/c")
-    assert {"own/a", f"{bob}/b", "shared/c"} <= set(s3.sizes(place))
+    for name in ["own/a", f"{bob}/b", "shared/c"]:
+        s3.put(place, name, b"1")
+    assert cluster.client(ann, 1).read("a") == b"1"
+    cluster.sftp(bob, "get b\nget shared/c", cwd=old.work)
 
 
 @pytest.mark.long

@@ -57,5 +57,7 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, 
         links.iter_mut().for_each(|links| links.fill(&columns, &mut cells));
         intake.row(number, &cells)?;
     }
+    drop(rows);
+    database.close().await;
     Ok(())
 }

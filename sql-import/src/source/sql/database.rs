@@ -95,6 +95,18 @@ impl Database {
         Ok(Database { driver, dialect })
     }
 
+    /// Says goodbye, because a server logs each connection that is just dropped.
+    pub async fn close(self) {
+        let closing = async {
+            match self.driver {
+                Driver::Postgres(connection) => connection.close().await,
+                Driver::MySql(connection) => connection.close().await,
+                Driver::Sqlite(connection) => connection.close().await,
+            }
+        };
+        let _ = tokio::time::timeout(CONNECT_TIMEOUT, closing).await;
+    }
+
     pub async fn begin_snapshot(&mut self) -> Result<()> {
         self.first_cells(self.dialect.snapshot).await.map(drop)
     }
