@@ -116,6 +116,7 @@ fn may_open(cx: &Context, path: &str) -> bool {
 pub fn navigation(cx: &Context, summary: &Summary) -> Markup {
     // `/user/edit` belongs to `/users`.
     let section = |path: &'static str| path.split('/').nth(1).map(|name| name.trim_end_matches('s'));
+    let page = if cx.path == "/directories" { "/logins" } else { cx.path };
     let count = |path| match path {
         "/users" => summary.users.map(ui::count),
         "/sessions" => summary.sessions.map(ui::count),
@@ -126,7 +127,7 @@ pub fn navigation(cx: &Context, summary: &Summary) -> Markup {
         @for group in SECTIONS {
             ul {
                 @for &(path, label, icon, key) in group.iter().filter(|(path, ..)| may_open(cx, path)) {
-                    @let current = (section(path) == section(cx.path)).then_some("page");
+                    @let current = (section(path) == section(page)).then_some("page");
                     li {
                         a href=(ui::url(path, &[])) aria-current=[current] data-key=(key) {
                             (icon) (label) @if let Some(count) = count(path) { " " span { (count) } }

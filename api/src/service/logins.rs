@@ -21,6 +21,8 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same for a node without a lease. It is short, so that a lost machine does not slow every list.
 const DOWN_NODE_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// The IPv6 prefix length within which all addresses count as one client for bans.
+const SOURCE_BITS: u8 = 64;
 /// The `door` of the bans that apply to SFTP and FTP.
 pub(crate) const SFTP_DOOR: &str = "sftp";
 
@@ -151,9 +153,11 @@ fn sees_login(caller: &Caller, state: &State, login: &RefusedLogin) -> bool {
 
 /// Parses an address or range. An IPv6 address is widened to its network, because bans apply to networks.
 fn range(text: &str) -> Result<Cidr, ApiError> {
+    let invalid = |error: flotilla_auth::InvalidCidr| ApiError::field("address", error);
+    let range: Cidr = text.trim().parse().map_err(invalid)?;
     match text.trim().parse::<IpAddr>() {
-        Ok(address) => Ok(Cidr::of_client(address)),
-        Err(_) => text.trim().parse::<Cidr>().map_err(|error| ApiError::field("address", error)),
+        Ok(address) if !range.is_ipv4() => format!("{address}/{SOURCE_BITS}").parse().map_err(invalid),
+        _ => Ok(range),
     }
 }
 

@@ -33,6 +33,7 @@ async fn a_folder_is_created_edited_scanned_and_deleted_only_once_it_is_unmounte
     });
     let page = root.get("/folder?name=inbox").await;
     root.submit(&page.shows("acme/inAll of itRead only").form("/folder/scan")).await.shows("A scan is due");
+    root.get("/background").await.shows("Folder inbox");
     let confirmed = |name| [("name", name), ("typed_name", name), ("confirmed", "yes")];
     root.post("/folder/delete", &confirmed("inbox")).await.shows("referenced by user acme");
     root.post("/user/delete", &confirmed("acme")).await;

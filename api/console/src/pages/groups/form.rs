@@ -19,13 +19,13 @@ impl RecordPages for GroupSpec {
     const PURPOSE: &str = "Members inherit a group's home, permissions, limits, folders and rules.";
     const ICON: Icon = Icon::Group;
     const COLUMNS: &[(&str, &str)] =
-        &[("Name", ""), ("State", ""), ("Members", "n"), ("Mounts", "n wide"), ("Description", "wide")];
+        &[("Name", ""), ("State", ""), ("Members", "n wide"), ("Mounts", "n wide"), ("Description", "wide")];
     const DELETION: &str = "A group can be deleted only if it has no members. No file is deleted.";
 
     fn cells(cx: &Context, state: &State, group: &Group) -> Markup {
         html! {
             td { (state_pill(state, group)) }
-            td.n { (records::count_users(cx, state, KIND, &group.name, "user")) }
+            td.n.wide { (records::count_users(cx, state, KIND, &group.name, "user")) }
             td.n.wide { (group.spec.virtual_folders.len()) }
             td.wide.cut { (ui::text(&group.spec.description)) }
         }

@@ -12,8 +12,8 @@ use super::{Query, past_rules};
 use crate::context::Context;
 use crate::ui;
 
-/// The fields that are not changed back. The history lacks secrets, and a lockout is no setting.
-const LEFT_ALONE: [&str; 5] = ["password", "home_dir", "filesystem", "totp_config", "lockout"];
+/// The fields that are not changed back. The history lacks secrets, and the last two are no settings.
+const LEFT_ALONE: [&str; 5] = ["password", "home_dir", "filesystem", "edited_fields", "lockout"];
 
 pub fn links(cx: &Context, event: &EventView) -> Markup {
     let (name, is_update) = (event.object_name.as_str(), event.kind == "user_updated");

@@ -63,6 +63,9 @@ pub fn parse(json: &str) -> Value {
 
 /// Formats a field's value for people.
 pub fn display(field: &str, value: &Value) -> String {
+    if let Some(rules) = super::past_rules::display(field, value) {
+        return rules;
+    }
     let text = match value {
         Value::Null => String::new(),
         Value::String(_) if field == "password" => "set".to_owned(),

@@ -1,7 +1,10 @@
 //! Reads rules and memberships back from the JSON in an event, which leaves out the empty fields.
 
+use flotilla_api::human::rules::{display_access_times, display_mount, display_patterns, display_retention};
 use flotilla_model::{AccessTime, FilePatterns, MemberOf, Membership, Mount, Retention, Rule, TransferQuota};
 use serde_json::{Result, Value, from_str, from_value};
+
+use crate::pages::user_form::lists;
 
 /// Returns the rule of the same kind as `rule`, with the value in `json`.
 pub fn rule(rule: &Rule, json: &str) -> Result<Rule> {
@@ -31,6 +34,21 @@ pub fn groups(json: &str) -> Result<Vec<MemberOf>> {
         };
         Ok(MemberOf { group: from_value(entry["name"].clone())?, membership })
     })
+}
+
+/// Formats a list of rules as the command line does. Returns `None` for any other field, and for an empty list.
+pub fn display(field: &str, value: &Value) -> Option<String> {
+    let json = value.as_array().filter(|items| !items.is_empty()).map(|_| value.to_string())?;
+    let member = |one: &MemberOf| format!("{} ({})", one.group, lists::kind(one.membership).to_lowercase());
+    let lines: Vec<String> = match field {
+        "groups" => groups(&json).ok()?.iter().map(member).collect(),
+        "virtual_folders" => each(&json, mount).ok()?.iter().map(display_mount).collect(),
+        "file_patterns" => each(&json, patterns).ok()?.iter().map(display_patterns).collect(),
+        "retention" => each(&json, retention).ok()?.iter().map(display_retention).collect(),
+        "access_time" => display_access_times(&each(&json, period).ok()?),
+        _ => return None,
+    };
+    Some(lines.join(", "))
 }
 
 fn each<T>(json: &str, read: fn(&Value) -> Result<T>) -> Result<Vec<T>> {

@@ -47,6 +47,7 @@ pub fn remedy_button(cx: &Context, username: &str, cause: &str) -> Markup {
     let edit = |label, section| (label, Verb::UpdateUser, edit_url(username, section));
     let (label, verb, url) = match cause {
         "disabled" if cx.path != "/user" => ("Open the user", Verb::GetUser, ui::url("/user", &[("name", username)])),
+        "access_time" => edit("Change the times", "access_time"),
         "expired" => edit("Change the expiry", "rules"),
         "address" => edit("Change the addresses", "rules"),
         "protocol" => edit("Change the protocols", "rules"),

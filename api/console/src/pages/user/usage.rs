@@ -78,11 +78,12 @@ impl Usage {
         let all = self.transfers();
         let (uploads, downloads): (Vec<_>, Vec<_>) = all.iter().flatten().copied().partition(|one| one.transfer.upload);
         let rate = |transfers: &[&MeteredTransfer]| transfers.iter().map(|one| one.rate).sum::<u64>();
-        let (label, class, transfers, limit) = if rate(&downloads) > rate(&uploads) {
-            ("Downloading", "down", downloads, user.download_bandwidth)
+        let (label, class, transfers, limits) = if rate(&downloads) > rate(&uploads) {
+            ("Downloading", "down", downloads, [user.download_bandwidth, user.rules.total_download_bandwidth])
         } else {
-            ("Uploading", "up", uploads, user.upload_bandwidth)
+            ("Uploading", "up", uploads, [user.upload_bandwidth, user.rules.total_upload_bandwidth])
         };
+        let limit = limits.into_iter().filter(|limit| *limit > 0).min().unwrap_or(0);
         let (number, unit) = ui::size_parts(rate(&transfers));
         html! {
             p.small { (label) }

@@ -152,7 +152,10 @@ async fn rebase(cx: &Context) -> Result<(Fields, StoredValues), ApiError> {
 async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: StoredValues) -> Outcome {
     let name = cx.query("name");
     let form = SettingsForm::new(cx, values, error).await.for_edit(name, stored);
-    let subtitle = "Only what you change is saved. If sessions would end, you are asked first.";
+    let subtitle = html! {
+        "Only what you change is saved. If sessions would end, you are asked first."
+        @if values.has("groups.name") { " What the user has from its groups is not shown here." }
+    };
     let button = cx.post_button("/user/folders", &[("name", name)], "", "Make missing folders");
     let content =
         html! { (ui::heading(html! { "Edit " (ui::text(name)) }, subtitle, button)) (undo_notice(cx)) (form) };

@@ -63,8 +63,8 @@ pub const RETENTION: List = List {
 pub const ACCESS_TIMES: List = List {
     name: "access_time",
     noun: "period",
-    hint: "Days such as mon-fri or sat,sun. Times are in UTC, or in rules.time_zone. Sessions end with the period.",
-    columns: &[("days", "Days", Text("Always")), ("from", "From", Text("HH:MM")), ("to", "To", Text("HH:MM"))],
+    hint: "Days such as mon-fri or sat,sun. Times are in UTC, or in rules.time_zone. No row means any time.",
+    columns: &[("days", "Days", Text("")), ("from", "From", Text("HH:MM")), ("to", "To", Text("HH:MM"))],
 };
 
 pub fn kind(membership: Membership) -> &'static str {

@@ -50,7 +50,8 @@ impl SettingsForm<'_> {
     }
 
     pub fn limit(&self, name: &str, hint: &str) -> Markup {
-        self.field(name, hint).placeholder("No limit").text()
+        let is_member = self.form.values.has("groups.name");
+        self.field(name, hint).placeholder(if is_member { "No limit of its own" } else { "No limit" }).text()
     }
 
     fn limits(&self) -> Markup {
@@ -88,7 +89,7 @@ impl SettingsForm<'_> {
             (self.field("ftp_security", "").select(&[("", "As the listener says"), ("yes", "Required")]))
             (self.protocols("two_factor_protocols", "Set it up on the user's page.", code))
             (further)
-            (self.field("external_auth_cache_time", "How long a directory's yes holds.").placeholder("None").text())
+            (self.field("external_auth_cache_time", "How long a login is remembered.").placeholder("None").text())
         } }
     }
 
