@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -29,12 +29,12 @@ fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, PostgreSQL, MariaDB, python3-venv, cargo-nextest
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
+test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
+	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
-	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo apt-get install -y -qq "$${need[@]}" >/dev/null; \
+	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$${need[@]}" >/dev/null; \
 	else echo "what the tests need is here"; fi
 	@.ci/nextest --version >/dev/null
 
@@ -82,6 +82,10 @@ test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, a
 	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
 	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
+test-accounts: test-needs test-programs ## groups, folders, directories, second factors, rules, bans and their import, with real clients and servers
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/accounts
+	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
+
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
 
@@ -108,7 +112,7 @@ bench:           ## benchmark against OpenSSH, vsftpd, Pure-FTPd and ProFTPD in 
 
 # Settings of `make jepsen` and `make soak`: workloads, faults, nodes, seconds and output folder. A fault that is listed
 # twice is injected twice as often.
-W ?= w1,w2,w3,w4,w5,w6,w10
+W ?= w1,w2,w3,w4,w5,w6,w10,w11
 F ?= kill,fast-restart,kill-all,pause,pause-holder,rolling,transfer,drain,replace,resize,disk-full,power-cut,sync-error,slow-disk,flipped-bits,partition,clients-only,loss,resets,delay,corrupt,wall-clock,clock-rates,snapshots
 N ?= 3
 S ?= 120
@@ -141,7 +145,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
 	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/)'
-	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores ARGS="-m long"
+	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

@@ -603,6 +603,108 @@ pub mod actions_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// A folder mounted at a path.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Mount {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub virtual_path: ::prost::alloc::string::String,
+    /// The folder's quota. A positive value is written to the folder, unless that changes a quota that others share.
+    /// 0 leaves the folder as it is. -1 is accepted only for users without a quota.
+    #[prost(int64, tag = "3")]
+    pub quota_size: i64,
+    #[prost(int64, tag = "4")]
+    pub quota_files: i64,
+    /// The part of the folder that is mounted. UpdateGroup keeps this and read_only if they are absent.
+    #[prost(string, optional, tag = "5")]
+    pub subpath: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, optional, tag = "6")]
+    pub read_only: ::core::option::Option<bool>,
+}
+/// An update mask names each rule separately, as in "rules.access_time". Zero and empty values are unset.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AccountRules {
+    #[prost(message, repeated, tag = "1")]
+    pub file_patterns: ::prost::alloc::vec::Vec<FilePatterns>,
+    /// The periods in which the user may be logged in.
+    #[prost(message, repeated, tag = "2")]
+    pub access_time: ::prost::alloc::vec::Vec<AccessTime>,
+    #[prost(string, tag = "3")]
+    pub start_directory: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "4")]
+    pub data_transfer: ::core::option::Option<DataTransfer>,
+    /// KB/s over all connections and nodes.
+    #[prost(uint64, tag = "5")]
+    pub total_upload_bandwidth: u64,
+    #[prost(uint64, tag = "6")]
+    pub total_download_bandwidth: u64,
+    #[prost(message, repeated, tag = "7")]
+    pub retention: ::prost::alloc::vec::Vec<RetentionRule>,
+    /// The protocols over which a login needs a one-time code: "SSH", "FTP".
+    #[prost(string, repeated, tag = "8")]
+    pub two_factor_protocols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether a certificate of a trusted SSH authority can log the user in.
+    #[prost(bool, tag = "9")]
+    pub allow_certificates: bool,
+    /// Whether FTP needs TLS.
+    #[prost(bool, tag = "10")]
+    pub ftp_security: bool,
+    /// The directory that checks the user's logins. Groups do not have this rule.
+    #[prost(string, tag = "11")]
+    pub checked_by: ::prost::alloc::string::String,
+    /// The seconds for which a node remembers that the directory accepted a credential.
+    #[prost(uint32, tag = "12")]
+    pub external_auth_cache_time: u32,
+}
+/// The file names that a folder and its subfolders allow, as shell patterns. Case is ignored.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FilePatterns {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub allowed_patterns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub denied_patterns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether denied files are also hidden.
+    #[prost(bool, tag = "4")]
+    pub hide: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AccessTime {
+    /// 0 is Sunday.
+    #[prost(uint32, tag = "1")]
+    pub day_of_week: u32,
+    /// The first and the last minute of the period, counted from midnight.
+    #[prost(uint32, tag = "2")]
+    pub from_minute: u32,
+    #[prost(uint32, tag = "3")]
+    pub to_minute: u32,
+}
+/// The bytes that a user may transfer, rounded up to whole MiB. A total replaces the other two limits.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataTransfer {
+    #[prost(uint64, tag = "1")]
+    pub upload_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    pub download_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub total_bytes: u64,
+    /// Whether the counters are reset at the start of each month, in UTC.
+    #[prost(bool, tag = "4")]
+    pub monthly: bool,
+}
+/// How long files stay in a folder and its subfolders.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetentionRule {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    /// 0 exempts the folder from the rules above it.
+    #[prost(uint32, tag = "2")]
+    pub hours: u32,
+    #[prost(bool, tag = "3")]
+    pub delete_empty_dirs: bool,
+}
 /// A user. Field names, units and permission names are SFTPGo's. Passwords and hashes are never returned.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct User {
@@ -665,6 +767,10 @@ pub struct User {
     /// The user's own storage, as the JSON of REST's `filesystem`. It replaces home_dir. Responses hide its secrets.
     #[prost(string, tag = "21")]
     pub filesystem: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "22")]
+    pub rules: ::core::option::Option<AccountRules>,
+    #[prost(message, repeated, tag = "23")]
+    pub virtual_folders: ::prost::alloc::vec::Vec<Mount>,
     /// The remaining fields are set by the cluster and ignored in requests.
     #[prost(bool, tag = "32")]
     pub has_password: bool,
@@ -694,6 +800,25 @@ pub struct User {
         ::prost::alloc::string::String,
         u64,
     >,
+    /// The user with the values in force, if groups apply to it. The fields above hold the user's own values.
+    #[prost(message, optional, boxed, tag = "42")]
+    pub effective: ::core::option::Option<::prost::alloc::boxed::Box<User>>,
+    #[prost(message, repeated, tag = "43")]
+    pub inherited: ::prost::alloc::vec::Vec<InheritedValue>,
+    /// Why the user is disabled although no admin disabled it: it cannot follow a change of its groups.
+    #[prost(string, tag = "44")]
+    pub lockout: ::prost::alloc::string::String,
+}
+/// A value in force that comes from a group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InheritedValue {
+    #[prost(string, tag = "1")]
+    pub field: ::prost::alloc::string::String,
+    /// JSON, as in the history.
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub group: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GroupMembership {
@@ -939,6 +1064,9 @@ pub struct CheckAccessRequest {
     /// "SSH" (the default) or "FTP".
     #[prost(string, tag = "6")]
     pub protocol: ::prost::alloc::string::String,
+    /// A name in the folder, to check against the file patterns.
+    #[prost(string, tag = "7")]
+    pub file: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckAccessResponse {
@@ -3986,6 +4114,1346 @@ pub mod cluster_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserTotpRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The base32 text of 10 to 64 random bytes, which the caller generates. It must be empty with `remove`.
+    #[prost(string, tag = "2")]
+    pub secret: ::prost::alloc::string::String,
+    /// SSH, FTP or both. Empty means both.
+    #[prost(string, repeated, tag = "3")]
+    pub protocols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "4")]
+    pub remove: bool,
+    #[prost(string, tag = "5")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserTotpResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetAdminTotpRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// As in SetUserTotpRequest.
+    #[prost(string, tag = "2")]
+    pub secret: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub remove: bool,
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetAdminTotpResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetOwnTotpRequest {
+    #[prost(string, tag = "1")]
+    pub current_password: ::prost::alloc::string::String,
+    /// As in SetUserTotpRequest. Empty turns the codes off.
+    #[prost(string, tag = "2")]
+    pub secret: ::prost::alloc::string::String,
+    /// A code of the new secret, or of the stored one to turn the codes off.
+    #[prost(string, tag = "3")]
+    pub code: ::prost::alloc::string::String,
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetOwnTotpResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Authority {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// An authorized_keys line.
+    #[prost(string, tag = "2")]
+    pub public_key: ::prost::alloc::string::String,
+    /// SHA256:…
+    #[prost(string, tag = "3")]
+    pub fingerprint: ::prost::alloc::string::String,
+    /// Serial numbers, and fingerprints of certified keys.
+    #[prost(string, repeated, tag = "4")]
+    pub revoked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAuthoritiesRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListAuthoritiesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub authorities: ::prost::alloc::vec::Vec<Authority>,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddAuthorityRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// An authorized_keys line.
+    #[prost(string, tag = "2")]
+    pub public_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddAuthorityResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveAuthorityRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemoveAuthorityResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeCertificatesRequest {
+    #[prost(string, tag = "1")]
+    pub authority: ::prost::alloc::string::String,
+    /// 1 to 100 serial numbers, or fingerprints of certified keys (SHA256:…).
+    #[prost(string, repeated, tag = "2")]
+    pub certificates: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevokeCertificatesResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+/// Generated client implementations.
+pub mod credentials_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct CredentialsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl CredentialsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> CredentialsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> CredentialsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            CredentialsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Sets or removes a user's secret for one-time codes, and ends the user's sessions. Permission edit_users.
+        pub async fn set_user_totp(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetUserTotpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetUserTotpResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/SetUserTotp",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Credentials", "SetUserTotp"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets or removes an admin's secret, and revokes the admin's login tokens. Tokens.Login then needs a code in the
+        /// metadata `x-sftpgo-otp`. Permission \*.
+        pub async fn set_admin_totp(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetAdminTotpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetAdminTotpResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/SetAdminTotp",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Credentials", "SetAdminTotp"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Turns the calling admin's codes on or off. It needs no permission.
+        pub async fn set_own_totp(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetOwnTotpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetOwnTotpResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/SetOwnTotp",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Credentials", "SetOwnTotp"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the authorities, oldest first. Permission \*.
+        pub async fn list_authorities(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListAuthoritiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAuthoritiesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/ListAuthorities",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Credentials", "ListAuthorities"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Trusts an authority for all users who allow certificates. Permission \*.
+        pub async fn add_authority(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddAuthorityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AddAuthorityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/AddAuthority",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Credentials", "AddAuthority"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes an authority with its revocations, and ends the sessions of its certificates. Permission \*.
+        pub async fn remove_authority(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RemoveAuthorityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveAuthorityResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/RemoveAuthority",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Credentials", "RemoveAuthority"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Revokes certificates for good, and ends their sessions. Permission \*.
+        pub async fn revoke_certificates(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RevokeCertificatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeCertificatesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/RevokeCertificates",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.Credentials",
+                        "RevokeCertificates",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod credentials_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with CredentialsServer.
+    #[async_trait]
+    pub trait Credentials: std::marker::Send + std::marker::Sync + 'static {
+        /// Sets or removes a user's secret for one-time codes, and ends the user's sessions. Permission edit_users.
+        async fn set_user_totp(
+            &self,
+            request: tonic::Request<super::SetUserTotpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetUserTotpResponse>,
+            tonic::Status,
+        >;
+        /// Sets or removes an admin's secret, and revokes the admin's login tokens. Tokens.Login then needs a code in the
+        /// metadata `x-sftpgo-otp`. Permission \*.
+        async fn set_admin_totp(
+            &self,
+            request: tonic::Request<super::SetAdminTotpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetAdminTotpResponse>,
+            tonic::Status,
+        >;
+        /// Turns the calling admin's codes on or off. It needs no permission.
+        async fn set_own_totp(
+            &self,
+            request: tonic::Request<super::SetOwnTotpRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetOwnTotpResponse>,
+            tonic::Status,
+        >;
+        /// Lists the authorities, oldest first. Permission \*.
+        async fn list_authorities(
+            &self,
+            request: tonic::Request<super::ListAuthoritiesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAuthoritiesResponse>,
+            tonic::Status,
+        >;
+        /// Trusts an authority for all users who allow certificates. Permission \*.
+        async fn add_authority(
+            &self,
+            request: tonic::Request<super::AddAuthorityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AddAuthorityResponse>,
+            tonic::Status,
+        >;
+        /// Removes an authority with its revocations, and ends the sessions of its certificates. Permission \*.
+        async fn remove_authority(
+            &self,
+            request: tonic::Request<super::RemoveAuthorityRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RemoveAuthorityResponse>,
+            tonic::Status,
+        >;
+        /// Revokes certificates for good, and ends their sessions. Permission \*.
+        async fn revoke_certificates(
+            &self,
+            request: tonic::Request<super::RevokeCertificatesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RevokeCertificatesResponse>,
+            tonic::Status,
+        >;
+    }
+    #[derive(Debug)]
+    pub struct CredentialsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> CredentialsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for CredentialsServer<T>
+    where
+        T: Credentials,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Credentials/SetUserTotp" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetUserTotpSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::SetUserTotpRequest>
+                    for SetUserTotpSvc<T> {
+                        type Response = super::SetUserTotpResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetUserTotpRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::set_user_totp(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetUserTotpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/SetAdminTotp" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetAdminTotpSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::SetAdminTotpRequest>
+                    for SetAdminTotpSvc<T> {
+                        type Response = super::SetAdminTotpResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetAdminTotpRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::set_admin_totp(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetAdminTotpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/SetOwnTotp" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetOwnTotpSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::SetOwnTotpRequest>
+                    for SetOwnTotpSvc<T> {
+                        type Response = super::SetOwnTotpResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetOwnTotpRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::set_own_totp(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetOwnTotpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/ListAuthorities" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListAuthoritiesSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::ListAuthoritiesRequest>
+                    for ListAuthoritiesSvc<T> {
+                        type Response = super::ListAuthoritiesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListAuthoritiesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::list_authorities(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListAuthoritiesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/AddAuthority" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddAuthoritySvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::AddAuthorityRequest>
+                    for AddAuthoritySvc<T> {
+                        type Response = super::AddAuthorityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddAuthorityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::add_authority(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddAuthoritySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/RemoveAuthority" => {
+                    #[allow(non_camel_case_types)]
+                    struct RemoveAuthoritySvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::RemoveAuthorityRequest>
+                    for RemoveAuthoritySvc<T> {
+                        type Response = super::RemoveAuthorityResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RemoveAuthorityRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::remove_authority(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RemoveAuthoritySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/RevokeCertificates" => {
+                    #[allow(non_camel_case_types)]
+                    struct RevokeCertificatesSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::RevokeCertificatesRequest>
+                    for RevokeCertificatesSvc<T> {
+                        type Response = super::RevokeCertificatesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RevokeCertificatesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::revoke_certificates(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RevokeCertificatesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for CredentialsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Credentials";
+    impl<T> tonic::server::NamedService for CredentialsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Directory {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// external-auth, pre-login, tahoe, ldap or swift. Empty if users name a directory that this node lacks.
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub users: u64,
+    /// unused, ok, failing or missing.
+    #[prost(string, tag = "4")]
+    pub state: ::prost::alloc::string::String,
+    /// The latest failure since the node started. An admin with a role does not see it.
+    #[prost(string, tag = "5")]
+    pub last_error: ::prost::alloc::string::String,
+    /// Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "6")]
+    pub failed_at: u64,
+    /// The first 100 users with fields that keep an admin's value.
+    #[prost(message, repeated, tag = "7")]
+    pub edited_users: ::prost::alloc::vec::Vec<EditedUser>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EditedUser {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListDirectoriesRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListDirectoriesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub directories: ::prost::alloc::vec::Vec<Directory>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetDirectoryUserRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetDirectoryUserResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+/// Generated client implementations.
+pub mod directories_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct DirectoriesClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl DirectoriesClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> DirectoriesClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> DirectoriesClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            DirectoriesClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Lists the directories as the answering node finds them. Permission view_users.
+        pub async fn list_directories(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListDirectoriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDirectoriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Directories/ListDirectories",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Directories", "ListDirectories"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lets a user's directory replace the fields that admins have edited, at the next login. Permission edit_users.
+        pub async fn reset_directory_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResetDirectoryUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResetDirectoryUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Directories/ResetDirectoryUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.Directories",
+                        "ResetDirectoryUser",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod directories_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with DirectoriesServer.
+    #[async_trait]
+    pub trait Directories: std::marker::Send + std::marker::Sync + 'static {
+        /// Lists the directories as the answering node finds them. Permission view_users.
+        async fn list_directories(
+            &self,
+            request: tonic::Request<super::ListDirectoriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListDirectoriesResponse>,
+            tonic::Status,
+        >;
+        /// Lets a user's directory replace the fields that admins have edited, at the next login. Permission edit_users.
+        async fn reset_directory_user(
+            &self,
+            request: tonic::Request<super::ResetDirectoryUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResetDirectoryUserResponse>,
+            tonic::Status,
+        >;
+    }
+    #[derive(Debug)]
+    pub struct DirectoriesServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> DirectoriesServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for DirectoriesServer<T>
+    where
+        T: Directories,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Directories/ListDirectories" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListDirectoriesSvc<T: Directories>(pub Arc<T>);
+                    impl<
+                        T: Directories,
+                    > tonic::server::UnaryService<super::ListDirectoriesRequest>
+                    for ListDirectoriesSvc<T> {
+                        type Response = super::ListDirectoriesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListDirectoriesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Directories>::list_directories(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListDirectoriesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Directories/ResetDirectoryUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResetDirectoryUserSvc<T: Directories>(pub Arc<T>);
+                    impl<
+                        T: Directories,
+                    > tonic::server::UnaryService<super::ResetDirectoryUserRequest>
+                    for ResetDirectoryUserSvc<T> {
+                        type Response = super::ResetDirectoryUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResetDirectoryUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Directories>::reset_directory_user(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResetDirectoryUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for DirectoriesServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Directories";
+    impl<T> tonic::server::NamedService for DirectoriesServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Errors {}
 /// Nested message and enum types in `Errors`.
@@ -5105,11 +6573,19 @@ pub mod events_server {
 pub struct Folder {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Absolute path on the nodes.
+    /// An absolute path in a configured storage. It may contain %username% and %role%.
     #[prost(string, tag = "2")]
     pub mapped_path: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub description: ::prost::alloc::string::String,
+    /// The folder's own storage, as the JSON of REST's `filesystem`. It replaces mapped_path. Responses hide its secrets.
+    #[prost(string, tag = "4")]
+    pub filesystem: ::prost::alloc::string::String,
+    /// The limits for all of the folder's users together; 0 = unlimited.
+    #[prost(uint64, tag = "5")]
+    pub quota_size: u64,
+    #[prost(uint64, tag = "6")]
+    pub quota_files: u64,
     /// The remaining fields are set by the cluster and ignored in requests.
     #[prost(uint64, tag = "32")]
     pub incarnation: u64,
@@ -5123,6 +6599,14 @@ pub struct Folder {
     /// The groups that mount the folder.
     #[prost(string, repeated, tag = "36")]
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The users who mount it themselves; at most 1000 of them.
+    #[prost(string, repeated, tag = "37")]
+    pub users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The usage that the quota is held against. A folder inside a home has the usage of that home.
+    #[prost(uint64, tag = "38")]
+    pub used_quota_size: u64,
+    #[prost(uint64, tag = "39")]
+    pub used_quota_files: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateFolderRequest {
@@ -5194,6 +6678,43 @@ pub struct DeleteFolderRequest {
 pub struct DeleteFolderResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScanFolderRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+    /// Skips waiting for processes of stopped nodes.
+    #[prost(bool, tag = "3")]
+    pub force: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScanFolderResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListFolderScansRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListFolderScansResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub scans: ::prost::alloc::vec::Vec<FolderScan>,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FolderScan {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// When the scan was requested or, once running, when it started. Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "2")]
+    pub start_time: u64,
+    #[prost(bool, tag = "3")]
+    pub running: bool,
+    /// The condition that the scan is waiting for, if any.
+    #[prost(string, tag = "4")]
+    pub waits_for: ::prost::alloc::string::String,
 }
 /// Generated client implementations.
 pub mod folders_client {
@@ -5404,6 +6925,56 @@ pub mod folders_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Folders", "DeleteFolder"));
             self.inner.unary(req, path, codec).await
         }
+        /// Requests a scan that recounts the folder's usage. Permission quota_scans.
+        pub async fn scan_folder(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ScanFolderRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScanFolderResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Folders/ScanFolder",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Folders", "ScanFolder"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the folders that have a waiting or running scan. Permission quota_scans.
+        pub async fn list_folder_scans(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListFolderScansRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListFolderScansResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Folders/ListFolderScans",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Folders", "ListFolderScans"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5450,6 +7021,22 @@ pub mod folders_server {
             request: tonic::Request<super::DeleteFolderRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteFolderResponse>,
+            tonic::Status,
+        >;
+        /// Requests a scan that recounts the folder's usage. Permission quota_scans.
+        async fn scan_folder(
+            &self,
+            request: tonic::Request<super::ScanFolderRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ScanFolderResponse>,
+            tonic::Status,
+        >;
+        /// Lists the folders that have a waiting or running scan. Permission quota_scans.
+        async fn list_folder_scans(
+            &self,
+            request: tonic::Request<super::ListFolderScansRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListFolderScansResponse>,
             tonic::Status,
         >;
     }
@@ -5752,6 +7339,96 @@ pub mod folders_server {
                     };
                     Box::pin(fut)
                 }
+                "/flotilla.admin.v1.Folders/ScanFolder" => {
+                    #[allow(non_camel_case_types)]
+                    struct ScanFolderSvc<T: Folders>(pub Arc<T>);
+                    impl<
+                        T: Folders,
+                    > tonic::server::UnaryService<super::ScanFolderRequest>
+                    for ScanFolderSvc<T> {
+                        type Response = super::ScanFolderResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ScanFolderRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Folders>::scan_folder(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ScanFolderSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Folders/ListFolderScans" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListFolderScansSvc<T: Folders>(pub Arc<T>);
+                    impl<
+                        T: Folders,
+                    > tonic::server::UnaryService<super::ListFolderScansRequest>
+                    for ListFolderScansSvc<T> {
+                        type Response = super::ListFolderScansResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListFolderScansRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Folders>::list_folder_scans(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListFolderScansSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -5798,12 +7475,15 @@ pub struct Group {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub description: ::prost::alloc::string::String,
-    /// Members do not inherit user_settings or virtual_folders in this version. New values are refused, but stored values
-    /// may be sent back.
     #[prost(message, optional, tag = "3")]
     pub user_settings: ::core::option::Option<GroupSettings>,
     #[prost(message, repeated, tag = "4")]
     pub virtual_folders: ::prost::alloc::vec::Vec<Mount>,
+    #[prost(message, optional, tag = "5")]
+    pub rules: ::core::option::Option<AccountRules>,
+    /// The members' storage, as the JSON of REST's `filesystem`. It replaces home_dir. Responses hide its secrets.
+    #[prost(string, tag = "6")]
+    pub filesystem: ::prost::alloc::string::String,
     /// The remaining fields are set by the cluster and ignored in requests.
     #[prost(uint64, tag = "32")]
     pub incarnation: u64,
@@ -5817,6 +7497,12 @@ pub struct Group {
     /// Members; at most 1000 of them.
     #[prost(string, repeated, tag = "36")]
     pub users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether members inherit from the group. A group that has no settings is neither active nor dormant.
+    #[prost(bool, tag = "37")]
+    pub active: bool,
+    /// Whether the group has settings that are not in force, because an earlier version stored them.
+    #[prost(bool, tag = "38")]
+    pub dormant: bool,
 }
 /// The settings for members to inherit. Zero and empty values are unset.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -5844,19 +7530,6 @@ pub struct GroupSettings {
     pub expires_in: u32,
     #[prost(message, optional, tag = "9")]
     pub filters: ::core::option::Option<Filters>,
-}
-/// A folder mounted at a path.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Mount {
-    #[prost(string, tag = "1")]
-    pub name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub virtual_path: ::prost::alloc::string::String,
-    /// If both limits are -1, the folder counts toward the user's quota.
-    #[prost(int64, tag = "3")]
-    pub quota_size: i64,
-    #[prost(int64, tag = "4")]
-    pub quota_files: i64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateGroupRequest {
@@ -6091,7 +7764,8 @@ pub mod groups_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Groups", "ListGroups"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes the fields named in the mask.
+        /// Changes the fields named in the mask. Any field but the description activates a dormant group. The path "active" does
+        /// nothing else.
         pub async fn update_group(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateGroupRequest>,
@@ -6173,7 +7847,8 @@ pub mod groups_server {
             tonic::Response<super::ListGroupsResponse>,
             tonic::Status,
         >;
-        /// Changes the fields named in the mask.
+        /// Changes the fields named in the mask. Any field but the description activates a dormant group. The path "active" does
+        /// nothing else.
         async fn update_group(
             &self,
             request: tonic::Request<super::UpdateGroupRequest>,
@@ -6554,6 +8229,10 @@ pub struct ImportSource {
     pub undone: u64,
     #[prost(uint64, tag = "11")]
     pub left: u64,
+    /// The number of roles, folders, groups and address list entries imported by all runs. `undone` and `left` count
+    /// them too.
+    #[prost(uint64, tag = "12")]
+    pub records: u64,
 }
 /// Nested message and enum types in `ImportSource`.
 pub mod import_source {
@@ -6639,6 +8318,31 @@ pub struct PreparePlanResponse {
     /// The parent folder of default homes, which are named after their users.
     #[prost(string, tag = "2")]
     pub default_parent: ::prost::alloc::string::String,
+    /// Whether the cluster imports records other than users.
+    #[prost(bool, tag = "3")]
+    pub takes_records: bool,
+    /// The log index of the state that was read.
+    #[prost(uint64, tag = "4")]
+    pub log_index: u64,
+}
+/// A role, folder, group or address list entry.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportRecord {
+    /// "role", "folder", "group" or "ip_list_entry".
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// The record in the format of the REST API.
+    #[prost(string, tag = "2")]
+    pub json: ::prost::alloc::string::String,
+    /// For a folder inside a home that the plan creates: the number of path components between the two.
+    #[prost(uint32, tag = "3")]
+    pub depth_in_home: u32,
+    /// Lets the record override manual edits.
+    #[prost(bool, tag = "4")]
+    pub overwrite: bool,
+    /// The revision from the record's verdict.
+    #[prost(uint64, tag = "5")]
+    pub revision: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JudgeRowsRequest {
@@ -6647,6 +8351,9 @@ pub struct JudgeRowsRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "2")]
     pub rows: ::prost::alloc::vec::Vec<judge_rows_request::Row>,
+    /// At most 1000. They are judged in order, and the rows are judged as if these records were stored.
+    #[prost(message, repeated, tag = "3")]
+    pub records: ::prost::alloc::vec::Vec<ImportRecord>,
 }
 /// Nested message and enum types in `JudgeRowsRequest`.
 pub mod judge_rows_request {
@@ -6679,6 +8386,12 @@ pub struct RowVerdict {
     pub revision: u64,
     #[prost(bytes = "vec", tag = "6")]
     pub password_mark: ::prost::alloc::vec::Vec<u8>,
+    /// The JSON to plan with, if the row has a store or one-time codes. Only nodes can unseal their settings.
+    #[prost(string, tag = "7")]
+    pub sealed_json: ::prost::alloc::string::String,
+    /// The stored password hash of a user that the source's directory has added.
+    #[prost(string, tag = "8")]
+    pub adopted_hash: ::prost::alloc::string::String,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -6735,6 +8448,8 @@ pub mod row_verdict {
 pub struct JudgeRowsResponse {
     #[prost(message, repeated, tag = "1")]
     pub verdicts: ::prost::alloc::vec::Vec<RowVerdict>,
+    #[prost(message, repeated, tag = "2")]
+    pub record_verdicts: ::prost::alloc::vec::Vec<RowVerdict>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImportedRequest {
@@ -6742,6 +8457,9 @@ pub struct ListImportedRequest {
     pub source: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub page_token: ::prost::alloc::string::String,
+    /// Also lists the users that the directory with the source's name had added by this log index.
+    #[prost(uint64, tag = "3")]
+    pub added_by_index: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListImportedResponse {
@@ -6824,6 +8542,9 @@ pub struct AdvanceRunRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "4")]
     pub rows: ::prost::alloc::vec::Vec<PlannedRow>,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "5")]
+    pub records: ::prost::alloc::vec::Vec<ImportRecord>,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -6854,6 +8575,8 @@ pub mod advance_run_request {
         Undo = 6,
         /// Like STEP_UNDO, for all runs of the source.
         UndoAll = 7,
+        /// Stores the records in order, and stops at the first that does not fit. It precedes STEP_STAGE.
+        Records = 8,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -6870,6 +8593,7 @@ pub mod advance_run_request {
                 Self::Finish => "STEP_FINISH",
                 Self::Undo => "STEP_UNDO",
                 Self::UndoAll => "STEP_UNDO_ALL",
+                Self::Records => "STEP_RECORDS",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -6883,6 +8607,7 @@ pub mod advance_run_request {
                 "STEP_FINISH" => Some(Self::Finish),
                 "STEP_UNDO" => Some(Self::Undo),
                 "STEP_UNDO_ALL" => Some(Self::UndoAll),
+                "STEP_RECORDS" => Some(Self::Records),
                 _ => None,
             }
         }
@@ -7678,6 +9403,7 @@ pub struct RefusedLogin {
     #[prost(string, tag = "7")]
     pub client: ::prost::alloc::string::String,
     /// A machine-readable cause, such as disabled, expired, address, method, protocol, unknown_user, wrong_credential,
+    /// access_time,
     /// no_key_taken, nothing_tried, session_limit, no_session, unavailable, no_common_algorithm, proxy_header, held_off,
     /// tls or too_many_connections.
     #[prost(string, tag = "8")]
@@ -7758,6 +9484,71 @@ pub struct ReleaseAddressRequest {
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReleaseAddressResponse {
     /// The nodes in unconfirmed_nodes did not respond in time and may still ban the address.
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+/// An entry of the block list or the safe list. The narrowest entry that applies to a client decides.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Ban {
+    /// An address or a range (ADDRESS/BITS).
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    /// Whether the range is never banned. Otherwise it is blocked.
+    #[prost(bool, tag = "2")]
+    pub safe: bool,
+    /// SSH or FTP. Empty means both.
+    #[prost(string, repeated, tag = "3")]
+    pub protocols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "4")]
+    pub description: ::prost::alloc::string::String,
+    /// Output only. Who made the last change.
+    #[prost(string, tag = "5")]
+    pub author: ::prost::alloc::string::String,
+    /// Output only. Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "6")]
+    pub updated_at: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBansRequest {
+    /// At most 1000. The default is 100.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The next_page_token of the previous page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    #[prost(enumeration = "Consistency", tag = "3")]
+    pub consistency: i32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBansResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub bans: ::prost::alloc::vec::Vec<Ban>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PutBanRequest {
+    #[prost(message, optional, tag = "1")]
+    pub ban: ::core::option::Option<Ban>,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PutBanResponse {
+    /// The nodes in unconfirmed_nodes may not know the change yet.
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteBanRequest {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteBanResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
 }
@@ -7906,7 +9697,7 @@ pub mod logins_client {
                 );
             self.inner.unary(req, path, codec).await
         }
-        /// Lifts any ban on an address or range, on all nodes. Permission manage_defender.
+        /// Lifts the temporary bans on an address or range, on all nodes. Permission manage_defender.
         pub async fn release_address(
             &mut self,
             request: impl tonic::IntoRequest<super::ReleaseAddressRequest>,
@@ -7929,6 +9720,78 @@ pub mod logins_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("flotilla.admin.v1.Logins", "ReleaseAddress"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the entries of the block and safe lists, in address order. Permission view_defender.
+        pub async fn list_bans(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBansRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBansResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Logins/ListBans",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Logins", "ListBans"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Creates or replaces the list entry for a range. Open sessions continue. Permission \*.
+        pub async fn put_ban(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutBanRequest>,
+        ) -> std::result::Result<tonic::Response<super::PutBanResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Logins/PutBan",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Logins", "PutBan"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the list entry for exactly this range. Permission \*.
+        pub async fn delete_ban(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteBanRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteBanResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Logins/DeleteBan",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Logins", "DeleteBan"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -7962,12 +9825,33 @@ pub mod logins_server {
             tonic::Response<super::ListHeldAddressesResponse>,
             tonic::Status,
         >;
-        /// Lifts any ban on an address or range, on all nodes. Permission manage_defender.
+        /// Lifts the temporary bans on an address or range, on all nodes. Permission manage_defender.
         async fn release_address(
             &self,
             request: tonic::Request<super::ReleaseAddressRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ReleaseAddressResponse>,
+            tonic::Status,
+        >;
+        /// Lists the entries of the block and safe lists, in address order. Permission view_defender.
+        async fn list_bans(
+            &self,
+            request: tonic::Request<super::ListBansRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBansResponse>,
+            tonic::Status,
+        >;
+        /// Creates or replaces the list entry for a range. Open sessions continue. Permission \*.
+        async fn put_ban(
+            &self,
+            request: tonic::Request<super::PutBanRequest>,
+        ) -> std::result::Result<tonic::Response<super::PutBanResponse>, tonic::Status>;
+        /// Removes the list entry for exactly this range. Permission \*.
+        async fn delete_ban(
+            &self,
+            request: tonic::Request<super::DeleteBanRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DeleteBanResponse>,
             tonic::Status,
         >;
     }
@@ -8167,6 +10051,135 @@ pub mod logins_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReleaseAddressSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Logins/ListBans" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListBansSvc<T: Logins>(pub Arc<T>);
+                    impl<T: Logins> tonic::server::UnaryService<super::ListBansRequest>
+                    for ListBansSvc<T> {
+                        type Response = super::ListBansResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBansRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Logins>::list_bans(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBansSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Logins/PutBan" => {
+                    #[allow(non_camel_case_types)]
+                    struct PutBanSvc<T: Logins>(pub Arc<T>);
+                    impl<T: Logins> tonic::server::UnaryService<super::PutBanRequest>
+                    for PutBanSvc<T> {
+                        type Response = super::PutBanResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutBanRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Logins>::put_ban(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutBanSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Logins/DeleteBan" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteBanSvc<T: Logins>(pub Arc<T>);
+                    impl<T: Logins> tonic::server::UnaryService<super::DeleteBanRequest>
+                    for DeleteBanSvc<T> {
+                        type Response = super::DeleteBanResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteBanRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Logins>::delete_ban(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteBanSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -11266,6 +13279,998 @@ pub mod roles_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "flotilla.admin.v1.Roles";
     impl<T> tonic::server::NamedService for RolesServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetTransferUsageRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetTransferUsageResponse {
+    #[prost(uint64, tag = "1")]
+    pub used_upload_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    pub used_download_bytes: u64,
+    /// The limits in force; 0 = unlimited.
+    #[prost(uint64, tag = "3")]
+    pub upload_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub download_bytes: u64,
+    #[prost(uint64, tag = "5")]
+    pub total_bytes: u64,
+    /// Whether the counters are reset at the start of each month, in UTC.
+    #[prost(bool, tag = "6")]
+    pub monthly: bool,
+    #[prost(uint64, tag = "7")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTransferUsageRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub used_upload_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub used_download_bytes: u64,
+    /// Adds to the counters instead of replacing them.
+    #[prost(bool, tag = "4")]
+    pub add: bool,
+    #[prost(string, tag = "5")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetTransferUsageResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRetentionRunRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetRetentionRunResponse {
+    /// "none", "waiting", "running", "finished" or "failed".
+    #[prost(string, tag = "1")]
+    pub state: ::prost::alloc::string::String,
+    /// The node that last worked on the run, or 0.
+    #[prost(uint64, tag = "2")]
+    pub node: u64,
+    /// Milliseconds since 1970-01-01 UTC, or 0.
+    #[prost(uint64, tag = "3")]
+    pub started_at: u64,
+    #[prost(uint64, tag = "4")]
+    pub finished_at: u64,
+    /// What the run has removed.
+    #[prost(uint64, tag = "5")]
+    pub files: u64,
+    #[prost(uint64, tag = "6")]
+    pub size: u64,
+    #[prost(uint64, tag = "7")]
+    pub folders: u64,
+    /// The first problem of a failed run.
+    #[prost(string, tag = "8")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "9")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartRetentionRunRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StartRetentionRunResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviewRetentionRunRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// Tries a rule for this folder without storing it. It replaces the user's rule for the same folder.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    /// The hours of that rule.
+    #[prost(uint32, tag = "3")]
+    pub hours: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpiredFile {
+    /// The path as the user sees it. Bytes that are not UTF-8 appear as \xNN.
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub size: u64,
+    /// Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "3")]
+    pub changed_at: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewRetentionRunResponse {
+    /// The first 1000 files.
+    #[prost(message, repeated, tag = "1")]
+    pub expired: ::prost::alloc::vec::Vec<ExpiredFile>,
+    /// The totals of what would be removed.
+    #[prost(uint64, tag = "2")]
+    pub files: u64,
+    #[prost(uint64, tag = "3")]
+    pub size: u64,
+    #[prost(uint64, tag = "4")]
+    pub folders: u64,
+    /// The first 100 folders that the rules do not enter, each with its reason.
+    #[prost(string, repeated, tag = "5")]
+    pub skipped: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The first problem. If it is set, the totals may be too low.
+    #[prost(string, tag = "6")]
+    pub error: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "7")]
+    pub log_index: u64,
+}
+/// Generated client implementations.
+pub mod transfer_quotas_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct TransferQuotasClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl TransferQuotasClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> TransferQuotasClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TransferQuotasClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TransferQuotasClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Permission view_users.
+        pub async fn get_transfer_usage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetTransferUsageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetTransferUsageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.TransferQuotas/GetTransferUsage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.TransferQuotas",
+                        "GetTransferUsage",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Sets the counters, or adds to them. Permission edit_users.
+        pub async fn set_transfer_usage(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetTransferUsageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetTransferUsageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.TransferQuotas/SetTransferUsage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.TransferQuotas",
+                        "SetTransferUsage",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod transfer_quotas_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TransferQuotasServer.
+    #[async_trait]
+    pub trait TransferQuotas: std::marker::Send + std::marker::Sync + 'static {
+        /// Permission view_users.
+        async fn get_transfer_usage(
+            &self,
+            request: tonic::Request<super::GetTransferUsageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetTransferUsageResponse>,
+            tonic::Status,
+        >;
+        /// Sets the counters, or adds to them. Permission edit_users.
+        async fn set_transfer_usage(
+            &self,
+            request: tonic::Request<super::SetTransferUsageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetTransferUsageResponse>,
+            tonic::Status,
+        >;
+    }
+    #[derive(Debug)]
+    pub struct TransferQuotasServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TransferQuotasServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TransferQuotasServer<T>
+    where
+        T: TransferQuotas,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.TransferQuotas/GetTransferUsage" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetTransferUsageSvc<T: TransferQuotas>(pub Arc<T>);
+                    impl<
+                        T: TransferQuotas,
+                    > tonic::server::UnaryService<super::GetTransferUsageRequest>
+                    for GetTransferUsageSvc<T> {
+                        type Response = super::GetTransferUsageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetTransferUsageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransferQuotas>::get_transfer_usage(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetTransferUsageSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.TransferQuotas/SetTransferUsage" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetTransferUsageSvc<T: TransferQuotas>(pub Arc<T>);
+                    impl<
+                        T: TransferQuotas,
+                    > tonic::server::UnaryService<super::SetTransferUsageRequest>
+                    for SetTransferUsageSvc<T> {
+                        type Response = super::SetTransferUsageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetTransferUsageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as TransferQuotas>::set_transfer_usage(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetTransferUsageSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TransferQuotasServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.TransferQuotas";
+    impl<T> tonic::server::NamedService for TransferQuotasServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+pub mod retention_runs_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    #[derive(Debug, Clone)]
+    pub struct RetentionRunsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RetentionRunsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RetentionRunsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RetentionRunsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RetentionRunsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Returns a user's open run, or else the last finished one. Permission view_users.
+        pub async fn get_retention_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetRetentionRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetRetentionRunResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.RetentionRuns/GetRetentionRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.RetentionRuns", "GetRetentionRun"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Opens a run, unless one is open. Permission edit_users.
+        pub async fn start_retention_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::StartRetentionRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartRetentionRunResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.RetentionRuns/StartRetentionRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.RetentionRuns",
+                        "StartRetentionRun",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists what a run would remove now. Permission edit_users.
+        pub async fn preview_retention_run(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewRetentionRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewRetentionRunResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.RetentionRuns/PreviewRetentionRun",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.RetentionRuns",
+                        "PreviewRetentionRun",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod retention_runs_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RetentionRunsServer.
+    #[async_trait]
+    pub trait RetentionRuns: std::marker::Send + std::marker::Sync + 'static {
+        /// Returns a user's open run, or else the last finished one. Permission view_users.
+        async fn get_retention_run(
+            &self,
+            request: tonic::Request<super::GetRetentionRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::GetRetentionRunResponse>,
+            tonic::Status,
+        >;
+        /// Opens a run, unless one is open. Permission edit_users.
+        async fn start_retention_run(
+            &self,
+            request: tonic::Request<super::StartRetentionRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::StartRetentionRunResponse>,
+            tonic::Status,
+        >;
+        /// Lists what a run would remove now. Permission edit_users.
+        async fn preview_retention_run(
+            &self,
+            request: tonic::Request<super::PreviewRetentionRunRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PreviewRetentionRunResponse>,
+            tonic::Status,
+        >;
+    }
+    #[derive(Debug)]
+    pub struct RetentionRunsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RetentionRunsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RetentionRunsServer<T>
+    where
+        T: RetentionRuns,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.RetentionRuns/GetRetentionRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetRetentionRunSvc<T: RetentionRuns>(pub Arc<T>);
+                    impl<
+                        T: RetentionRuns,
+                    > tonic::server::UnaryService<super::GetRetentionRunRequest>
+                    for GetRetentionRunSvc<T> {
+                        type Response = super::GetRetentionRunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetRetentionRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RetentionRuns>::get_retention_run(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetRetentionRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.RetentionRuns/StartRetentionRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct StartRetentionRunSvc<T: RetentionRuns>(pub Arc<T>);
+                    impl<
+                        T: RetentionRuns,
+                    > tonic::server::UnaryService<super::StartRetentionRunRequest>
+                    for StartRetentionRunSvc<T> {
+                        type Response = super::StartRetentionRunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::StartRetentionRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RetentionRuns>::start_retention_run(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = StartRetentionRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.RetentionRuns/PreviewRetentionRun" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewRetentionRunSvc<T: RetentionRuns>(pub Arc<T>);
+                    impl<
+                        T: RetentionRuns,
+                    > tonic::server::UnaryService<super::PreviewRetentionRunRequest>
+                    for PreviewRetentionRunSvc<T> {
+                        type Response = super::PreviewRetentionRunResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreviewRetentionRunRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RetentionRuns>::preview_retention_run(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewRetentionRunSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RetentionRunsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.RetentionRuns";
+    impl<T> tonic::server::NamedService for RetentionRunsServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

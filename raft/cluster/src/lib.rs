@@ -5,6 +5,7 @@
 
 mod archive;
 pub mod clock;
+pub mod groups;
 pub mod lease;
 pub mod local;
 pub mod login_monitor;

@@ -7,6 +7,7 @@
 #[path = "../tests/it/world.rs"]
 mod world;
 
+use flotilla_model::command::{Put, WriteCondition};
 use flotilla_model::*;
 use world::*;
 
@@ -39,4 +40,37 @@ fn main() {
     let restored = State::from_snapshot(world.state.to_snapshot()).unwrap();
     println!("written and restored in {:?}", begun.elapsed());
     assert_eq!(restored.hash(), world.state.hash());
+    change_group(&mut world);
+}
+
+/// Prints the time to pass a group's change on to 100,000 members.
+fn change_group(world: &mut World) {
+    let put = |expected, quota_size| {
+        let spec = GroupSpec {
+            is_active: true,
+            settings: GroupSettings { quota_size, ..GroupSettings::default() },
+            ..GroupSpec::default()
+        };
+        Command::PutGroup(Put { name: kept("all"), expected, spec })
+    };
+    world.run(Command::RaiseFeatureLevel(level::FEATURE_LEVEL)).unwrap();
+    world.run(put(WriteCondition::Absent, 2)).unwrap();
+    for user in 0..100_000 {
+        let groups = Some(vec![MemberOf { group: kept("all"), membership: Membership::Primary }]);
+        world.update(&format!("user{user}"), UserPatch { groups, ..UserPatch::default() }).unwrap();
+    }
+    world.run(put(WriteCondition::Present, 1)).unwrap();
+    let mut times = Vec::new();
+    while world.state.group_update(&kept("all")).is_some() {
+        let (_published, begun) = (world.state.clone(), std::time::Instant::now());
+        world.run(Command::UpdateMembers(kept("all"))).unwrap();
+        times.push(begun.elapsed());
+    }
+    times.sort();
+    println!(
+        "100,000 members in {} entries: median {:?}, longest {:?}",
+        times.len(),
+        times[times.len() / 2],
+        times[times.len() - 1]
+    );
 }

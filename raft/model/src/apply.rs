@@ -7,6 +7,7 @@ mod activity;
 mod add_slot;
 mod admit_node;
 mod adopt_storage;
+mod bans;
 mod bounds;
 mod change_of_role;
 mod change_user;
@@ -15,6 +16,7 @@ mod create_user;
 mod cut;
 mod delete_token;
 mod delete_user;
+mod directory;
 mod expire;
 mod files;
 mod filesystem;
@@ -22,6 +24,7 @@ mod import;
 mod init_cluster;
 mod issue_token;
 mod kill_session;
+mod login;
 mod make_join_token;
 mod marker_written;
 mod moves;
@@ -41,9 +44,11 @@ mod renew;
 mod replace_user;
 mod reseal_secrets;
 mod root;
+mod rules;
 mod scope;
 mod sweep;
 mod tokens;
+mod update_members;
 mod update_user;
 mod upgrade_password;
 mod validate;
@@ -138,8 +143,13 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::BeginRun(command) => import::begin(scope, command),
         Command::AdvanceRun(command) => import::advance(scope, command),
         Command::WithFilesystem(command) => filesystem::apply(scope, command),
+        Command::Directory(command) => directory::apply(scope, command),
         Command::Move(command) => moves::apply(scope, id, command),
+        Command::Login(command) => login::apply(scope, command),
         Command::Files(command) => files::apply(scope, command),
+        Command::Ban(command) => bans::apply(scope, command),
         Command::RemoveUpload(command) => account::remove_upload(scope, command),
+        Command::Rules(command) => rules::apply(scope, id, command),
+        Command::UpdateMembers(group) => update_members::apply(scope, group),
     }
 }

@@ -1,29 +1,37 @@
 //! The commands that the log holds. Each has a type here and a module under `apply`.
 
 mod account;
+mod bans;
 mod cost;
+mod directory;
 mod files;
 mod import;
 mod level;
+mod login;
 mod membership;
 mod moves;
 mod named;
 mod node;
 mod password;
+mod rules;
 mod session;
 mod settings;
 mod upload;
 mod user;
 
 pub use account::*;
+pub use bans::*;
 pub use cost::{COMMAND_ROWS, ENTRY_ROWS};
+pub use directory::*;
 pub use files::*;
 pub use import::*;
+pub use login::*;
 pub use membership::*;
 pub use moves::*;
 pub use named::*;
 pub use node::*;
 pub use password::*;
+pub use rules::*;
 use serde::{Deserialize, Serialize};
 pub use session::*;
 pub use settings::*;
@@ -113,4 +121,10 @@ pub enum Command {
     WithFilesystem(WithFilesystem),
     Move(MoveCommand),
     RemoveUpload(RemoveUpload),
+    Rules(RulesCommand),
+    Directory(DirectoryCommand),
+    Ban(BanCommand),
+    /// Passes a change of this group on to its next members.
+    UpdateMembers(crate::Name),
+    Login(LoginCommand),
 }

@@ -239,6 +239,12 @@ pub enum EventKind {
         name: Vec<u8>,
         size: u64,
     },
+    /// An event of a user's transfer quota or retention.
+    Rules {
+        username: Username,
+        event: crate::command::RulesEvent,
+    },
+    Login(crate::command::LoginEvent),
 }
 
 impl EventKind {
@@ -257,7 +263,9 @@ impl EventKind {
             | SessionClosed { username, .. }
             | FileEventsInDoubt { username, .. }
             | UploadRemoved { username, .. }
+            | Rules { username, .. }
             | Move { username, .. } => Some(username),
+            Login(event) => event.username(),
             File(file) => Some(&file.username),
             _ => None,
         }

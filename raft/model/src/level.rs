@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 9;
+pub const FEATURE_LEVEL: u32 = 10;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -52,3 +52,5 @@ pub const NOTES_MARKERS: u32 = 8;
 /// From this level on, events carry details and whole values, the state records each user's last activity, and no file
 /// event or hook call is dropped.
 pub const FULL_HISTORY: u32 = 9;
+/// Groups, virtual folders and the rules of users have effect. The log holds bans, one-time codes and SSH authorities.
+pub const ACCOUNTS: u32 = 10;

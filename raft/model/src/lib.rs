@@ -10,6 +10,7 @@ pub mod effect;
 pub mod event;
 pub mod ids;
 pub mod level;
+pub mod merge;
 pub mod record;
 pub mod reply;
 pub mod rights;
@@ -18,6 +19,7 @@ pub use command::{Command, CommandId, Entry, Envelope};
 pub use effect::Effect;
 pub use event::Event;
 pub use ids::*;
+pub use merge::Inherited;
 pub(crate) use record::change;
 pub use record::*;
 pub use reply::{
@@ -26,6 +28,7 @@ pub use reply::{
 };
 
 mod apply;
+mod cidr;
 pub mod codec;
 mod history;
 mod index;
@@ -39,6 +42,7 @@ pub mod state;
 mod table;
 
 pub use apply::Difference;
+pub use cidr::{Cidr, InvalidCidr};
 pub use history::EventsError;
 pub use index::{Referrer, SlotCount};
 pub use snapshot::{Restore, SnapshotError};

@@ -35,6 +35,8 @@ pub enum CommandOutput {
         username: Username,
         why: String,
     },
+    /// The size of a node's new share of a transfer quota. It is 0 if too little is free.
+    TransferShare(u64),
 }
 
 /// The output of an accepted account command.
@@ -269,4 +271,8 @@ pub enum AccountRefusal {
     NotLent,
     #[error("a session may still write the upload: end the session, or start or remove its node if that is down")]
     UploadInUse,
+    #[error("the user has not mounted the folder")]
+    NotMounted,
+    #[error("the session uses too many folders")]
+    TooManyVisits,
 }

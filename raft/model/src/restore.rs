@@ -40,10 +40,14 @@ impl State {
         state.settings = settings.map(Arc::new);
         state.nodes = Table::default();
         state.sessions = Table::default();
+        state.visits = Table::default();
         state.uploads = Table::default();
         state.pending_actions = Table::default();
         state.moves = Table::default();
+        state.retention_runs = Table::default();
         state.last_batches = Table::default();
+        state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
+        state.indices.bans_by_end.clear();
         let has_full_history = self.feature_level() >= level::FULL_HISTORY;
         if has_full_history {
             state.action_blocks = self.action_blocks.rewritten(|row| (row.set == ActionSet::GivenUp).then_some(*row));
@@ -57,7 +61,8 @@ impl State {
         state.answered_numbers = Table::default();
         state.accounts = self.accounts.rewritten(|row| Some(closed(row, index, wall)));
         state.secrets = self.secrets.rewritten(|row| {
-            let sealed = secrets.get(&row.name).filter(|_| row.name == row.sealed_as())?.clone();
+            let lasts = row.name == row.sealed_as() || crate::SavedSecret::original(&row.name).is_some();
+            let sealed = secrets.get(&row.name).filter(|_| lasts)?.clone();
             Some(SealedSecret { sealed, revision: index, ..row.clone() })
         });
         state.indices = Indices { sessions_by_age: Default::default(), slots: Default::default(), ..state.indices };

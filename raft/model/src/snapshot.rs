@@ -35,6 +35,42 @@ const SECTIONS: usize = 24;
 /// The row counts of the first [`SECTIONS`] sections, and of the later ones.
 type Rows = ([u64; SECTIONS], Vec<u64>);
 
+/// The functions that count, encode and decode one table.
+struct Section {
+    number: u8,
+    len: fn(&State) -> usize,
+    encode: fn(&State) -> EncodedRows<'_>,
+    decode: fn(&mut Restore, &[u8]) -> Result<(), SnapshotError>,
+}
+
+type EncodedRows<'a> = Box<dyn Iterator<Item = (u8, Vec<u8>)> + Send + 'a>;
+
+const fn section<R: Row>() -> Section {
+    Section {
+        number: R::TABLE,
+        len: |state| R::table(state).len(),
+        encode: |state| Box::new(rows_of::<R>(state)),
+        decode: Restore::table::<R>,
+    }
+}
+
+/// The tables from [`SECTIONS`] on. The header counts their rows in this order, so a new table goes to the end.
+const LATER_SECTIONS: &[Section] = &[
+    section::<Move>(),
+    section::<Activity>(),
+    section::<ActionBlock>(),
+    section::<BatchId>(),
+    section::<crate::GroupUpdate>(),
+    section::<crate::RecordOrigin>(),
+    section::<crate::Visit>(),
+    section::<crate::Totp>(),
+    section::<crate::SshAuthority>(),
+    section::<crate::Ban>(),
+    section::<crate::DirectoryUser>(),
+    section::<crate::TransferUsage>(),
+    section::<crate::RetentionRun>(),
+];
+
 /// An error in reading a snapshot.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
@@ -100,7 +136,7 @@ impl State {
 
     /// Returns the row counts of the sections from [`SECTIONS`] on, without trailing zeros.
     fn later_rows(&self) -> Vec<u64> {
-        let tables = [self.moves.len(), self.activities.len(), self.action_blocks.len(), self.last_batches.len()];
+        let tables: Vec<usize> = LATER_SECTIONS.iter().map(|section| (section.len)(self)).collect();
         let used = tables.iter().rposition(|len| *len > 0).map_or(0, |last| last + 1);
         tables[..used].iter().map(|len| *len as u64).collect()
     }
@@ -170,10 +206,7 @@ impl State {
             .chain(rows_of::<Group>(self))
             .chain(rows_of::<Folder>(self))
             .chain(rows_of::<Role>(self))
-            .chain(rows_of::<Move>(self))
-            .chain(rows_of::<Activity>(self))
-            .chain(rows_of::<ActionBlock>(self))
-            .chain(rows_of::<BatchId>(self))
+            .chain(LATER_SECTIONS.iter().flat_map(|section| (section.encode)(self)))
     }
 }
 
@@ -245,11 +278,10 @@ impl Restore {
             Group::TABLE => self.table::<Group>(rows),
             Folder::TABLE => self.table::<Folder>(rows),
             Role::TABLE => self.table::<Role>(rows),
-            Move::TABLE => self.table::<Move>(rows),
-            Activity::TABLE => self.table::<Activity>(rows),
-            ActionBlock::TABLE => self.table::<ActionBlock>(rows),
-            BatchId::TABLE => self.table::<BatchId>(rows),
-            _ => Err(SnapshotError::Misplaced("a section is unknown")),
+            _ => {
+                let later = LATER_SECTIONS.iter().find(|later| later.number == section);
+                (later.ok_or(SnapshotError::Misplaced("a section is unknown"))?.decode)(self, rows)
+            }
         }
     }
 

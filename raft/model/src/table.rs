@@ -174,3 +174,15 @@ row!(crate::Move, 24, moves, Username, |row| row.username.clone());
 row!(crate::Activity, 25, activities, Username, |row| row.username.clone());
 row!(crate::ActionBlock, 26, action_blocks, (crate::ActionSet, u64), |row| (row.set, row.first));
 row!(crate::BatchId, 27, last_batches, NodeId, |row| row.node);
+row!(crate::GroupUpdate, 28, group_updates, Name, |row| row.group.clone());
+row!(crate::Visit, 29, visits, (SessionId, u64), |row| (row.session, row.number));
+row!(crate::Ban, 34, bans, crate::BanKey, |row| row.table_key(), indexed by crate::Ban::index_end, 1);
+row!(crate::DirectoryUser, 36, directory_users, Username, |row| row.username.clone());
+row!(crate::Totp, 30, totps, crate::TotpOwner, |row| row.owner.clone());
+row!(crate::SshAuthority, 31, ssh_authorities, u64, |row| row.id);
+row!(crate::TransferUsage, 32, transfer_usages, Username, |row| row.username.clone());
+row!(crate::RetentionRun, 33, retention_runs, (crate::RetentionStage, Username), |row| (
+    row.stage(),
+    row.username.clone()
+));
+row!(crate::RecordOrigin, 35, record_origins, crate::RecordKey, |row| row.key.clone());

@@ -9,6 +9,7 @@ mod admin;
 mod failover;
 mod files;
 mod ftps;
+mod groups;
 mod history;
 mod memory;
 mod rates;
@@ -113,6 +114,7 @@ async fn run_parts(size: &Size, wants: impl Fn(&str) -> bool) -> Result<()> {
         }
         if whole && wants("logins") {
             rates::logins(&lab, &sshd, size).await?;
+            groups::logins(&lab, size).await?;
         }
         if whole && wants("commits") {
             rates::commits(&lab, size).await?;

@@ -33,7 +33,7 @@ pub async fn logins(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     Ok(())
 }
 
-async fn leave(login: Result<Result<SshClient, flotilla_jepsen::client::SshLoginError>>) -> bool {
+pub async fn leave(login: Result<Result<SshClient, flotilla_jepsen::client::SshLoginError>>) -> bool {
     match login {
         Ok(Ok(own)) => {
             own.leave().await;

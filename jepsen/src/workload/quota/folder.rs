@@ -13,7 +13,8 @@ use crate::workload::{AFTER_RECOVERY, eventually};
 /// the account's grants and requests its scans by that name.
 pub const OBSERVER: &str = "w11-folder";
 pub const USERS: Users = &[(OBSERVER, QUOTA)];
-const QUOTA: Quota = Quota { bytes: 4 * MIB, files: 0 };
+/// About three files fit, so even a slow run has refusals to check.
+const QUOTA: Quota = Quota { bytes: 2 * MIB, files: 0 };
 const GUESTS: [&str; 3] = ["w11-a", "w11-b", "w11-c"];
 /// The mounted subpath. The mount point has the same name, so a client's path is also the path within the root.
 const SUBPATH: &str = "inbox";

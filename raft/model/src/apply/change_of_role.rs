@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use super::root::{self, HomeInspection};
 use super::{Scope, create_user, delete_user, replace_user, update_user};
+use crate::UserSpec;
 use crate::command::{InspectedTenantChange, TenantChange, UserChange};
-use crate::{Name, Refusal, Reply, Root, User, Username};
+use crate::{Name, Refusal, Reply, User, Username};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &TenantChange) -> Reply {
     authorize_and_apply(scope, command, HomeInspection::None)
@@ -26,20 +27,22 @@ fn authorize_and_apply(scope: &mut Scope<'_>, command: &TenantChange, inspection
             if scope.state.user(&create.username).is_none() {
                 check_role_unchanged(role, create.spec.role.as_ref())?;
                 root::check_own(scope.state, role, &create.username, &create.spec.home, inspection)?;
+                check_nothing_granted(scope, None, &create.spec)?;
             }
             create_user::apply(scope, create)
         }
         UserChange::Update(update) => {
-            let patch = &update.patch;
-            let role_after = patch.role.as_ref().map_or(Some(role), Option::as_ref);
-            let before = may_change(scope, role, &update.username, role_after, patch.home.as_ref(), inspection)?;
+            let before = user_of_role(scope, role, &update.username)?;
+            let mut spec = before.spec();
+            update.patch.clone().apply(&mut spec);
+            may_change(scope, role, &before, &spec, inspection)?;
             let reply = update_user::apply(scope, update);
             record_former_home(scope, &before);
             reply
         }
         UserChange::Replace(replace) => {
-            let (role_after, home) = (replace.spec.role.as_ref(), Some(&replace.spec.home));
-            let before = may_change(scope, role, &replace.username, role_after, home, inspection)?;
+            let before = user_of_role(scope, role, &replace.username)?;
+            may_change(scope, role, &before, &replace.spec, inspection)?;
             let reply = replace_user::apply(scope, replace);
             record_former_home(scope, &before);
             reply
@@ -57,21 +60,46 @@ fn user_of_role(scope: &Scope<'_>, role: &Name, username: &Username) -> Result<A
     user.cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })
 }
 
-/// Authorizes a change of an existing user, and returns that user. An unchanged home is always allowed.
+/// Authorizes a change of an existing user. An unchanged home is always allowed.
 fn may_change(
     scope: &Scope<'_>,
     role: &Name,
-    username: &Username,
-    role_after: Option<&Name>,
-    home_after: Option<&Root>,
+    user: &User,
+    spec: &UserSpec,
     inspection: HomeInspection,
-) -> Result<Arc<User>, Refusal> {
-    let user = user_of_role(scope, role, username)?;
-    check_role_unchanged(role, role_after)?;
-    if let Some(home) = home_after.filter(|home| **home != user.home) {
-        root::check_own(scope.state, role, username, home, inspection)?;
+) -> Result<(), Refusal> {
+    check_role_unchanged(role, spec.role.as_ref())?;
+    check_nothing_granted(scope, Some(user), spec)?;
+    // Taking a group or a mount away may uncover a home or a mount that it has hidden.
+    let merged = crate::merge::merge(&user.username, user.created_at, spec, |name| scope.state.group_spec(name))?;
+    check_no_new_mount(&user.rules.mounts, &merged.rules.mounts)?;
+    if spec.home != *user.own_home() || merged.home != user.home && merged.home == spec.home {
+        root::check_own(scope.state, role, &user.username, &spec.home, inspection)?;
     }
-    Ok(user)
+    Ok(())
+}
+
+/// Refuses a new group with settings, a new mount and a new directory. Each could lead to the files of other tenants.
+fn check_nothing_granted(scope: &Scope<'_>, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
+    if scope.state.active_groups(&spec.groups).any(|(one, _)| before.is_none_or(|user| !user.groups.contains(one))) {
+        return Err(not_for_tenants("groups", "add a user to a group with settings"));
+    }
+    let had = before.map(|user| user.own_rules().clone()).unwrap_or_default();
+    if had.checked_by != spec.rules.checked_by {
+        return Err(not_for_tenants("checked_by", "change a user's directory"));
+    }
+    check_no_new_mount(&had.mounts, &spec.rules.mounts)
+}
+
+fn check_no_new_mount(before: &[crate::Mount], after: &[crate::Mount]) -> Result<(), Refusal> {
+    if after.iter().all(|mount| before.iter().any(|had| had.covers(mount))) {
+        return Ok(());
+    }
+    Err(not_for_tenants("virtual_folders", "mount a folder, or widen a mount"))
+}
+
+fn not_for_tenants(field: &str, action: &str) -> Refusal {
+    super::validate::invalid(field, format_args!("only an admin without a role may {action}"))
 }
 
 /// Records the user's former home, if the home has changed.

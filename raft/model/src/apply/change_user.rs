@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use super::cut::{self, Surplus};
 use super::{Scope, account, narrowing, root, validate};
+use crate::change::JsonText;
 use crate::event::EventKind;
 use crate::{CommandOutput, CutReason, Effect, LogIndex, NodeId, Refusal, Reply, State, User, UserSpec, Username};
+use crate::{FieldChange, OwnSettings, Status, WallTime, merge};
 
 /// Returns the user, after checking its revision if `expected` is set.
 pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<LogIndex>) -> Result<Arc<User>, Refusal> {
@@ -21,42 +23,92 @@ pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<Lo
     }
 }
 
-/// Validates `spec` by itself and against the other records. `before` is the user's current row.
-pub(super) fn check(state: &State, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
+/// Validates `spec` by itself and against the other records, and returns it with the user's groups merged in. `before`
+/// is the user's current row, and `now` dates a new user.
+pub(super) fn in_force(
+    state: &State,
+    username: &Username,
+    before: Option<&User>,
+    spec: &UserSpec,
+    now: WallTime,
+) -> Result<UserSpec, Refusal> {
     validate::user(spec)?;
     validate::references(state, spec)?;
-    root::check(state, before, spec)
+    let merged =
+        merge::merge(username, before.map_or(now.0, |user| user.created_at), spec, |name| state.group_spec(name))?;
+    validate::merged(state, username, spec, &merged)?;
+    if state.move_of(username).is_some_and(|row| row.is_open() && row.is_before_switch()) {
+        validate::movable(state, &spec.groups)?;
+    }
+    root::check(state, before, &merged)?;
+    Ok(merged)
 }
 
 pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Reply {
-    check(scope.state, Some(before), &spec)?;
+    let merged = in_force(scope.state, &before.username, Some(before), &spec, scope.wall)?;
     let was = before.spec();
     if was == spec {
+        follow_groups(scope, before);
         return Ok(answer(scope, before, BTreeSet::new()));
     }
     let changes = scope.changes(Some(&was.fields()), Some(&spec.fields()));
-    let mut after = changed(scope, before, spec);
-    if after.home != before.home {
+    let mut after = User { revision: scope.index, updated_at: scope.wall.0, ..changed(scope, before, merged) };
+    if spec.home != was.home {
         root::forget_filesystem(scope, before);
     }
-    let mut nodes = cut(scope, before, &mut after);
-    scope.put(after.clone());
-    nodes.extend(account::user_changed(scope, Some(before), Some(&after)));
+    after.own = own_settings(scope.state, spec, after.credential_revision);
+    let nodes = write(scope, before, &mut after);
     let keys = super::activity::keys_changed(scope, before, &after);
     scope.event_with(EventKind::UserUpdated { username: after.username.clone(), changes }, after.role.as_ref(), keys);
     scope.effect(Effect::User(after.username.clone()));
     Ok(answer(scope, &after, nodes))
 }
 
-fn changed(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> User {
-    let account = if spec.home == before.home { before.account } else { root::account(scope, &spec.home) };
-    let mut after = before.with(spec, account);
-    after.revision = scope.index;
-    after.updated_at = scope.wall.0;
+/// Returns what a user with the caller-supplied fields `spec` must store beside the values in force.
+pub(super) fn own_settings(state: &State, spec: UserSpec, credential_revision: LogIndex) -> Option<Arc<OwnSettings>> {
+    let inherits = state.active_groups(&spec.groups).next().is_some();
+    inherits.then(|| OwnSettings::new(spec, credential_revision, None))
+}
+
+/// Merges a user's groups in again, and disables a user whom they no longer fit (protocol rule 18.3). The revision
+/// stays, because nobody has edited the user.
+pub(super) fn follow_groups(scope: &mut Scope<'_>, before: &User) {
+    let (username, spec, was) = (before.username.clone(), before.spec(), before.effective());
+    let (merged, lockout) = match in_force(scope.state, &username, Some(before), &spec, scope.wall) {
+        Ok(merged) => (merged, None),
+        Err(why) => (UserSpec { status: Status::Disabled, ..was.clone() }, Some(why.to_string())),
+    };
+    if lockout.as_deref() != before.lockout() {
+        let change = FieldChange {
+            field: "lockout".into(),
+            before: before.lockout().map(String::from).shown(),
+            after: lockout.shown(),
+        };
+        scope.event(EventKind::UserUpdated { username: username.clone(), changes: vec![change] });
+    } else if merged == was {
+        return;
+    }
+    let own = Some(OwnSettings::new(spec, before.own_credential_revision(), lockout));
+    let mut after = User { own, ..changed(scope, before, merged) };
+    write(scope, before, &mut after);
+    scope.effect(Effect::User(username));
+}
+
+fn changed(scope: &mut Scope<'_>, before: &User, merged: UserSpec) -> User {
+    let account = if merged.home == before.home { before.account } else { root::account(scope, &merged.home) };
+    let mut after = before.with(merged, account);
     if narrowing::concerns_logins(before, &after) {
         after.credential_revision = scope.index;
     }
     after
+}
+
+/// Stores a changed user, and returns the nodes that must end sessions or return quota.
+fn write(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
+    let mut nodes = cut(scope, before, after);
+    scope.put(after.clone());
+    nodes.extend(account::user_changed(scope, Some(before), Some(after)));
+    nodes
 }
 
 /// Terminates the sessions that lose access through a change of their user, and returns their nodes.

@@ -22,9 +22,10 @@ pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) 
             None => Refusal::UserExists { username },
         });
     }
-    change_user::check(scope.state, None, &spec)?;
-    let account = root::account(scope, &spec.home);
-    let user = User::create(username, spec, account, scope.index, scope.wall);
+    let merged = change_user::in_force(scope.state, &username, None, &spec, scope.wall)?;
+    let account = root::account(scope, &merged.home);
+    let own = change_user::own_settings(scope.state, spec, scope.index);
+    let user = User { own, ..User::create(username, merged, account, scope.index, scope.wall) };
     scope.put(user.clone());
     account::user_changed(scope, None, Some(&user));
     Ok(())

@@ -1,9 +1,12 @@
 //! Decides whether a change to a user reduces the user's access, and so must terminate sessions (protocol rule 3.1).
 
+use crate::LoginMethods;
+use crate::level::ACCOUNTS;
 use crate::level::PRECISE_CUTS;
 use crate::record::session::key_text;
 use crate::rights::{Permissions, has_patterns};
 use crate::{CutReason, Permission, Status, User, WallTime};
+use crate::{Mount, Rules};
 
 /// Returns whether the change touches a field that logins depend on. If so, a login in progress that was verified
 /// against the old record is refused.
@@ -13,6 +16,7 @@ pub(super) fn concerns_logins(before: &User, after: &User) -> bool {
         || before.password_hash != after.password_hash
         || before.public_keys != after.public_keys
         || before.filters != after.filters
+        || before.rules != after.rules
 }
 
 /// The credentials that a change revokes.
@@ -56,10 +60,18 @@ pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level:
     // A session creates files with the owner that it was opened with.
     let owner = |user: &User| (user.uid, user.gid);
     let is_another_owner = feature_level >= PRECISE_CUTS && owner(before) != owner(after);
+    // A shorter list of denied methods can close a login in two steps.
+    let methods = |user: &User| LoginMethods::over_ssh(&user.filters);
+    let loses_method = feature_level >= ACCOUNTS && !methods(after).covers(methods(before));
+    // A folder's path may contain `%role%`.
+    let moves_mounts = before.role != after.role && !before.rules.mounts.is_empty();
     let takes = expires
+        || loses_method
+        || moves_mounts
         || is_another_owner
         || before.home != after.home
         || narrows_filters(before, after)
+        || narrows_rules(&before.rules, &after.rules)
         || narrows_permissions(&before.permissions, &after.permissions, feature_level);
     takes.then_some(CutReason::UserChanged)
 }
@@ -79,16 +91,33 @@ fn revokes_credentials(before: &User, after: &User) -> bool {
 }
 
 /// Returns whether any item of `wanted` is missing from `list`.
-fn lacks(list: &[String], wanted: &[String]) -> bool {
+fn lacks<T: PartialEq>(list: &[T], wanted: &[T]) -> bool {
     wanted.iter().any(|item| !list.contains(item))
+}
+
+/// Returns whether a list allows less than before. An empty list allows everything.
+fn allows_less<T: PartialEq>(before: &[T], after: &[T]) -> bool {
+    !after.is_empty() && (before.is_empty() || lacks(after, before))
+}
+
+fn narrows_rules(before: &Rules, after: &Rules) -> bool {
+    let (was, is) = (before.transfer_quota, after.transfer_quota);
+    let remains = |mount: &Mount| after.mounts.iter().any(|other| other.covers(mount));
+    !before.mounts.iter().all(remains)
+        || !after.file_patterns.is_empty() && before.file_patterns != after.file_patterns
+        || allows_less(&before.access_times, &after.access_times)
+        || lowers(was.upload_bytes, is.upload_bytes)
+        || lowers(was.download_bytes, is.download_bytes)
+        || lowers(was.total_bytes, is.total_bytes)
+        || lacks(&before.two_factor_protocols, &after.two_factor_protocols)
+        || before.allow_certificates && !after.allow_certificates
+        || !before.require_ftp_tls && after.require_ftp_tls
+        || before.checked_by != after.checked_by
 }
 
 fn narrows_filters(before: &User, after: &User) -> bool {
     let (before, after) = (&before.filters, &after.filters);
-    // An empty list of allowed addresses allows all.
-    let allowed =
-        !after.allowed_ip.is_empty() && (before.allowed_ip.is_empty() || lacks(&after.allowed_ip, &before.allowed_ip));
-    allowed
+    allows_less(&before.allowed_ip, &after.allowed_ip)
         || lacks(&before.denied_ip, &after.denied_ip)
         || lacks(&before.denied_login_methods, &after.denied_login_methods)
         || lacks(&before.denied_protocols, &after.denied_protocols)

@@ -8,6 +8,10 @@ use super::Scope;
 use crate::level::IMPORTS;
 use crate::{Filters, MemberOf, Membership, Permission, Refusal, State, UserPatch, UserSpec};
 
+mod rules;
+
+pub(super) use rules::{merged, mountable, mounts, movable, rules, stored_size};
+
 const MAX_KEYS: usize = 64;
 const MAX_KEY: usize = 8_192;
 const MAX_PERMISSION_PATHS: usize = 256;
@@ -103,6 +107,7 @@ pub(super) fn user(spec: &UserSpec) -> CheckResult {
     permissions(&spec.permissions)?;
     filters(&spec.filters)?;
     descriptions(&spec.email, &spec.description, &spec.additional_info)?;
+    rules(&spec.rules)?;
     groups(&spec.groups)
 }
 
@@ -114,6 +119,7 @@ pub(super) fn patch(patch: &UserPatch) -> CheckResult {
     patch.filters.as_ref().map_or(Ok(()), filters)?;
     let or_empty = |text: &Option<String>| text.clone().unwrap_or_default();
     descriptions(&or_empty(&patch.email), &or_empty(&patch.description), &or_empty(&patch.additional_info))?;
+    rules(&patch.rules.iter().cloned().collect())?;
     patch.groups.as_deref().map_or(Ok(()), groups)
 }
 

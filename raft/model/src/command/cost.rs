@@ -56,10 +56,14 @@ impl Command {
             | Command::ReplaceUser(_)
             | Command::DeleteUser(_)
             | Command::AdvanceRun(_)
+            | Command::Login(super::LoginCommand::SetTotp(_))
+            | Command::UpdateMembers(_)
             | Command::WithFilesystem(_)
+            | Command::Directory(_)
             | Command::Move(MoveCommand { step: MoveStep::Run(RunnerStep::Lock | RunnerStep::Switch(_)), .. })
             | Command::ChangeOfRole(_)
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
+            Command::Ban(command) => FEW + command.max_rows(),
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,
             Command::Account(AccountCommand::Settle(settle)) => ACCOUNT * settle.accounts.len() as u64,
             // These may revoke all tokens of an admin.

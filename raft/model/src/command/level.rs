@@ -2,7 +2,9 @@
 //! differently.
 
 use super::{Command, UserChange, is_argon2id};
+use crate::level::ACCOUNTS;
 use crate::level::{BARE_FOLDERS, FILESYSTEMS, FULL_HISTORY, IMPORTS, MOVES};
+use crate::{FolderSpec, GroupSpec};
 use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 
 /// The required level and the feature that requires it, or `None` if every version accepts the command.
@@ -17,11 +19,17 @@ impl Command {
             Command::DeleteUser(delete) => of_name(delete.username.as_str()),
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
-            Command::WithFilesystem(_) => Some((FILESYSTEMS, "a user's own storage")),
+            Command::WithFilesystem(with) => of_change(&with.change).max(Some((FILESYSTEMS, "a user's own storage"))),
+            Command::PutGroup(put) if is_extended_group(&put.spec) => Some((ACCOUNTS, "a group with settings")),
+            Command::PutFolder(put) if is_extended_folder(&put.spec) => Some((ACCOUNTS, "a virtual folder")),
             Command::Files(super::FilesCommand::Resend(_) | super::FilesCommand::Dismiss(_)) => {
                 Some((FULL_HISTORY, "the list of given-up actions"))
             }
+            Command::Ban(_) => Some((crate::level::ACCOUNTS, "a block or safe list")),
             Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
+            Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
+            Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),
+            Command::Rules(_) => Some((crate::level::ACCOUNTS, "a transfer quota or retention")),
             Command::Move(_) => Some((MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))
@@ -44,6 +52,19 @@ impl Command {
     }
 }
 
+fn is_extended_group(group: &GroupSpec) -> bool {
+    let has_new_mount = group.virtual_folders.iter().any(|mount| mount.read_only || !mount.subpath.is_empty());
+    group.is_active || group.home.is_some() || !group.rules.is_empty() || group.new_secret.is_some() || has_new_mount
+}
+
+fn is_extended_folder(folder: &FolderSpec) -> bool {
+    FolderSpec { mapped_path: String::new(), description: String::new(), ..folder.clone() } != FolderSpec::default()
+}
+
+fn of_rules(has_rules: bool) -> Need {
+    has_rules.then_some((ACCOUNTS, "a user with rules or virtual folders"))
+}
+
 fn of_change(change: &UserChange) -> Need {
     match change {
         UserChange::Create(create) => of_spec(&create.username, &create.spec),
@@ -54,13 +75,16 @@ fn of_change(change: &UserChange) -> Need {
 }
 
 fn of_spec(username: &Username, spec: &UserSpec) -> Need {
-    of_user(username, &spec.groups, spec.role.as_ref()).or(of_hash(&spec.password_hash))
+    of_user(username, &spec.groups, spec.role.as_ref())
+        .or(of_hash(&spec.password_hash))
+        .max(of_rules(!spec.rules.is_empty()))
 }
 
 fn of_patch(username: &Username, patch: &UserPatch) -> Need {
     let role = patch.role.as_ref().and_then(Option::as_ref);
     of_user(username, patch.groups.as_deref().unwrap_or_default(), role)
         .or(patch.password_hash.as_ref().and_then(of_hash))
+        .max(of_rules(!patch.rules.is_empty()))
 }
 
 fn of_user(username: &Username, groups: &[MemberOf], role: Option<&Name>) -> Need {

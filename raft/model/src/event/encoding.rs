@@ -2,11 +2,12 @@
 //!
 //! In both, an event without details has the same bytes as in versions that knew no details.
 
-use serde::de::{Error, SeqAccess, Visitor};
+use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use sha2::{Digest, Sha256};
 
 use super::Event;
+use crate::record::extensible::next;
 
 /// The first value of a serialized event with details. Other events begin with their number, which is never 0.
 const HAS_DETAILS: u64 = 0;
@@ -72,8 +73,4 @@ impl<'de> Visitor<'de> for EventVisitor {
         let (index, wall, actor, fact) = (next(values)?, next(values)?, next(values)?, next(values)?);
         Ok(Event { number, index, wall, actor, fact, details, hash: next(values)? })
     }
-}
-
-fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(values: &mut A) -> Result<T, A::Error> {
-    values.next_element()?.ok_or_else(|| A::Error::custom("an event is cut short"))
 }

@@ -58,7 +58,7 @@ pub(crate) fn changes(before: Option<&Fields>, after: Option<&Fields>, allows_lo
 }
 
 /// Returns whether a JSON value is an empty default.
-fn is_unset(shown: &str) -> bool {
+pub(crate) fn is_unset(shown: &str) -> bool {
     matches!(shown, "" | "0" | "\"\"" | "[]" | "{}" | "null" | "false")
 }
 
@@ -198,12 +198,14 @@ impl JsonText for Mount {
             ("virtual_path", self.virtual_path.shown()),
             ("quota_size", self.quota_size.shown()),
             ("quota_files", self.quota_files.shown()),
+            ("subpath", self.subpath.shown()),
+            ("read_only", self.read_only.shown()),
         ])
     }
 }
 
 /// Formats the fields that are set as a JSON object.
-fn object<const N: usize>(fields: [(&str, String); N]) -> String {
+pub(crate) fn object<const N: usize>(fields: [(&str, String); N]) -> String {
     let set = fields.iter().filter(|(_, value)| !is_unset(value));
     let items: Vec<String> = set.map(|(name, value)| format!("\"{name}\":{value}")).collect();
     format!("{{{}}}", items.join(","))

@@ -1,18 +1,20 @@
-//! The records of user groups, virtual folders and roles. The code that serves sessions decides how these records
-//! affect a session.
+//! The records of user groups and roles.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::change::JsonText;
+use super::extensible::extensible;
 use crate::command::{Command, Delete, Put};
+use crate::index::Indices;
 use crate::index::Referrer;
 use crate::table::Table;
 use crate::{Filters, Name, Permission, Record, RecordKind, Spec, State};
+use crate::{FolderSpec, Mount, NewSecret, Root, Rules};
 
 pub type Group = Record<GroupSpec>;
-pub type Folder = Record<FolderSpec>;
+
 pub type Role = Record<RoleSpec>;
 
 /// The kind of a group membership. These are SFTPGo's `type` 1, 2 and 3.
@@ -32,17 +34,50 @@ pub struct MemberOf {
 }
 
 /// The caller-supplied fields of a group.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupSpec {
     pub description: String,
     pub settings: GroupSettings,
     pub virtual_folders: Vec<Mount>,
+
+    /// Whether members inherit from the group. Earlier versions stored groups without effect, and those stay so until
+    /// an admin saves them again.
+    pub is_active: bool,
+    /// The home of the members. Its path may contain `%username%` and `%role%`.
+    pub home: Option<Root>,
+    pub rules: Rules,
+    pub new_secret: NewSecret,
+}
+
+extensible!(GroupSpec: [description + is_active home rules new_secret] settings virtual_folders);
+
+impl GroupSpec {
+    /// Returns whether the group has anything that members could inherit.
+    pub fn has_settings(&self) -> bool {
+        self.settings != GroupSettings::default()
+            || !self.virtual_folders.is_empty()
+            || self.home.is_some()
+            || !self.rules.is_empty()
+    }
+
+    /// Returns whether the group has settings that are not in force.
+    pub fn is_dormant(&self) -> bool {
+        !self.is_active && self.has_settings()
+    }
+}
+
+/// A change of a group that has not reached all members yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupUpdate {
+    pub group: Name,
+    /// The last member that has the change, in name order.
+    pub after: Option<crate::Username>,
 }
 
 /// The settings that members inherit. Zero and empty values are not inherited.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupSettings {
-    /// A template that may contain `%username%` and `%role%`.
+    /// The path that the caller gave for [`GroupSpec::home`].
     pub home_dir: String,
     pub max_sessions: u32,
     pub quota_size: u64,
@@ -56,24 +91,6 @@ pub struct GroupSettings {
     pub filters: Filters,
 }
 
-/// A folder mounted at a virtual path.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Mount {
-    pub folder: Name,
-    pub virtual_path: String,
-    /// If this and `quota_files` are −1, the folder counts towards the user's quota.
-    pub quota_size: i64,
-    pub quota_files: i64,
-}
-
-/// The caller-supplied fields of a folder.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FolderSpec {
-    /// Absolute path on the nodes.
-    pub mapped_path: String,
-    pub description: String,
-}
-
 /// The caller-supplied fields of a role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoleSpec {
@@ -81,7 +98,7 @@ pub struct RoleSpec {
 }
 
 macro_rules! kept {
-    ($spec:ty, $kind:ident, $table:literal, $rows:ident, $put:ident, $delete:ident, |$it:ident| $fields:expr, $references:expr) => {
+    ($spec:ty, $kind:ident, $table:literal, $rows:ident, $put:ident, $delete:ident, |$it:ident| $fields:expr, $references:expr $(, $index:path)?) => {
         impl Spec for $spec {
             const KIND: RecordKind = RecordKind::$kind;
             const TABLE: u8 = $table;
@@ -108,6 +125,9 @@ macro_rules! kept {
             fn table_mut(state: &mut State) -> &mut Table<Record<Self>> {
                 &mut state.$rows
             }
+            $(fn index(indices: &mut Indices, before: Option<&Record<Self>>, after: Option<&Record<Self>>) {
+                $index(indices, before, after);
+            })?
         }
     };
 }
@@ -120,11 +140,12 @@ kept!(
     folders,
     PutFolder,
     DeleteFolder,
-    |folder| vec![("mapped_path", folder.mapped_path.shown()), ("description", folder.description.shown())],
+    |folder| folder.shown_fields(),
     {
         let _ = folder;
         Vec::new()
-    }
+    },
+    Indices::folder
 );
 kept!(RoleSpec, Role, 23, roles, PutRole, DeleteRole, |role| vec![("description", role.description.shown())], {
     let _ = role;
@@ -133,7 +154,7 @@ kept!(RoleSpec, Role, 23, roles, PutRole, DeleteRole, |role| vec![("description"
 
 fn group_fields(group: &GroupSpec) -> Vec<(&'static str, String)> {
     let settings = &group.settings;
-    vec![
+    let mut fields = vec![
         ("description", group.description.shown()),
         ("user_settings.home_dir", settings.home_dir.shown()),
         ("user_settings.max_sessions", settings.max_sessions.shown()),
@@ -145,7 +166,11 @@ fn group_fields(group: &GroupSpec) -> Vec<(&'static str, String)> {
         ("user_settings.expires_in", settings.expires_in.shown()),
         ("user_settings.filters", settings.filters.shown()),
         ("virtual_folders", group.virtual_folders.shown()),
-    ]
+        ("active", group.is_active.shown()),
+        ("home", group.home.shown()),
+    ];
+    fields.extend(group.rules.fields());
+    fields
 }
 
 fn mounted(group: &GroupSpec) -> Vec<(RecordKind, Name)> {

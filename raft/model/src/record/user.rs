@@ -5,8 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::change::{self, Fields, JsonText};
+use super::extensible::extensible;
 use super::user_fields::fields;
 use crate::{AccountId, LogIndex, MemberOf, Name, RecordKind, Root, Username, WallTime};
+use crate::{Rule, Rules};
+use std::sync::Arc;
 
 /// SFTPGo's `status`: 0 disabled, 1 enabled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,8 +84,8 @@ pub struct Filters {
     pub max_upload_file_size: u64,
 }
 
-/// A user's replicated record.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A user's replicated record. Its fields hold the values in force, which include those from the user's groups.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
     pub username: Username,
     /// Log index of the creation. It distinguishes the user from an earlier one of the same name.
@@ -128,6 +131,41 @@ pub struct User {
     /// Unix milliseconds.
     pub created_at: u64,
     pub updated_at: u64,
+    pub rules: Rules,
+    /// The user's own values, if groups apply to the user.
+    pub own: Option<Arc<OwnSettings>>,
+}
+
+/// The values that a member has before its groups are merged in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnSettings {
+    /// The caller-supplied fields, without the credentials.
+    pub(crate) spec: UserSpec,
+    /// The `credential_revision` that the user would have if no group had changed.
+    pub(crate) credential_revision: LogIndex,
+    /// Why the user cannot follow a change of its groups. Such a user is disabled.
+    pub(crate) lockout: Option<String>,
+}
+
+impl OwnSettings {
+    pub(crate) fn new(spec: UserSpec, credential_revision: LogIndex, lockout: Option<String>) -> Arc<Self> {
+        let spec = UserSpec { password_hash: None, public_keys: Vec::new(), ..spec };
+        Arc::new(OwnSettings { spec, credential_revision, lockout })
+    }
+}
+
+extensible! {
+    User: username incarnation revision credential_revision sessions_cut_through cut_reason status expiration_date
+    password_hash public_keys home account uid gid max_sessions quota_size quota_files permissions upload_bandwidth
+    download_bandwidth filters [email + rules own] description additional_info groups role created_at updated_at
+}
+extensible! {
+    UserSpec: status expiration_date password_hash public_keys home uid gid max_sessions quota_size quota_files
+    permissions upload_bandwidth download_bandwidth filters [email + rules] description additional_info groups role
+}
+extensible! {
+    UserPatch: status expiration_date password_hash public_keys home uid gid max_sessions quota_size quota_files
+    permissions upload_bandwidth download_bandwidth filters [email + rules] description additional_info groups role
 }
 
 // The caller-supplied fields, in stored order, with the names that the history uses.
@@ -176,6 +214,7 @@ impl UserSpec {
             additional_info: String::new(),
             groups: Vec::new(),
             role: None,
+            rules: Rules::default(),
         }
     }
 
@@ -186,13 +225,42 @@ impl UserSpec {
 }
 
 impl User {
-    pub(crate) fn names_records(&self) -> bool {
-        self.role.is_some() || !self.groups.is_empty()
+    /// Returns the caller-supplied fields, without anything from the user's groups.
+    pub fn spec(&self) -> UserSpec {
+        let Some(own) = &self.own else { return self.effective() };
+        UserSpec {
+            password_hash: self.password_hash.clone(),
+            public_keys: self.public_keys.clone(),
+            ..own.spec.clone()
+        }
     }
 
-    /// Returns the user's groups and role.
+    /// Returns the home that the user has without its groups.
+    pub fn own_home(&self) -> &Root {
+        self.own.as_ref().map_or(&self.home, |own| &own.spec.home)
+    }
+
+    pub fn own_rules(&self) -> &Rules {
+        self.own.as_ref().map_or(&self.rules, |own| &own.spec.rules)
+    }
+
+    pub(crate) fn own_credential_revision(&self) -> LogIndex {
+        self.own.as_ref().map_or(self.credential_revision, |own| own.credential_revision)
+    }
+
+    /// Returns why the user is disabled although no admin disabled it: it cannot follow a change of its groups.
+    pub fn lockout(&self) -> Option<&str> {
+        self.own.as_ref()?.lockout.as_deref()
+    }
+
+    pub(crate) fn names_records(&self) -> bool {
+        self.role.is_some() || !self.groups.is_empty() || !self.own_rules().mounts.is_empty()
+    }
+
+    /// Returns the user's groups, own folders and role.
     pub(crate) fn references(&self) -> Vec<(RecordKind, Name)> {
         let groups = self.groups.iter().map(|one| (RecordKind::Group, one.group.clone()));
-        groups.chain(self.role.iter().map(|role| (RecordKind::Role, role.clone()))).collect()
+        let folders = self.own_rules().mounts.iter().map(|mount| (RecordKind::Folder, mount.folder.clone()));
+        groups.chain(folders).chain(self.role.iter().map(|role| (RecordKind::Role, role.clone()))).collect()
     }
 }

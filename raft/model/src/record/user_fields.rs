@@ -3,21 +3,26 @@
 macro_rules! fields {
     ($($field:ident: $type:ty = $name:literal),+ $(,)?) => {
         /// The caller-supplied fields of a user, for creation and full replacement.
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct UserSpec {
-            $(pub $field: $type),+
+            $(pub $field: $type,)+
+            pub rules: Rules,
         }
 
         /// A partial update that leaves absent fields unchanged. Apply merges it, so that concurrent changes of
         /// different fields do not undo each other.
-        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
         pub struct UserPatch {
-            $(pub $field: Option<$type>),+
+            $(pub $field: Option<$type>,)+
+            /// The rules to set or clear.
+            pub rules: Vec<Rule>,
         }
 
+        /// Sets every field, and those rules that `spec` has. It clears no rule.
         impl From<UserSpec> for UserPatch {
             fn from(spec: UserSpec) -> Self {
-                UserPatch { $($field: Some(spec.$field)),+ }
+                let rules = spec.rules.all().into_iter().filter(Rule::is_set).collect();
+                UserPatch { $($field: Some(spec.$field),)+ rules }
             }
         }
 
@@ -34,18 +39,20 @@ macro_rules! fields {
                     account,
                     created_at: wall.0,
                     updated_at: wall.0,
+                    rules: spec.rules,
+                    own: None,
                     $($field: spec.$field),+
                 }
             }
 
-            /// Returns the user's caller-supplied fields.
-            pub fn spec(&self) -> UserSpec {
-                UserSpec { $($field: self.$field.clone()),+ }
+            /// Returns the values in force, which include those from the user's groups.
+            pub fn effective(&self) -> UserSpec {
+                UserSpec { $($field: self.$field.clone(),)+ rules: self.rules.clone() }
             }
 
-            /// Returns a copy of the user with the caller-supplied fields of `spec`.
+            /// Returns a copy of the user with the values of `spec` in force.
             pub(crate) fn with(&self, spec: UserSpec, account: AccountId) -> User {
-                User { account, $($field: spec.$field),+, ..self.clone() }
+                User { account, rules: spec.rules, $($field: spec.$field),+, ..self.clone() }
             }
         }
 
@@ -53,6 +60,7 @@ macro_rules! fields {
             /// Returns all field names with their values, for `change::changes`.
             pub(crate) fn fields(&self) -> Fields {
                 let mut fields = vec![$(($name, self.$field.shown())),+];
+                fields.extend(self.rules.fields());
                 for (name, value) in &mut fields {
                     if *name == "password" {
                         *value = change::secret(&self.password_hash);
@@ -68,6 +76,7 @@ macro_rules! fields {
                 $(if let Some(value) = self.$field {
                     spec.$field = value;
                 })+
+                spec.rules.extend(self.rules);
             }
         }
     };

@@ -141,10 +141,9 @@ fn mounts_of_a_group_are_canonical_distinct_and_their_quotas_go_together() {
     let mut world = World::new(1);
     create(&mut world, "f", folder_spec("/srv/f"));
     let mount = |virtual_path: &str, quota_size, quota_files| Mount {
-        folder: kept("f"),
-        virtual_path: virtual_path.into(),
         quota_size,
         quota_files,
+        ..Mount::new(kept("f"), virtual_path)
     };
     for bad in [mount("x", 0, 0), mount("/", 0, 0), mount("/a/../b", 0, 0), mount("/a", -1, 0), mount("/a", -2, -2)] {
         let spec = GroupSpec { virtual_folders: vec![bad.clone()], ..GroupSpec::default() };

@@ -38,17 +38,12 @@ pub fn admin_spec() -> AdminSpec {
 }
 
 pub fn folder_spec(path: &str) -> FolderSpec {
-    FolderSpec { mapped_path: path.into(), description: String::new() }
+    FolderSpec { mapped_path: path.into(), ..FolderSpec::default() }
 }
 
 /// A group with these folders, each mounted at its name.
 pub fn group_spec(folders: &[&str]) -> GroupSpec {
-    let mount = |folder: &&str| Mount {
-        folder: kept(folder),
-        virtual_path: format!("/{folder}"),
-        quota_size: 0,
-        quota_files: 0,
-    };
+    let mount = |folder: &&str| Mount::new(kept(folder), &format!("/{folder}"));
     GroupSpec { virtual_folders: folders.iter().map(mount).collect(), ..GroupSpec::default() }
 }
 
@@ -78,6 +73,14 @@ impl World {
             world.run(Command::PutNode(put_node(node))).unwrap();
             world.register(node);
         }
+        world
+    }
+
+    /// Like [`World::new`], at the highest feature level.
+    pub fn current(nodes: u64) -> Self {
+        let mut world = World::new(nodes);
+
+        world.run(Command::RaiseFeatureLevel(level::FEATURE_LEVEL)).unwrap();
         world
     }
 

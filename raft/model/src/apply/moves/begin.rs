@@ -27,6 +27,7 @@ pub(super) fn apply(
     if open(scope, username).is_ok() {
         return Err(MoveRefusal::Moving { username: username.clone() }.into());
     }
+    validate::movable(scope.state, &user.groups)?;
     check(scope.state, &user, to)?;
     evict_if_full(scope);
     if let Some(sealed) = sealed {
@@ -56,7 +57,7 @@ fn check(state: &State, user: &User, to: &Root) -> Result<(), Refusal> {
             return Err(MoveRefusal::Shared { home: home.to_string(), other: other.to_string() }.into());
         }
     }
-    root::check(state, Some(user), &UserSpec { home: to.clone(), ..user.spec() })
+    root::check(state, Some(user), &UserSpec { home: to.clone(), ..user.effective() })
 }
 
 fn evict_if_full(scope: &mut Scope<'_>) {

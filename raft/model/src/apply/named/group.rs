@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::RecordRules;
 use crate::apply::{Scope, validate};
 use crate::{Folder, GroupSpec, Mount, Refusal};
+use crate::{GroupUpdate, Name, NewSecret, Root};
 
 /// The maximum number of virtual folders in one group.
 const MAX_MOUNTS: usize = 64;
@@ -17,6 +18,10 @@ impl RecordRules for GroupSpec {
             validate::permission_paths("user_settings.permissions", &self.settings.permissions)?;
         }
         validate::filters(&self.settings.filters)?;
+        validate::rules(&self.rules)?;
+        if !self.rules.mounts.is_empty() || !self.rules.checked_by.is_empty() {
+            return Err(validate::invalid("user_settings", "checked_by and virtual_folders do not belong here"));
+        }
         if self.virtual_folders.len() > MAX_MOUNTS {
             return Err(validate::invalid("virtual_folders", format_args!("more than {MAX_MOUNTS} entries")));
         }
@@ -24,7 +29,31 @@ impl RecordRules for GroupSpec {
     }
 
     fn check_references(&self, scope: &Scope<'_>) -> Result<(), Refusal> {
-        mounts(scope, &self.virtual_folders)
+        mounts(scope, &self.virtual_folders)?;
+        if self.is_active {
+            validate::mounts(&self.virtual_folders)?;
+            validate::mountable(scope.state, &self.virtual_folders)?;
+        }
+        Ok(())
+    }
+
+    fn take_secret(&mut self) -> NewSecret {
+        self.new_secret.take()
+    }
+
+    fn location(&self) -> Option<&Root> {
+        self.home.as_ref()
+    }
+
+    /// Starts to pass the change on to the members, from the first one.
+    fn cascade(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
+        let passed_on =
+            |group: &Self| group.is_active.then(|| GroupSpec { description: String::new(), ..group.clone() });
+        if scope.state.members_after(name, None).next().is_none() {
+            scope.remove::<GroupUpdate>(name);
+        } else if passed_on(before) != after.and_then(passed_on) {
+            scope.put(GroupUpdate { group: name.clone(), after: None });
+        }
     }
 }
 

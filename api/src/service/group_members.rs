@@ -1,0 +1,46 @@
+//! Tries a change of a group on its members first, and answers only once all of them have it (protocol section 18).
+
+use std::time::Duration;
+
+use flotilla_model::{Command, Name, NodeId, WallTime};
+
+use super::{AppliedChange, Service, request_context, wall_ms};
+use crate::error::{ApiError, Code};
+
+/// How long a request waits for the members. The leader finishes the update after that.
+const UPDATE_TIMEOUT: Duration = Duration::from_secs(120);
+
+impl Service {
+    /// Refuses a command that changes a group so that it no longer fits a member.
+    pub(crate) async fn try_on_members(&self, command: &Command) -> Result<(), ApiError> {
+        let Command::PutGroup(put) = command else { return Ok(()) };
+        let (state, put) = (self.state(false).await?, put.clone());
+        let tried = tokio::task::spawn_blocking(move || state.try_group(&put, WallTime(wall_ms()))).await;
+        Ok(tried.map_err(|error| ApiError::new(Code::Internal, error.to_string()))??)
+    }
+
+    /// Waits for the members, if `command` has changed a group.
+    pub(super) async fn reach_members(
+        &self,
+        command: &Command,
+        changed: AppliedChange,
+    ) -> Result<AppliedChange, ApiError> {
+        let Command::PutGroup(put) = command else { return Ok(changed) };
+        let unconfirmed = self.await_group(&put.name).await.map_err(|error| changed.error_after(error))?;
+        Ok(AppliedChange { unconfirmed, ..changed })
+    }
+
+    /// Waits until all members have a group's latest change. Returns the nodes that have not confirmed its cuts.
+    pub(crate) async fn await_group(&self, group: &Name) -> Result<Vec<NodeId>, ApiError> {
+        let actor = format!("node {}", self.cluster.node());
+        let updating = flotilla_cluster::groups::update_members(&*self.cluster, group, &actor);
+        let Ok(Ok(())) = tokio::time::timeout(request_context::cap_timeout(UPDATE_TIMEOUT), updating).await else {
+            let text = format!(
+                "group {group} is saved, but some members lack the change so far: repeat the request to wait for them"
+            );
+            return Err(ApiError::new(Code::Unavailable, text));
+        };
+        let state = self.local_state();
+        Ok(self.unconfirmed_by(&Vec::from_iter(state.nodes_to_confirm_group(group)), state.applied_index()).await)
+    }
+}
