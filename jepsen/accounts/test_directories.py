@@ -216,6 +216,26 @@ def test_an_answer_reaches_only_what_its_section_allows(nodes, name):
     assert attempt(nodes, "demo") == REFUSED and not nodes.hooks.asked["auth", "demo"] and not nodes.has_user(name)
 
 
+def test_no_user_lands_in_the_home_of_another_tenant(nodes, name):
+    claimed = nodes.record(role="tenant", home_dir=str(nodes.homes / name))
+    ok(nodes.rest("POST", "users", claimed))
+    for fields in [{}, {"home_dir": str(nodes.homes / name / "inside")}]:
+        nodes.answer("auth", name, whole(name, **fields))
+        assert attempt(nodes, name) == UNAVAILABLE and claimed["username"] in nodes.directory("auth")["last_error"]
+
+
+def test_an_answer_that_demands_codes_lets_nobody_in_without_them(nodes, name):
+    for enabled, code in [(False, ACCEPTED), (True, UNAVAILABLE)]:
+        nodes.answer("auth", name, whole(name, filters={"totp_config": {"enabled": enabled}}))
+        assert attempt(nodes, name) == code
+
+
+def test_the_first_offer_of_a_key_is_judged_with_the_groups(nodes, name):
+    nodes.cli("group", "update", "staff", "--allowed-ip", "127.0.0.0/8")
+    nodes.answer("auth", name, whole(name, groups=[{"name": "staff", "type": 2}], filters={"allowed_ip": ["::2/128"]}))
+    assert nodes.client(name).listdir() == []
+
+
 def test_a_broken_directory_lets_nobody_in_and_bans_nobody(nodes, name):
     late, source = threading.Event(), "127.0.0.77"
     padded = json.dumps(whole(name)).encode() + b" " * 10_000_000

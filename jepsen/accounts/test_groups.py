@@ -28,6 +28,20 @@ def test_a_member_gets_home_rights_and_quota_from_its_group(cluster, create, use
         user.ftp().delete("small")
 
 
+def test_a_template_that_leads_into_the_home_of_another_tenant_is_reported(cluster, create, user_with):
+    tenant = user_with(role=create("roles"))
+    claimed = cluster.get(f"users/{tenant.name}")["home_dir"]
+    group = create("groups", user_settings={"home_dir": f"{claimed}/%username%"})
+
+    def warning(*request):
+        return ok(cluster.rest(*request)).headers.get("flotilla-warning", "")
+
+    assert tenant.name in warning("POST", "users", cluster.record(groups=primary(group)))
+    for top, is_reported in [(f"{claimed}-not", False), (claimed, True)]:
+        moved = {"name": group, "user_settings": {"home_dir": f"{top}/%username%"}}
+        assert (tenant.name in warning("PUT", f"groups/{group}", moved)) == is_reported
+
+
 def test_a_record_that_is_read_and_written_back_keeps_following_its_group(cluster, create, user_with):
     group = create("groups", user_settings={"max_sessions": 3})
     user = user_with(groups=primary(group))

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use flotilla_model::{Command, Name, NodeId, WallTime};
 
-use super::{AppliedChange, Service, request_context, wall_ms};
+use super::{AppliedChange, Service, foreign_homes, request_context, wall_ms};
 use crate::error::{ApiError, Code};
 
 /// How long a request waits for the members. The leader finishes the update after that.
@@ -27,6 +27,12 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         let Command::PutGroup(put) = command else { return Ok(changed) };
         let unconfirmed = self.await_group(&put.name).await.map_err(|error| changed.error_after(error))?;
+        let (state, group) = (self.local_state(), put.name.clone());
+        if let Ok(Some(text)) =
+            tokio::task::spawn_blocking(move || foreign_homes::warning_for_group(&state, &group)).await
+        {
+            request_context::warn(text);
+        }
         Ok(AppliedChange { unconfirmed, ..changed })
     }
 

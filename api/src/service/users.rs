@@ -170,14 +170,19 @@ impl Service {
             Some(_) => {}
             None => self.warn_of_dropped_store(&change),
         }
-        let member = self.local_state().user(change.username()).filter(|user| user.own.is_some()).cloned();
-        let (owner, mounts) = (Referrer::User(change.username().clone()), take_quotas(mounts_of(&mut change)));
+        let username = change.username().clone();
+        let before = self.local_state().user(&username).cloned();
+        let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));
         let command = self.user_command(caller, change, sealed).await?;
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
         let changed = self.change(caller, id, command).await?;
-        if let Some(before) = member
-            && let Some(after) = self.local_state().user(&before.username)
-        {
+        let state = self.local_state();
+        let Some(after) = state.user(&username) else { return Ok(changed) };
+        // The warning may name another tenant's user.
+        if caller.role.is_none() && before.as_ref().is_none_or(|before| before.home != after.home) {
+            super::foreign_homes::warn_of_member(&state, after);
+        }
+        if let Some(before) = before.filter(|user| user.own.is_some()) {
             warn_of_overridden(&before.spec(), after);
         }
         Ok(changed)

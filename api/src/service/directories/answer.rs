@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_auth::{PublicKey, Secret, Verdict, name};
 use flotilla_model::command::{DirectoryAnswer, DirectoryCommand};
-use flotilla_model::{AccountId, Command, Rule, State, User, UserSpec, Username, WallTime};
+use flotilla_model::{AccountId, Command, GroupSpec, Rule, State, User, UserSpec, Username, WallTime, merge};
 use flotilla_session::Credential;
 use flotilla_session::directory::{DirectoryVerdict, Question};
 use serde_json::Value;
@@ -14,6 +14,7 @@ use super::DirectoryBounds;
 use crate::error::{ApiError, Code};
 use crate::service::checks::{self, Password, PasswordKind};
 use crate::service::filesystem::WithSecret;
+use crate::service::foreign_homes::other_tenant;
 use crate::service::{Caller, Service, wall_ms};
 
 /// How often an answer is merged again because the user has changed, as it does during parallel first logins.
@@ -87,10 +88,17 @@ impl Round<'_> {
         }
         let (before, sealed) = (self.user.map(|user| user.spec()), sealed.filter(|_| merged.home == given.home));
         self.bounds.check(self.service, before.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
+        let in_force = self.in_force(&merged);
+        if self.user.is_none_or(|user| user.home != in_force.home)
+            && let Some(other) = other_tenant(self.state, &in_force.home, in_force.role.as_ref())
+        {
+            let why = format!("it lies in the home of {}, who has another role", other.username);
+            return Err(ApiError::field("home_dir", why));
+        }
         let is_stored = sealed.is_none() && before.as_ref() == Some(&merged);
         let user = match self.user {
             Some(user) if is_stored && self.state.last_answer(user).is_some() => Arc::clone(user),
-            _ if matches!(self.question.credential, Credential::PublicKeyOffer(_)) => self.unsaved(merged),
+            _ if matches!(self.question.credential, Credential::PublicKeyOffer(_)) => self.unsaved(in_force),
             _ => self.store(given, sealed, &merged).await?,
         };
         Ok(DirectoryVerdict::Accepted(user))
@@ -150,6 +158,13 @@ impl Round<'_> {
             Verdict::Busy => Err(ApiError::new(Code::TooMany, "too many logins at this moment")),
             verdict => Ok(matches!(verdict, Verdict::Right)),
         }
+    }
+
+    /// Merges the user's groups in. The state machine refuses a user for whom that fails.
+    fn in_force(&self, own: &UserSpec) -> UserSpec {
+        let created_at = self.user.map_or_else(wall_ms, |user| user.created_at);
+        merge::merge(self.username(), created_at, own, |name| Some(&self.state.record::<GroupSpec>(name)?.spec))
+            .unwrap_or_else(|_| own.clone())
     }
 
     fn unsaved(&self, spec: UserSpec) -> Arc<User> {

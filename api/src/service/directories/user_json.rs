@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_model::{FolderSpec, State, User};
+use flotilla_model::{FolderSpec, State, TotpOwner, User};
 use serde_json::{Value, json};
 
 use super::{Answer, DirectoryBounds};
@@ -11,6 +11,7 @@ use crate::rest::extract::FromJsonBody;
 use crate::rest::json::{UserBody, UserShown};
 use crate::service::Service;
 use crate::service::input::UserInput;
+use crate::service::totp::check_enrolled;
 
 /// SFTPGo's filters that restrict nothing over SFTP or FTP. Most concern its web client.
 const IGNORED_FILTERS: [&str; 10] = [
@@ -47,9 +48,9 @@ impl Service {
         overlay(&mut user, &answer.fields);
         if let Some(filters) = user.get_mut("filters").and_then(Value::as_object_mut) {
             filters.retain(|name, _| !IGNORED_FILTERS.contains(&name.as_str()));
-            // As in SFTPGo, an answer does not touch an existing user's one-time codes.
-            if filters.remove("totp_config").is_some_and(|codes| codes["enabled"] == true) && stored.is_none() {
-                return Err(ApiError::field("filters.totp_config", "an admin sets up one-time codes"));
+            // An answer cannot set a secret, and one that demands codes must not let the user in without them.
+            if filters.remove("totp_config").is_some_and(|codes| codes["enabled"] == true) {
+                check_enrolled(state, &TotpOwner::User(answer.username.clone()))?;
             }
         }
         for mount in answer.fields["virtual_folders"].as_array().into_iter().flatten() {
