@@ -30,16 +30,16 @@ pub(crate) fn normalize(mut denied: Vec<String>, feature_level: u32) -> Result<V
     Ok(denied)
 }
 
-/// Refuses a list that seems to leave two steps open, but closes SSH. A user who has such a list may keep it.
-pub(crate) fn check_logins(state: &State, username: &Username, filters: &Filters) -> Result<(), ApiError> {
-    if !is_ambiguous(filters) || state.user(username).is_some_and(|user| is_ambiguous(&user.spec().filters)) {
-        return Ok(());
+/// Warns of a list that seems to leave two steps open, but closes SSH.
+pub(super) fn warn_if_locked(state: &State, username: &Username, filters: &Filters) {
+    if !is_ambiguous(filters) {
+        return;
     }
     let remedy = match state.feature_level() >= ACCOUNTS {
         true => "To demand a key and then a password, deny keyboard-interactive too",
         false => "Logins in two steps need all nodes upgraded",
     };
-    Err(ApiError::field(FIELD, format_args!("{username} could not log in. {remedy}. To lock the user, set status 0")))
+    super::request_context::warn(format!("{FIELD}: {username} cannot log in. {remedy}"));
 }
 
 /// Says what must follow the first credential, if anything. The error means that the user cannot give it.

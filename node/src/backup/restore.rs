@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use flotilla_api::backup::file::{self, FileReader};
 use flotilla_archive::Store;
 use flotilla_model::command::PutNode;
-use flotilla_model::{NodeId, State, WallTime};
+use flotilla_model::{FolderSpec, GroupSpec, NodeId, SealedSecret, Spec, State, WallTime};
 use flotilla_raft::pki;
 
 use super::{gap_notes, load_key, read_history, read_state};
@@ -113,6 +113,18 @@ fn empty_again(data: &Path) {
     }
 }
 
+/// Names the groups, folders and users that have a store of their own.
+fn store_owners(state: &State) -> Vec<String> {
+    fn records<S: Spec>(state: &State) -> Vec<String> {
+        let names = state.records_after::<S>(None).map(|row| &row.name);
+        let owners = names.filter(|name| state.secret(&SealedSecret::name_for_record(S::KIND, name)).is_some());
+        owners.map(|name| format!("{} {name}", S::KIND.word())).collect()
+    }
+    let users = state.users_after(None).filter(|user| state.filesystem(&user.username).is_some());
+    [records::<GroupSpec>(state), records::<FolderSpec>(state), users.map(|user| user.username.to_string()).collect()]
+        .concat()
+}
+
 /// The cluster's secrets by name, each encrypted with the cluster key.
 type SealedSecrets = BTreeMap<String, Vec<u8>>;
 
@@ -149,15 +161,17 @@ fn reseal(
                      `flotilla user totp` or `flotilla admin totp` sets or removes it"
                 ));
             }
-            if let lost @ 1.. = state.filesystems().count() - enrolled {
-                let users = state.users_after(None).filter(|user| state.filesystem(&user.username).is_some());
-                let names = Vec::from_iter(users.take(10).map(|user| user.username.as_str())).join(", ");
+            let owners = store_owners(state);
+            if let lost @ 1.. = owners.len() {
+                let names = owners[..lost.min(10)].join(", ");
                 confirm(&format!(
-                    "without --old-cluster-key-file, {lost} users lose the address, keys and passphrase of their own store, \
-                     among them {names}. Their encrypted files cannot be read without that passphrase"
+                    "without --old-cluster-key-file, {lost} users, groups or folders lose the address, keys and \
+                     passphrase of their own store, among them {names}. Their encrypted files cannot be read \
+                     without that passphrase"
                 ))?;
-                notes
-                    .push(format!("{lost} users need their `filesystem` again: it is sealed with the old cluster key"));
+                notes.push(format!(
+                    "{lost} stores need their `filesystem` again: it is sealed with the old cluster key"
+                ));
             }
             let pems = crate::bootstrap::new_host_keys()?;
             secrets.insert(HOST_KEYS.to_owned(), new_key.seal(new_cluster, HOST_KEYS, &pems)?);

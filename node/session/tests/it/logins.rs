@@ -234,9 +234,12 @@ async fn a_thousand_refused_logins_leave_nothing_behind() {
         user.filters = Filters::default();
     });
     let first = house.session("demo").await;
+    // On a slow machine the silent client would count as gone, and each login would wait for its slot.
+    let busy = first.session().connection().job();
     for _ in 0..1000 {
         assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::AcceptedButRefused(_)));
     }
+    drop(busy);
     assert_eq!((house.slots("demo"), house.core.session_count()), (1, 1));
     house.leave(first).await;
     assert_eq!((house.slots("demo"), house.core.session_count()), (0, 0));
