@@ -43,7 +43,8 @@ def test_members_have_their_rights_and_an_undo_leaves_only_files(cluster, old, d
     inbox = old.folder("inbox", f"/old/{role}/{ann}/out")
     office = old.user("office", virtual_folders=[mount(inbox, "/ann", -1), mount(shared, "/part", 100, subpath="/p")])
     trial = old.user("trial", old.group("trial", expires_in=2), created_at=1_000)
-    old.dump["ip_lists"].append({"type": 2, "ipornet": "198.51.100.128/29", "mode": 2, "protocols": 0})
+    for kind, protocols in [(2, 9), (1, 8), (3, 0)]:
+        old.dump["ip_lists"].append({"type": kind, "ipornet": "198.51.100.128/29", "mode": 2, "protocols": protocols})
     old.move_in()
 
     client = cluster.client(ann, 1)

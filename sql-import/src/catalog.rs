@@ -105,6 +105,10 @@ impl Catalog {
         if mapping.excludes(kind.field()) || given["deleted_at"].as_u64().is_some_and(|at| at > 0) {
             return Ok(());
         }
+        let [list, protocols] = ["type", "protocols"].map(|name| given[name].as_i64().unwrap_or_default());
+        if kind == Kind::IpListEntry && flotilla_model::BanSpec::is_for_other_services(list, protocols) {
+            return Ok(());
+        }
         let key = convert::key(kind, &given);
         let record = match self.records.contains_key(&key) {
             true => Err(anyhow::anyhow!("name: the source has it twice")),

@@ -8,10 +8,10 @@ use flotilla_model::{
 };
 use serde_json::Value;
 
-use super::filesystem::WithSecret;
+use super::filesystem::{WithSecret, is_local};
 use super::omitted::OmittedFields;
 use super::record_input::GroupInput;
-use super::{AppliedChange, Caller, Service, checks, rule_input};
+use super::{AppliedChange, Caller, Service, checks, request_context, rule_input};
 use crate::error::ApiError;
 
 impl Service {
@@ -20,6 +20,16 @@ impl Service {
         let mut spec = dormant_group(state, &input)?;
         self.activate(state, name, &mut spec, Some(&input.filesystem))?;
         Ok(spec)
+    }
+
+    /// Like [`Self::group_spec`], but a dormant group stays so if the request only sends back stored settings.
+    pub(crate) fn resent_group(&self, state: &State, name: &Name, input: GroupInput) -> Result<GroupSpec, ApiError> {
+        let spec = dormant_group(state, &input)?;
+        if spec.is_dormant() && is_local(&input.filesystem) && adds_nothing(state, name, &spec) {
+            request_context::warn(format!("group {name} stays dormant: `flotilla group activate` puts it in force"));
+            return Ok(spec);
+        }
+        self.group_spec(state, name, input)
     }
 
     /// Copies the fields of `input` that `mask` names to `spec`. Any field but the description activates the group.

@@ -56,7 +56,6 @@ impl Service {
         if !spec.rules.is_empty() || spec.home.is_on_own_store() || secrets != *UserSecrets::NONE {
             self.require_feature_level(ACCOUNTS, "an import of rules, stores or one-time codes")?;
         }
-        super::login_methods::check_logins(&self.local_state(), &username, &spec.filters)?;
         Ok((ImportedUser { password: mark(username.as_str()), username, spec }, secrets))
     }
 }

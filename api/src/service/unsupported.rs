@@ -1,11 +1,11 @@
 //! Refuses user settings that would not take effect, such as the membership in a dormant group. Accepting them would
-//! lock the user out or grant too many rights. Settings that are already stored are still accepted.
+//! grant too many rights. Settings that are already stored are still accepted.
 
 use flotilla_model::command::{CreateUser, ReplaceUser, UserChange};
 use flotilla_model::{GroupSpec, MemberOf, Membership, Name, State, Username};
 
 use super::groups::dormant_settings;
-use super::login_methods::check_logins;
+use super::login_methods::warn_if_locked;
 use crate::error::ApiError;
 
 pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), ApiError> {
@@ -18,7 +18,9 @@ pub(super) fn check_change(state: &State, change: &UserChange) -> Result<(), Api
         }
         UserChange::Delete(_) => return Ok(()),
     };
-    filters.map_or(Ok(()), |filters| check_logins(state, change.username(), filters))?;
+    if let Some(filters) = filters {
+        warn_if_locked(state, change.username(), filters);
+    }
     check_groups(state, change.username(), groups, |_| None)
 }
 

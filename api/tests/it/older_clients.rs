@@ -73,3 +73,33 @@ async fn beside_older_nodes_stored_settings_can_be_sent_back_and_new_ones_wait()
         assert!(refused.text.contains("finish the upgrade"), "{path}: {}", refused.text);
     }
 }
+
+#[tokio::test]
+async fn a_dormant_group_that_is_sent_back_or_loaded_again_stays_dormant() {
+    let server = Server::start().await;
+    let group = json!({"name": "g", "user_settings": {"permissions": {"/": ["*"]}}});
+    let ann = json!({"username": "ann", "permissions": {"/": ["list"]}, "groups": [{"name": "g", "type": 1}]});
+    accepted(&server, Method::POST, "/loaddata", json!({"left_out": [], "groups": [group], "users": [ann]})).await;
+    accepted(&server, Method::POST, "/loaddata", json!({"groups": [group], "users": [ann]})).await;
+    accepted(&server, Method::PUT, "/groups/g", group).await;
+    let mut read = server.get("/groups/g").await.json();
+    assert_eq!(read["active"], false);
+    read["active"] = true.into();
+    accepted(&server, Method::PUT, "/groups/g", read).await;
+    assert_eq!(server.get("/groups/g").await.json()["active"], true);
+}
+
+#[tokio::test]
+async fn a_dump_loads_although_parts_that_nobody_needs_cannot_be_served() {
+    let server = Server::start().await;
+    let mount = |name: &str, path: &str| json!({"name": name, "virtual_path": path});
+    let entry = |list: u8, bits: u8| json!({"ipornet": "192.0.2.1", "type": list, "mode": 2, "protocols": bits});
+    let dump = json!({
+        "folders": [{"name": "e", "mapped_path": "/srv/files/e"}, {"name": "f", "mapped_path": "/srv/files/f"}],
+        "groups": [{"name": "g", "virtual_folders": [mount("e", "/a"), mount("f", "/a/b")]}],
+        "ip_lists": [entry(3, 0), entry(2, 12), entry(2, 9)],
+    });
+    let loaded = accepted(&server, Method::POST, "/loaddata", dump).await;
+    assert_eq!(loaded["without_effect"], json!(["group g: virtual_folders"]));
+    assert_eq!(server.get("/iplists/2").await.json()[0]["protocols"], 1);
+}

@@ -6,14 +6,14 @@ use serde_json::json;
 use crate::fixture::Server;
 
 #[tokio::test]
-async fn an_ambiguous_list_is_refused_and_a_closed_one_survives_a_dump() {
+async fn a_list_that_locks_is_taken_and_survives_a_dump() {
     let (server, other) = (Server::start().await, Server::start().await);
     let all = ["password", "publickey", "keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
-    for (denied, status) in [(2, 400), (5, 201)] {
-        let ann =
-            json!({"username": "ann", "permissions": {"/": ["*"]}, "filters": {"denied_login_methods": all[..denied]}});
-        let answer = server.send(Method::POST, "/users", &ann).await;
-        assert!(answer.status == status && answer.text.contains("denied_login_methods"), "{}", answer.text);
+    for (name, denied, warns) in [("ann", 2, true), ("bob", 5, false)] {
+        let user =
+            json!({"username": name, "permissions": {"/": ["*"]}, "filters": {"denied_login_methods": all[..denied]}});
+        let answer = server.send(Method::POST, "/users", &user).await;
+        assert!(answer.status == 201 && answer.text.contains("cannot log in") == warns, "{}", answer.text);
     }
     let dump = server.get("/dumpdata?output-data=1").await.json();
     assert_eq!(other.send(Method::POST, "/loaddata", &dump).await.status, 200);

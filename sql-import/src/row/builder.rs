@@ -67,6 +67,10 @@ impl<'a> UserBuilder<'a> {
 
     fn filters(&mut self, field: &Field, text: &str) -> Result<()> {
         let Some(mut filters) = sftpgo::filters(text, self.mapping)? else { return Ok(()) };
+        let locks = [json!(["password", "publickey"]), json!(["publickey", "password"])];
+        if filters.get("denied_login_methods").is_some_and(|denied| locks.contains(denied)) {
+            self.user.notes.push("cannot log in: for two steps, deny keyboard-interactive too".into());
+        }
         if filters.remove("recovery_codes").is_some_and(|codes| codes.get(0).is_some()) {
             self.user.notes.push("recovery codes are left behind".into());
         }

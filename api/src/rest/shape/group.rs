@@ -29,7 +29,7 @@ pub(crate) struct GroupBody {
     user_settings: SettingsBody,
     /// The folders that the members mount, at most 64.
     virtual_folders: Vec<MountBody>,
-    /// Read only from Flotilla's own dumps. Any other request activates the group.
+    /// `true` activates a dormant group, as does a new or changed setting. `false` deactivates nothing.
     pub active: bool,
 }
 
@@ -161,7 +161,8 @@ impl JsonRecord for GroupSpec {
     }
 
     async fn spec(service: &Service, name: &Name, body: GroupBody) -> Result<Self, ApiError> {
-        service.group_spec(&service.local_state(), name, body.try_into()?)
+        let convert = if body.active { Service::group_spec } else { Service::resent_group };
+        convert(service, &service.local_state(), name, body.try_into()?)
     }
 
     fn omitted(body: &GroupBody) -> OmittedFields {

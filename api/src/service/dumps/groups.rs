@@ -1,7 +1,10 @@
 //! Parses the groups of a dump, and decides which of them stay dormant.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use flotilla_model::level::ACCOUNTS;
-use flotilla_model::{FolderSpec, GroupSpec, Mount, State};
+use flotilla_model::{FolderSpec, GroupSpec, Mount, RecordKind, State};
 use serde_json::Value;
 
 use super::validate::Row;
@@ -16,8 +19,8 @@ use crate::service::record_input::GroupInput;
 
 /// Parses one group. In Flotilla's own dump it stays as active or dormant as it was.
 ///
-/// A group from SFTPGo is dormant only if it cannot take effect here. Its members are then refused. A group that is
-/// active here never becomes dormant, because its members would lose their restrictions.
+/// A group from SFTPGo is dormant if it cannot take effect here, or is dormant here and has members. New members are
+/// then refused. A group that is active here never becomes dormant, because its members would lose their restrictions.
 pub(super) fn parse(
     service: &Service,
     folders: &[Row<FolderSpec>],
@@ -28,9 +31,12 @@ pub(super) fn parse(
     let (name, omitted, was_active) =
         (parse_name::<GroupSpec>(GroupSpec::name(&body))?, GroupSpec::omitted(&body), body.active);
     let input = GroupInput::try_from(body)?;
-    let is_active_here = state.record::<GroupSpec>(&name).is_some_and(|group| group.spec.is_active);
-    let activates =
-        is_active_here || if is_own { was_active } else { can_take_effect(service, &state, folders, &input) };
+    let activates = match state.record::<GroupSpec>(&name).map(|group| &group.spec) {
+        Some(stored) if stored.is_active => true,
+        _ if is_own => was_active,
+        Some(stored) if stored.is_dormant() && state.referrers(RecordKind::Group, &name).next().is_some() => false,
+        _ => can_take_effect(service, &state, folders, &input),
+    };
     let spec = match activates || !is_local(&input.filesystem) {
         true => service.group_spec(&state, &name, input)?,
         false => dormant_group(&state, &input)?,
@@ -47,4 +53,11 @@ fn can_take_effect(service: &Service, state: &State, folders: &[Row<FolderSpec>]
     state.feature_level() >= ACCOUNTS
         && (group.home_dir.is_empty() || service.root_of(&group.home_dir).is_ok())
         && group.rules.mounts.iter().all(is_mountable)
+        && lie_apart(&group.rules.mounts)
+}
+
+/// Returns whether no mount lies inside another. Earlier versions stored such groups.
+fn lie_apart(mounts: &[Mount]) -> bool {
+    let points = BTreeSet::from_iter(mounts.iter().map(|mount| Path::new(&mount.virtual_path)));
+    points.iter().flat_map(|point| point.ancestors().skip(1)).all(|above| !points.contains(above))
 }

@@ -17,7 +17,6 @@ use crate::rest::shape::JsonRecord;
 use crate::service::Service;
 use crate::service::checks::is_lock;
 use crate::service::groups::dormant_settings;
-use crate::service::login_methods::check_logins;
 use crate::service::omitted::OmittedFields;
 use crate::service::progress::LoadGuard;
 use crate::service::unsupported::check_groups;
@@ -111,8 +110,8 @@ impl ValidatedDump {
         let state = service.local_state();
         let groups = BTreeMap::from_iter(self.groups.iter().map(|(name, (spec, _))| (name, spec)));
         self.users.iter().enumerate().try_for_each(|(at, (name, user, _))| {
+            crate::service::login_methods::warn_if_locked(&state, name, &user.record.filters);
             check_groups(&state, name, &user.record.groups, |group| groups.get(group).copied())
-                .and_then(|()| check_logins(&state, name, &user.record.filters))
                 .map_err(|error| in_row("users", at, error))
         })
     }
@@ -179,14 +178,20 @@ async fn parse_users(
 fn parse_ip_lists(service: &Service, loading: &LoadGuard, rows: Option<Vec<Value>>) -> Result<Vec<ListRow>, ApiError> {
     let mut read = std::collections::BTreeMap::new();
     for (at, row) in rows.into_iter().flatten().enumerate() {
-        service.require_feature_level(flotilla_model::level::ACCOUNTS, "a block or safe list")?;
+        loading.checked_one();
         let of_row = |error| in_row("ip_lists", at, error);
-        let (range, spec) = IpListEntryInput::from_json(row).and_then(IpListEntryInput::parse).map_err(of_row)?;
+        let entry = IpListEntryInput::from_json(row).map_err(of_row)?;
+        if entry.is_for_other_services() {
+            let text = "ip_lists: entries for rate limiters, WebDAV or HTTP are left out. Admins have an allow_list";
+            crate::service::request_context::warn(text.into());
+            continue;
+        }
+        service.require_feature_level(flotilla_model::level::ACCOUNTS, "a block or safe list")?;
+        let (range, spec) = entry.parse().map_err(of_row)?;
         // SFTPGo can hold one range under several spellings.
         if read.insert(range, spec.clone()).is_some_and(|other| other.to_sftpgo() != spec.to_sftpgo()) {
             return Err(of_row(ApiError::field("ipornet", format_args!("{range} has two entries that differ"))));
         }
-        loading.checked_one();
     }
     Ok(read.into_iter().collect())
 }
