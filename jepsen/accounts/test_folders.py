@@ -6,7 +6,7 @@ import stat
 
 import paramiko
 import pytest
-from cluster import MIB
+from cluster import MIB, User
 from ftp_clients import refused
 from processes import CommandFailed, run, soon
 from servers import ok
@@ -186,6 +186,16 @@ def test_scp_copies_checksums_and_df_reach_a_folder(cluster, tmp_path):
     said = cluster.sftp(user.name, "cp /a/shared/f /f\ncp /f /a/shared/g\ndf /a/shared")
     assert said.splitlines()[-1].split()[0] == "1024"
     share.assert_holds({"f": 5000, "g": 5000})
+
+
+def test_scp_takes_equal_keys_of_two_stores_for_no_loop(cluster, s3, swift, tmp_path):
+    share = Share(cluster, swift)
+    user = User(cluster, s3, place=f"{share.place}/in", virtual_folders=[share.at()])
+    sftp = user.client()
+    sftp.mkdir("/shared/in")
+    sftp.write("/shared/in/f", b"x")
+    run("scp", "-OTr", *cluster.ssh_options(), f"{user.name}@127.0.0.1:/", tmp_path / "all")
+    assert (tmp_path / "all/shared/in/f").read_bytes() == b"x"
 
 
 def test_a_new_mount_appears_at_once_and_its_removal_ends_an_upload(cluster, user):

@@ -54,12 +54,12 @@ def test_a_refused_rename_changes_nothing(cluster):
     user.assert_holds({"large": 11, "l": 0, "open": 0})
 
 
-@pytest.mark.parametrize("name", ["s3", "swift", "tahoe"])
+@pytest.mark.parametrize("name", ["files", "s3", "swift", "tahoe"])
 def test_a_rename_onto_itself_through_two_mounts_keeps_the_file(name, request, cluster):
-    share = Share(cluster, storage(request, name))
-    sftp = share.guest(share.at("/a"), share.at("/b")).client()
+    share = Share(cluster, storage(request, name), quota_size=4)
+    sftp = share.guest(share.at("/a", subpath="in"), share.at("/b")).client()
     sftp.write("/a/f", b"only")
-    sftp.posix_rename("/a/f", "/b/f")
+    sftp.posix_rename("/a/f", "/b/in/f")
     assert sftp.read("/a/f") == b"only"
 
 

@@ -164,7 +164,7 @@ def test_a_user_without_a_rule_has_no_run(timed):
 @pytest.fixture
 def held(timed):
     """A user whose run has found `in/slow` expired, and is about to remove it."""
-    user = FtpUser(timed, timed.files, filters=rules("/in"), quota_size=100)
+    user = FtpUser(timed, timed.files, filters=rules("/in", "/out"), quota_size=100)
     plant(user.home, "in/slow", "safe/slow")
     timed.age_files()
     retention(user, "run")
@@ -185,6 +185,13 @@ def test_a_change_during_the_run_saves_the_file(timed, held, change):
     calls(held, ".go").touch()
     assert result(held)["removed_files"] == 0
     assert (held.home / "in/slow").read_text() == ("new" if change == "upload" else "old")
+
+
+def test_a_runners_clock_that_jumps_ahead_ages_no_file(timed, held):
+    plant(held.home, "out/young")
+    timed.age_files()
+    calls(held, ".go").touch()
+    assert (result(held)["removed_files"], (held.home / "out/young").exists()) == (1, True)
 
 
 @pytest.mark.long

@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 pub(crate) use change::{Change, ReadOnly};
-pub(crate) use claim::Claim;
+pub(crate) use claim::{Claim, split_side_name};
 pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use kept::Resume;
@@ -108,6 +108,11 @@ impl MountState {
 
     pub fn is_home(&self) -> bool {
         self.folder.is_none()
+    }
+
+    /// Converts a path within the mount to the storage's name and the path there.
+    pub fn location_of(&self, path: &VPath) -> (&str, VPath) {
+        (self.location.storage.as_str(), VPath::from_storage(self.location.path().into()).join(path.as_bytes()))
     }
 
     /// Converts a path within the mount to the path that the client sees.

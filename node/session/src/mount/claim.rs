@@ -118,6 +118,12 @@ fn side_path(path: &VPath, mark: u64) -> VPath {
     path.parent().join(&[format!(".aside-{mark:016x}-").as_bytes(), &name[cut..]].concat())
 }
 
+/// Splits a side name into its mark and the file's former name.
+pub(crate) fn split_side_name(name: &[u8]) -> Option<(u64, &[u8])> {
+    let (mark, rest) = name.strip_prefix(b".aside-")?.split_at_checked(16)?;
+    Some((u64::from_str_radix(str::from_utf8(mark).ok()?, 16).ok()?, rest.strip_prefix(b"-")?))
+}
+
 /// A guard that lets only the file `seen` be renamed or removed.
 struct SameFileGuard {
     lease: GuardRef,

@@ -31,7 +31,7 @@ fn entry_towards<'a>(folder: &VPath, at: &'a str) -> Option<&'a [u8]> {
 
 impl Session {
     /// Returns whether a client's path is a mount point or one of its parents, other than `/`.
-    pub(crate) fn leads_to_mount(&self, path: &VPath) -> bool {
+    pub fn leads_to_mount(&self, path: &VPath) -> bool {
         let (Ok(user), parent) = (self.user_record(), path.parent()) else { return false };
         user.rules.mounts.iter().any(|mount| entry_towards(&parent, &mount.virtual_path) == Some(path.name()))
     }

@@ -2,12 +2,16 @@
 //!
 //! `NotFound` means that the entry is gone, or is no longer expired.
 
+use std::time::Duration;
+
 use flotilla_model::{FileVerb, User};
 use sha2::{Digest, Sha256};
 
 use super::tree::Tree;
-use crate::mount::{Claim, Mount};
+use crate::mount::{Claim, Mount, split_side_name};
 use crate::{FileError, FileKind, FileStat, OpenFlags, Session, VPath};
+
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns whether the session is open, and the rules with which its walk began are still in force.
 pub(super) fn is_current(session: &Session, user: &User) -> bool {
@@ -28,8 +32,8 @@ fn mark(stat: &FileStat) -> u64 {
 
 /// Returns the former path of a file that an interrupted run has renamed aside. The rename has renewed its `ctime`.
 fn former_path(path: &VPath, stat: &FileStat) -> Option<VPath> {
-    let name = path.name().strip_prefix(b".aside-")?.strip_prefix(format!("{:016x}-", mark(stat)).as_bytes())?;
-    Some(path.parent().join(name))
+    let (found, name) = split_side_name(path.name())?;
+    (found == mark(stat)).then(|| path.parent().join(name))
 }
 
 pub(super) async fn file(session: &Session, tree: &Tree<'_>, path: &VPath) -> Result<(), FileError> {
@@ -74,6 +78,9 @@ pub(super) async fn folder(session: &Session, tree: &Tree<'_>, path: &VPath) -> 
 /// Returns the session's mount for a path of the tree, provided that the rule still covers the path.
 async fn mount_of(session: &Session, tree: &Tree<'_>, path: &VPath) -> Result<Mount, FileError> {
     let (mount, _) = session.resolve(tree.rule.path.as_bytes()).await?;
+    // A changed rule or a new home ends no session, so a lagging node would not notice it.
+    let barrier = session.services.cluster.barrier(BARRIER_TIMEOUT).await;
+    barrier.map_err(|why| FileError::Unavailable(why.to_string()))?;
     let is_covered = is_current(session, tree.user) && !tree.is_in_other_account(&session.state(), path);
     if is_covered { Ok(mount) } else { Err(FileError::NotFound) }
 }

@@ -2,12 +2,11 @@
 
 use std::sync::Arc;
 
-use flotilla_model::{Retention, Root, State, User};
+use flotilla_model::{Retention, Root, State, User, WallTime};
 use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
 use crate::mount::{open_folder_root, open_home_root};
 use crate::rules::patterns::path_below;
-use crate::rules::wall_time;
 use crate::services::Services;
 use crate::{FileStat, VPath};
 
@@ -34,7 +33,12 @@ fn relative(path: &str) -> VPath {
 
 impl<'a> Tree<'a> {
     /// Opens the rule's mount. Returns `None` if it is empty or missing, and then creates nothing.
-    pub async fn open(services: &Services, user: &'a User, rule: &'a Retention) -> VfsResult<Option<Self>> {
+    pub async fn open(
+        services: &Services,
+        user: &'a User,
+        rule: &'a Retention,
+        now: WallTime,
+    ) -> VfsResult<Option<Self>> {
         let (mount, within) = user.rules.mount_of(rule.path.as_bytes()).unzip();
         let target =
             mount.map(|mount| services.cluster.state().resolve_mount(&user.username, user.role.as_ref(), mount));
@@ -60,7 +64,7 @@ impl<'a> Tree<'a> {
             account_root: account_root.clone(),
             subpath: relative(subpath),
             case_folding: storage.storage.capability().case_folding,
-            cutoff: (wall_time().0 / 1_000).cast_signed() - i64::from(rule.hours) * 3_600,
+            cutoff: (now.0 / 1_000).cast_signed() - i64::from(rule.hours) * 3_600,
         }))
     }
 

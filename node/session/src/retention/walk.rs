@@ -4,13 +4,14 @@ use std::fmt::Display;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use flotilla_model::command::{RetentionReport, RulesStep};
-use flotilla_model::{Retention, RetentionCounts, User};
+use flotilla_model::{Retention, RetentionCounts, RetentionStage, User, WallTime};
 use flotilla_vfs::{NoGuard, VfsError};
 use futures::future::join_all;
 
 use super::tree::{SEPARATE, Tree};
 use super::{RetentionFindings, remove};
 use crate::rules::patterns::path_below;
+use crate::rules::wall_time;
 use crate::services::Services;
 use crate::{DirEntry, FileError, FileKind, FileStat, Session, VPath};
 
@@ -77,7 +78,7 @@ impl<'a> Walk<'a> {
             }
         }
         self.has_cycle = false;
-        match Tree::open(self.services, user, rule).await {
+        match Tree::open(self.services, user, rule, self.now()).await {
             Ok(Some(tree)) if tree.is_in_other_account(&self.services.cluster.state(), &tree.top) => {
                 self.problem(&rule.path, SEPARATE);
             }
@@ -86,6 +87,15 @@ impl<'a> Walk<'a> {
             Err(error) => self.problem(&rule.path, error),
         }
         Continue(())
+    }
+
+    /// Returns the time at which ages are measured. In a run a file must also be old by the leader's clock.
+    fn now(&self) -> WallTime {
+        let state = self.services.cluster.state();
+        match (&self.mode, state.retention_run(RetentionStage::Open, &self.user.username)) {
+            (Mode::Remove(_), Some(run)) => WallTime(wall_time().0.min(run.started_at.0)),
+            _ => wall_time(),
+        }
     }
 
     /// Walks a folder. The result is `None` if it could not be listed.

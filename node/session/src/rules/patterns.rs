@@ -3,6 +3,7 @@
 use flotilla_model::rights::fits;
 use flotilla_model::{FilePatterns, Permission, User};
 
+use crate::mount::split_side_name;
 use crate::{FileError, VPath};
 
 /// The way in which an operation uses a name.
@@ -83,7 +84,11 @@ impl<'a> Patterns<'a> {
     }
 }
 
+/// Returns whether an entry allows a name. A denied file stays denied while it is renamed aside.
 fn allows(entry: &FilePatterns, name: &[u8]) -> bool {
+    if split_side_name(name).is_some_and(|(_, former)| !allows(entry, former)) {
+        return false;
+    }
     let name = lowercase(name);
     let any_fits = |patterns: &[String]| patterns.iter().any(|pattern| fits(pattern, &name));
     any_fits(&entry.allowed) || entry.allowed.is_empty() && !any_fits(&entry.denied)
@@ -128,7 +133,7 @@ mod tests {
     #[test]
     fn the_nearest_entry_decides_and_allowed_patterns_come_first() {
         let entries = [
-            entry("/", "", "*.exe", false),
+            entry("/", "", "*.exe secret*", false),
             entry("/in", "*.csv setup.exe", "*.exe", false),
             entry("/out", "", ".*", true),
             entry("/out/.own", "", "*.tmp", false),
@@ -136,6 +141,8 @@ mod tests {
         ];
         for (path, wanted) in [
             ("/x.EXE", "denied"),
+            ("/.aside-0123456789abcdef-secret.txt", "denied"),
+            ("/.aside-0123456789abcdef-x.txt", "allowed"),
             ("/inbox/x.txt", "allowed"),
             ("/in/x.txt", "denied"),
             ("/in/setup.exe", "allowed"),

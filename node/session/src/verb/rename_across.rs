@@ -35,6 +35,11 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
         return Err(FileError::Unsupported("renaming a folder or a link into or out of a virtual folder"));
     }
     target.authorize_replace(replaces)?;
+    // As in rename(2), nothing happens if both names lead to the same file.
+    let is_same_place = source.mount.location_of(source.path) == target.mount.location_of(target.path);
+    if is_same_place && target.found.as_ref().is_some_and(|found| found.inode == file.inode) {
+        return Ok(());
+    }
     let upload = target.stage(file, replaces).await?;
     let moved = upload.end_on_error(target.mount, transfer(&source, file, &target, &upload).await).await;
     upload.remove_handle(target.mount).await;

@@ -45,6 +45,9 @@ impl Scp<'_> {
                 "too deep, or a link to a folder above"
             }
             Ok(found) => {
+                // Inodes of two storages cannot be compared, and no link leads out of a mount.
+                let is_mounted = self.session.parse(path).is_ok_and(|path| self.session.leads_to_mount(&path));
+                let above = if is_mounted { &[][..] } else { above };
                 if self.announce('D', &FileStat { size: 0, ..found }, name).await? {
                     Box::pin(self.send_entries(path, &|_| true, &[above, &[found]].concat())).await?;
                     self.send_line(b"E").await?;
