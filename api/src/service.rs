@@ -18,6 +18,7 @@ pub mod dumps;
 pub mod events;
 pub mod filesystem;
 pub mod folders;
+mod foreign_homes;
 mod group_members;
 pub(crate) mod groups;
 mod home_folders;

@@ -130,9 +130,7 @@ def test_sftpgos_lists_are_paged_dumped_and_loaded(cluster):
     soon(lambda: admitted(cluster, "127.0.5.1") == {(node, "FTP") for node in range(3)})
 
 
-@pytest.mark.parametrize(
-    ("field", "value"), [("type", 1), ("type", 3), ("protocols", 9), ("protocols", 4), ("mode", 0), ("ipornet", "a")]
-)
+@pytest.mark.parametrize(("field", "value"), [("type", 1), ("protocols", 17), ("mode", 0), ("ipornet", "a")])
 def test_an_entry_that_cannot_be_served_is_refused_by_name(cluster, field, value):
     good = {"ipornet": "127.0.6.1", "type": 2, "mode": 2}
     bad = good | {"ipornet": "127.0.6.2", field: value}

@@ -161,6 +161,10 @@ impl<T: JsonSchema> OperationPart for JsonBody<T> {
 /// Parses a request's body, and adds it to the hash that identifies the request across retries.
 pub(crate) fn parse_body<T: FromJsonBody>(bytes: &[u8]) -> Result<T, ApiError> {
     let body = value(bytes)?;
+    // serde would accept an array as the fields in order.
+    if !body.is_object() {
+        return Err(ApiError::invalid("body: not a JSON object"));
+    }
     request_context::with_json(&body, &OUTPUT_ONLY);
     T::from_json(body)
 }

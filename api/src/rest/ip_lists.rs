@@ -65,7 +65,7 @@ pub(crate) struct IpListEntryInput {
     r#type: Option<i64>,
     /// 1 is safe, and 2 is blocked.
     mode: i64,
-    /// The sum of 1 for SSH and 2 for FTP. 0 means both. WebDAV (4) and HTTP (8) are refused.
+    /// The sum of 1 for SSH and 2 for FTP. 0 means both. WebDAV (4) and HTTP (8) are dropped, and refused alone.
     protocols: i64,
     /// Ignored.
     created_at: Value,
@@ -86,6 +86,10 @@ impl FromJsonBody for IpListEntryInput {
 }
 
 impl IpListEntryInput {
+    pub(crate) fn is_for_other_services(&self) -> bool {
+        BanSpec::is_for_other_services(self.r#type.unwrap_or(BanSpec::SFTPGO_TYPE), self.protocols)
+    }
+
     pub(crate) fn parse(self) -> Result<(Cidr, BanSpec), ApiError> {
         let range = parse_range("ipornet", &self.ipornet)?;
         let spec = BanSpec::from_sftpgo(
@@ -96,7 +100,7 @@ impl IpListEntryInput {
         );
         let spec = spec.map_err(|(field, why)| ApiError::field(field, why))?;
         Command::Ban(BanCommand::Put { range, expected: None, spec: spec.clone() }).check_bounds()?;
-        if spec.mode == BanMode::Block && spec.protocols.is_empty() {
+        if spec.mode == BanMode::Block && matches!(self.protocols, 0 | 8..) {
             request_context::warn(
                 "the block list covers SSH and FTP, not HTTP: restrict admins by their allow_list".into(),
             );

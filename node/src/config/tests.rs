@@ -262,7 +262,7 @@ fn schema_knows_every_key_and_secrets_are_only_named_by_files() {
     }
     // These are identifiers that every request carries, not secrets.
     keys.retain(|key| !["key_prefix", "access_key", "kms_key_id"].contains(&key.as_str()));
-    keys.retain(|key| key != "min_password_length");
+    keys.retain(|key| !["min_password_length", "keyboard_interactive", "key_attribute"].contains(&key.as_str()));
     for key in &keys {
         let secret = ["key", "secret", "password", "token"].iter().any(|word| key.contains(word));
         assert!(!secret || key.ends_with("_file"), "{key} would put a secret into the configuration");

@@ -82,10 +82,6 @@ impl FromJsonBody for DumpInput {
     const MAX_BYTES: usize = MAX_DUMP_BYTES;
 
     fn from_json(body: Value) -> Result<Self, ApiError> {
-        // serde would accept an array as the fields in order.
-        if !body.is_object() {
-            return Err(ApiError::invalid("body: not a JSON object"));
-        }
         deserialize_body(body)
     }
 }

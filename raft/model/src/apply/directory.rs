@@ -1,6 +1,7 @@
 //! Stores a directory's answer about a user, and hands edited fields back to the directory.
 
 use super::{Scope, change_user, create_user, filesystem, replace_user, validate};
+use crate::Status;
 use crate::command::{CreateUser, DirectoryAnswer, DirectoryCommand, ReplaceUser, UserChange, WithFilesystem};
 use crate::event::EventKind;
 use crate::{CommandOutput, DirectoryUser, LogIndex, Refusal, Reply, UserSpec, Username};
@@ -58,6 +59,14 @@ fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {
         scope.event_with(event, user.role.as_ref(), Vec::new());
     }
     remember(scope, username, &user.rules.checked_by, user.spec()).map(|()| CommandOutput::Revision(scope.index))
+}
+
+/// Keeps the directory from enabling a user whom first it and then an admin have disabled.
+pub(super) fn keep_disabled(scope: &mut Scope<'_>, user: &crate::User) {
+    if let Some(mut row) = scope.state.last_answer(user).filter(|row| row.given.status == Status::Disabled).cloned() {
+        (row.given.status, row.unedited_revision) = (Status::Enabled, 0);
+        scope.put(row);
+    }
 }
 
 fn remember(scope: &mut Scope<'_>, username: &Username, directory: &str, given: UserSpec) -> Result<(), Refusal> {

@@ -3,10 +3,15 @@
 use super::{Scope, change_user};
 use crate::Reply;
 use crate::command::UpdateUser;
+use crate::{Status, UserPatch};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     let before = change_user::expect(scope, &command.username, command.expected_revision)?;
     let mut spec = before.spec();
     command.patch.clone().apply(&mut spec);
-    change_user::apply(scope, &before, spec)
+    let done = change_user::apply(scope, &before, spec)?;
+    if command.patch == (UserPatch { status: Some(Status::Disabled), ..UserPatch::default() }) {
+        super::directory::keep_disabled(scope, &before);
+    }
+    Ok(done)
 }

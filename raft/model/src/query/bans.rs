@@ -23,7 +23,7 @@ impl State {
         self.bans.len() - self.indices.bans_by_end.len()
     }
 
-    /// Returns the narrowest list entry that applies to a client of `SSH` or `FTP`. It costs one lookup per prefix length.
+    /// Returns the narrowest list entry that applies to a client of `SSH` or `FTP`. It looks up each prefix length.
     pub fn list_entry_for(&self, address: IpAddr, protocol: &str) -> Option<&Arc<Ban>> {
         Cidr::all_around(address).filter_map(|range| self.list_entry(range)).find(|entry| entry.spec.covers(protocol))
     }

@@ -37,6 +37,11 @@ impl BanSpec {
     /// SFTPGo's `type` of the defender's list, which holds both blocked and safe ranges.
     pub const SFTPGO_TYPE: i64 = 2;
 
+    /// Returns whether an entry of SFTPGo's `ip_lists` is only for its rate limiters, for WebDAV or for HTTP.
+    pub fn is_for_other_services(list_type: i64, protocols: i64) -> bool {
+        list_type == 3 || matches!(protocols, 4 | 8 | 12)
+    }
+
     /// Converts an entry of SFTPGo's `ip_lists`. An error has the field that cannot be served, and the reason.
     pub fn from_sftpgo(
         list_type: i64,
@@ -47,7 +52,10 @@ impl BanSpec {
         match list_type {
             Self::SFTPGO_TYPE => {}
             1 => {
-                return Err(("type", "the allow list (1) is not served: block 0.0.0.0/0 and ::/0, and add safe ranges"));
+                return Err((
+                    "type",
+                    "the allow list (1) is not served: block 0.0.0.0/0 and ::/0, and add safe ranges",
+                ));
             }
             3 => return Err(("type", "the rate limiters' safe list (3) is not served: there are no rate limiters")),
             _ => return Err(("type", "it is not 2, the defender's list")),
@@ -58,7 +66,7 @@ impl BanSpec {
             _ => return Err(("mode", "it is neither 1 (safe) nor 2 (block)")),
         };
         let bits = match protocols {
-            0..=3 => protocols,
+            0..=14 if !Self::is_for_other_services(list_type, protocols) => protocols,
             15 => 0,
             _ => return Err(("protocols", "only SSH (1) and FTP (2) are served, not WebDAV (4) or HTTP (8)")),
         };

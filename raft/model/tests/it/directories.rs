@@ -52,3 +52,12 @@ fn a_user_who_is_handed_over_stays_disabled_and_belongs_to_no_other_directory() 
     answer(&mut world, "corp", |_| ()).unwrap();
     assert_eq!((ann(&world).status, ann(&world).uid), (Status::Disabled, 0));
 }
+
+#[test]
+fn an_admins_disabling_holds_even_if_the_directory_was_first() {
+    let mut world = World::current(1);
+    answer(&mut world, "corp", |spec| spec.status = Status::Disabled).unwrap();
+    edit(&mut world, UserPatch { status: Some(Status::Disabled), ..UserPatch::default() });
+    answer(&mut world, "corp", |_| ()).unwrap();
+    assert_eq!(ann(&world).status, Status::Disabled);
+}

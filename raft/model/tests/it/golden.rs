@@ -6,6 +6,7 @@
 mod accounts;
 mod full_history;
 mod hashes;
+mod rules;
 mod snapshot;
 
 use std::fmt::Write as _;

@@ -10,7 +10,7 @@ use crate::file_events::{give_up, load, logged_in, upload};
 use crate::reference::KEYS;
 use crate::world::*;
 
-fn hex(bytes: &[u8]) -> String {
+pub(super) fn hex(bytes: &[u8]) -> String {
     Vec::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))).concat()
 }
 
