@@ -50,7 +50,9 @@ def test_a_record_that_is_read_and_written_back_keeps_following_its_group(cluste
 
     shown = json.loads(cluster.cli("user", "show", user.name))
     assert shown["max_sessions"] == 0
-    assert [(one["field"], str(one["value"]), one["group"]) for one in shown["inherited"]] == [("max_sessions", "2", group)]
+    assert [(one["field"], str(one["value"]), one["group"]) for one in shown["inherited"]] == [
+        ("max_sessions", "2", group)
+    ]
 
 
 def test_a_narrowed_group_ends_uploads_on_other_nodes_before_the_answer(cluster, create, user_with):

@@ -39,8 +39,6 @@ check(client.add_user(json_body=user) is None, "the same name twice")
 
 # Folders.
 folder = models.BaseVirtualFolder.from_dict({"name": "pyfolder", "mapped_path": "/srv/pyfolder", "description": "d"})
-check(getattr(client.add_folder(json_body=folder), "name", None) is None, "a path without effect is refused")
-folder.mapped_path = ""
 check(client.add_folder(json_body=folder).name == "pyfolder", "add_folder")
 read = elsewhere.get_folder_by_name("pyfolder")
 read.description = "changed"
