@@ -2,6 +2,7 @@
 
 import ftplib
 import json
+
 import paramiko
 import pytest
 from processes import CommandFailed, soon
