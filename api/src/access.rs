@@ -25,6 +25,8 @@ pub enum Verb {
     ListUsers,
     UpdateUser,
     DeleteUser,
+    /// Hands a user that admins have edited back to its directory.
+    ResetDirectoryUser,
     ListSessions,
     KillSession,
     ListRefusedLogins,
@@ -94,7 +96,7 @@ impl Verb {
         match self {
             Verb::CreateUser => Some("add_users"),
             Verb::GetUser | Verb::ListUsers | Verb::GetQuota => Some("view_users"),
-            Verb::UpdateUser => Some("edit_users"),
+            Verb::UpdateUser | Verb::ResetDirectoryUser => Some("edit_users"),
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => Some("edit_users"),
             Verb::GetMove | Verb::ListMoves => Some("view_users"),
             Verb::ListActions => Some("view_events"),
@@ -139,6 +141,8 @@ impl Verb {
             // A move can target any home, and uses the nodes' time and keys.
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
             Verb::GetMove | Verb::ListMoves => true,
+            // A directory may give homes and groups that a tenant's admin cannot.
+            Verb::ResetDirectoryUser => true,
             // One hook serves all roles.
             Verb::ListActions | Verb::ResendActions | Verb::DismissActions => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => {
@@ -235,7 +239,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.RetentionRuns/StartRetentionRun", Verb::UpdateUser),
     ("/flotilla.admin.v1.RetentionRuns/PreviewRetentionRun", Verb::UpdateUser),
     ("/flotilla.admin.v1.Directories/ListDirectories", Verb::ListUsers),
-    ("/flotilla.admin.v1.Directories/ResetDirectoryUser", Verb::UpdateUser),
+    ("/flotilla.admin.v1.Directories/ResetDirectoryUser", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),

@@ -110,7 +110,7 @@ fn route_table() -> Routes {
         .route(
             Delete,
             "/directories/edits/{username}",
-            UpdateUser,
+            ResetDirectoryUser,
             "Hands a user back to its directory",
             directories::reset,
         )

@@ -5,6 +5,7 @@ import json
 
 import paramiko
 import pytest
+import requests
 from processes import CommandFailed, soon
 from servers import ok
 
@@ -88,6 +89,18 @@ def test_a_change_that_does_not_fit_a_member_is_refused_whole(cluster, create, u
     answer = cluster.rest("PUT", f"groups/{group}", {"user_settings": {"home_dir": f"{cluster.files.folder}/%role%"}})
     assert answer.status_code == 400 and user.name in answer.text
     assert cluster.get(f"groups/{group}")["user_settings"]["max_sessions"] == 3
+
+
+def test_a_retried_change_gets_its_first_answer_although_it_no_longer_fits(cluster, create, user_with):
+    group = create("groups")
+    path, body = f"groups/{group}", {"user_settings": {"home_dir": f"{cluster.files.folder}/%role%"}}
+    first = ok(cluster.rest("PUT", path, body))
+    ok(cluster.rest("PUT", path, {"user_settings": {"max_sessions": 3}}))
+    user_with(groups=primary(group))
+
+    headers = {"authorization": f"Bearer {cluster.token}", "flotilla-request-id": first.headers["flotilla-request-id"]}
+    assert ok(requests.put(first.url, json=body, headers=headers)).text == first.text
+    assert cluster.get(path)["user_settings"]["max_sessions"] == 3
 
 
 def test_a_home_that_a_group_sets_cannot_be_moved(cluster, create, user_with):

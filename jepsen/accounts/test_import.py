@@ -32,6 +32,14 @@ def database(request, tmp_path):
     yield from request.param(tmp_path).serve() if request.param else [None]
 
 
+def test_a_member_is_not_imported_into_the_home_of_another_tenant(cluster, old, create):
+    tenant = cluster.record(role=create("roles"), home_dir=f"{old.files}/partners")
+    ok(cluster.rest("POST", "users", tenant))
+    ann = old.user("ann", old.group("staff", home_dir="/old/partners/%username%"))
+    assert old.plan()["ann"].startswith(f"conflict: its home lies in the home of {tenant['username']}")
+    old.move_in("--overwrite", ann)
+
+
 def test_members_have_their_rights_and_an_undo_leaves_only_files(cluster, old, database):
     old.database = database
     shared, role = old.folder("shared"), old.add("roles", "tenant")["name"]

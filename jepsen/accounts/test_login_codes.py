@@ -1,6 +1,7 @@
 """One-time codes of users and admins."""
 
 import base64
+import json
 
 import pytest
 from ftp_clients import PASSWORD
@@ -66,6 +67,7 @@ def test_a_secret_ends_sessions_stays_hidden_and_vanishes_with_its_user(cluster,
     pytest.raises(CUT, client.listdir)
     record = cluster.get(path)
     assert record["filters"]["totp_config"] == {"enabled": True, "protocols": ["SSH", "FTP"]}
+    assert json.loads(cluster.cli("user", "show", user.name))["filters"]["totp_config"]["protocols"] == ["SSH", "FTP"]
     ok(cluster.rest("PUT", path, record))
     ok(cluster.rest("PUT", path, cluster.record(username=user.name)))
     assert not ftp(user)
@@ -107,7 +109,9 @@ def test_an_admin_who_is_locked_out_can_be_reset(cluster):
     name, url = new_admin(cluster), cluster.admins[0]
     cluster.cli("admin", "totp", name)
     assert [get_token(url, name, "abcdef").status_code for _ in range(6)] == [401] * 5 + [429]
+    assert "totp_config" in cluster.cli("admin", "show", name)
     cluster.cli("admin", "totp", name, "--remove")
+    assert "totp_config" not in cluster.cli("admin", "show", name)
     ok(get_token(url, name))
 
 

@@ -1,6 +1,6 @@
 //! Parses and formats sizes and rates, with binary or decimal units.
 
-/// The bytes in a kilobyte. Bandwidth limits are given in kilobytes per second.
+/// The divisor of a rate with a unit. Limits count 1,000 bytes, but released commands must store the same numbers.
 const KILOBYTE: u64 = 1024;
 const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 
@@ -21,7 +21,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
     u64::try_from(bytes).map_err(|_| format!("{text} is more than 2^64 bytes"))
 }
 
-/// Parses a rate into kilobytes per second: `500` is 500, and `10MiB` or `10MiB/s` is 10240.
+/// Parses a rate into kilobytes per second: `500` is 500, `10MiB` or `10MiB/s` is 10240, and `128KB` is 125.
 pub fn parse_rate(text: &str) -> Result<u64, String> {
     let text = text.trim();
     match text.parse() {

@@ -35,11 +35,7 @@ impl Service {
         id: Option<RequestId>,
         username: &str,
     ) -> Result<AppliedChange, ApiError> {
-        caller.authorize(Verb::UpdateUser)?;
-        // The directory may give homes and groups that such an admin cannot.
-        if caller.role.is_some() {
-            return Err(ApiError::new(Code::Forbidden, "only an admin without a role hands a user to its directory"));
-        }
+        caller.authorize(Verb::ResetDirectoryUser)?;
         let reset = DirectoryCommand::Reset(flotilla_auth::name::username(username)?);
         self.change(caller, id, Command::Directory(reset)).await
     }

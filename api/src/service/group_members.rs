@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use flotilla_model::{Command, Name, NodeId, WallTime};
+use flotilla_model::command::Put;
+use flotilla_model::{Command, GroupSpec, Name, NodeId, RequestId, State, WallTime};
 
 use super::{AppliedChange, Service, foreign_homes, request_context, wall_ms};
 use crate::error::{ApiError, Code};
@@ -10,13 +11,22 @@ use crate::error::{ApiError, Code};
 /// How long a request waits for the members. The leader finishes the update after that.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(120);
 
+/// Refuses a change of a group that no longer fits a member.
+pub(super) async fn try_on_members(state: &State, put: Put<GroupSpec>) -> Result<(), ApiError> {
+    let state = state.clone();
+    let tried = tokio::task::spawn_blocking(move || state.try_group(&put, WallTime(wall_ms()))).await;
+    Ok(tried.map_err(|error| ApiError::new(Code::Internal, error.to_string()))??)
+}
+
 impl Service {
-    /// Refuses a command that changes a group so that it no longer fits a member.
-    pub(crate) async fn try_on_members(&self, command: &Command) -> Result<(), ApiError> {
+    /// Tries `command` on the members, if it changes a group. A retry is not tried, because the log answers it.
+    pub(super) async fn try_new_request(&self, id: Option<RequestId>, command: &Command) -> Result<(), ApiError> {
         let Command::PutGroup(put) = command else { return Ok(()) };
-        let (state, put) = (self.state(false).await?, put.clone());
-        let tried = tokio::task::spawn_blocking(move || state.try_group(&put, WallTime(wall_ms()))).await;
-        Ok(tried.map_err(|error| ApiError::new(Code::Internal, error.to_string()))??)
+        let state = self.state(false).await?;
+        if id.is_some_and(|id| state.answer_of(id).is_some() || state.has_forgotten(id)) {
+            return Ok(());
+        }
+        try_on_members(&state, put.clone()).await
     }
 
     /// Waits for the members, if `command` has changed a group.

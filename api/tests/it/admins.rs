@@ -407,15 +407,13 @@ async fn what_concerns_the_users_of_all_roles_is_not_for_an_admin_with_a_role() 
     server.add_admin("ann", json!({"role": "east", "permissions": held})).await;
     let token = server.admin_token("ann").await;
     let judged = |verb: Verb| !matches!(verb, Verb::Login | Verb::Logout);
-    // A directory may give a user more than a tenant can.
-    let resets = ["/flotilla.admin.v1.Directories/ResetDirectoryUser", "/directories/edits/{username}"];
     for (path, verb) in CALLS.iter().filter(|(_, verb)| judged(*verb)) {
-        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*") || resets.contains(path);
+        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*");
         let code = crate::access::verb_of_call(&server, path, Some(&token)).await;
         assert_eq!(code == tonic::Code::PermissionDenied, forbidden, "{path}: {code:?}");
     }
     for (method, path, verb) in ROUTES.iter().filter(|(.., verb)| judged(*verb)) {
-        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*") || resets.contains(&path.as_str());
+        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*");
         let status = crate::access::route(&server, method, path, Some(&token)).await;
         assert_eq!(status == StatusCode::FORBIDDEN, forbidden, "{method} {path}: {status}");
     }

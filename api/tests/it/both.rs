@@ -4,6 +4,7 @@
 //! The operations come from the permission tables. Adding a `Verb` without a case in `rest::of` and `grpc::say` is a
 //! compile error.
 
+mod accounts;
 mod credentials;
 mod grpc;
 mod rest;
@@ -55,7 +56,7 @@ fn changes(verb: Verb) -> bool {
     use Verb::*;
     match verb {
         Record(act, _) => !matches!(act, RecordAction::Get | RecordAction::List),
-        PutBan | DeleteBan => true,
+        PutBan | DeleteBan | ResetDirectoryUser => true,
         ListBans => false,
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
         ListAuthorities => false,
@@ -154,6 +155,7 @@ async fn alike() -> (Server, String) {
     server.users().create_user(request).await.expect("made");
     let start = v1::StartMoveRequest { username: MOVING.into(), home_dir: new_home(MOVING), ..Default::default() };
     server.moves().start_move(start).await.expect("begun");
+    accounts::add_outside_user(&server);
     (server, session.to_string())
 }
 
@@ -186,7 +188,10 @@ enum Said {
 }
 
 async fn over_rest(server: &Server, verb: Verb, name: &str, session: &str) -> Option<Said> {
-    let call = rest::of(verb, name, session)?;
+    Some(send(server, verb, rest::of(verb, name, session)?).await)
+}
+
+async fn send(server: &Server, verb: Verb, call: rest::Call) -> Said {
     let body = if call.body.is_null() { String::new() } else { call.body.to_string() };
     let answer = match &call.credential {
         None => server.call(call.method, &call.path, &[], body).await,
@@ -197,16 +202,16 @@ async fn over_rest(server: &Server, verb: Verb, name: &str, session: &str) -> Op
     };
     let body = if verb == Verb::SaveBackup { Value::Null } else { answer.json() };
     if answer.status.is_success() {
-        return Some(Said::Done(if changes(verb) { done(&answer, &body) } else { body }));
+        return Said::Done(if changes(verb) { done(&answer, &body) } else { body });
     }
     let text = |field: &str| body[field].as_str().expect("a text").to_owned();
     let truth = |field: &str| body[field].as_bool().expect("a truth");
-    Some(Said::Refused {
+    Said::Refused {
         code: text("code"),
         message: text("message"),
         definite: truth("definite"),
         retryable: truth("retryable"),
-    })
+    }
 }
 
 fn done(answer: &Answer, body: &Value) -> Value {
@@ -220,7 +225,11 @@ async fn over_grpc(server: &Server, verb: Verb, name: &str, session: &str) -> Op
 }
 
 async fn under(server: &Server, verb: Verb, name: &str, session: &str, once: &str) -> Option<Said> {
-    Some(match grpc::say(server, verb, name, session, once).await? {
+    grpc::say(server, verb, name, session, once).await.map(normalize)
+}
+
+fn normalize(answer: Result<Value, tonic::Status>) -> Said {
+    match answer {
         Ok(value) => Said::Done(value),
         Err(status) => {
             let info = status.get_details_error_info().expect("typed details");
@@ -232,7 +241,7 @@ async fn under(server: &Server, verb: Verb, name: &str, session: &str, once: &st
                 retryable: truth("retryable"),
             }
         }
-    })
+    }
 }
 
 /// Reduces the REST response `shown` to the fields of the gRPC response `model`, for comparison. A field that REST

@@ -1,7 +1,7 @@
 //! The keys of the archive's index. Each is a hash of one field's value, called a term.
 //!
-//! Two values may share a term, so the index only finds candidates, and the filter decides. Terms are part of the stored
-//! format.
+//! Two values may share a term, so the index only finds candidates, and the filter decides. Terms are part of the
+//! stored format.
 
 use flotilla_model::Event;
 

@@ -39,7 +39,7 @@ pub struct RelayConfig {
     pub cluster_ports: RangeInclusive<u16>,
     /// The IP address of the peer listener, with `ftp.relay_port`.
     pub listen: SocketAddr,
-    /// Returns the cluster key that encrypts the replicated secrets now. Every member knows it, and no removed node does.
+    /// Returns the cluster key that encrypts the replicated secrets now. Only current members know it.
     pub cluster_key: Arc<dyn Fn() -> Option<String> + Send + Sync>,
 }
 

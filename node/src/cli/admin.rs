@@ -243,6 +243,10 @@ fn with_admin(output: Output, admin: Option<v1::Admin>) -> Output {
 
 /// Converts an admin to JSON, with the REST API's field names.
 fn to_json(admin: &v1::Admin) -> Value {
+    let mut filters = json!({"allow_list": admin.allow_list, "allow_api_key_auth": admin.allow_api_key_auth});
+    if admin.has_totp {
+        filters["totp_config"] = json!({"enabled": true});
+    }
     json!({
         "username": admin.username,
         "status": i32::from(admin.status == i32::from(v1::UserStatus::Enabled)),
@@ -251,7 +255,7 @@ fn to_json(admin: &v1::Admin) -> Value {
         "email": admin.email,
         "description": admin.description,
         "additional_info": admin.additional_info,
-        "filters": {"allow_list": admin.allow_list, "allow_api_key_auth": admin.allow_api_key_auth},
+        "filters": filters,
         "has_password": admin.has_password,
         "created_at": admin.created_at,
         "updated_at": admin.updated_at,

@@ -218,15 +218,28 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
         }
         UserCommand::Remove { username, expected_revision } => remove(client, username, expected_revision).await,
         UserCommand::Passwd { username, password, password_kind } => {
-            let password = password.read(&username)?;
-            let mut change = UserEdit { mask: vec!["password".to_owned()], password, ..UserEdit::of(&username) };
-            change.user.password_kind = password_kind.wire();
-            update(client, change, &format!("password of {username} is changed")).await
+            passwd(client, &username, password, password_kind).await
         }
         UserCommand::Totp { arguments, protocol } => super::totp::user(client, arguments, protocol).await,
         UserCommand::Mounts(command) => change_mounts(client, command).await,
         UserCommand::Key(command) => key::run(client, command).await,
     }
+}
+
+async fn passwd(
+    client: &Client,
+    username: &str,
+    source: PasswordSource,
+    kind: PasswordKind,
+) -> Result<Output, CliError> {
+    let password = source.read(username)?;
+    if password.is_none() && !source.no_password {
+        confirm(&format!("an empty answer removes the password of {username}"))?;
+    }
+    let outcome = format!("password of {username} is {}", if password.is_some() { "changed" } else { "removed" });
+    let mut change = UserEdit { mask: vec!["password".to_owned()], password, ..UserEdit::of(username) };
+    change.user.password_kind = kind.wire();
+    update(client, change, &outcome).await
 }
 
 async fn add(

@@ -6,7 +6,7 @@ use super::rules::{mounts, rules};
 use super::user::{filters, permissions, status};
 use crate::admin::v1;
 
-pub fn admin(row: &model::Admin) -> v1::Admin {
+pub fn admin(state: &model::State, row: &model::Admin) -> v1::Admin {
     let spec = &row.spec;
     v1::Admin {
         username: row.name.to_string(),
@@ -25,6 +25,7 @@ pub fn admin(row: &model::Admin) -> v1::Admin {
         created_at: row.created_at,
         updated_at: row.updated_at,
         has_password: spec.password_hash.is_some(),
+        has_totp: state.totp(&model::TotpOwner::Admin(row.name.clone())).is_some(),
     }
 }
 

@@ -9,6 +9,7 @@ use crate::admin::v1;
 /// that home on this node. The caller adds what is not part of the record, such as the activity.
 pub fn user(state: &model::State, user: &model::User, spec: model::UserSpec, home_dir: String) -> v1::User {
     let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();
+    let totp = state.totp(&model::TotpOwner::User(user.username.clone()));
     v1::User {
         username: user.username.to_string(),
         status: status(spec.status) as i32,
@@ -32,6 +33,8 @@ pub fn user(state: &model::State, user: &model::User, spec: model::UserSpec, hom
         rules: Some(rules(&spec.rules)),
         virtual_folders: mounts(state, &spec.rules.mounts),
         has_password: user.password_hash.is_some(),
+        has_totp: totp.is_some(),
+        totp_protocols: totp.map(|totp| totp.protocols.clone()).unwrap_or_default(),
         incarnation: user.incarnation,
         revision: user.revision,
         used_quota_size: used.bytes.unsigned_abs(),

@@ -15,7 +15,10 @@ const COLUMNS: [(&str, &str); 5] =
 const EDITED_COLUMNS: [(&str, &str); 3] = [("User", ""), ("Fields that keep an admin's value", ""), ("", "n")];
 
 pub fn routes() -> Vec<Route> {
-    vec![Route::get("/directories", Verb::ListUsers, show), Route::post("/directories/reset", Verb::UpdateUser, reset)]
+    vec![
+        Route::get("/directories", Verb::ListUsers, show),
+        Route::post("/directories/reset", Verb::ResetDirectoryUser, reset),
+    ]
 }
 
 async fn show(cx: Arc<Context>) -> Outcome {
@@ -63,7 +66,7 @@ fn edited_row(cx: &Context, username: &str, fields: &[String]) -> Markup {
         tr {
             td { (ui::text(username)) }
             td.prose { (fields.join(", ")) }
-            td.n { @if cx.caller.role().is_none() { (button) } }
+            td.n { (button) }
         }
     }
 }

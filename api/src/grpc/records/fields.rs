@@ -18,8 +18,8 @@ use crate::service::visibility::{ReferrerNames, visible_referrers};
 type Edit<'a, S> = Box<dyn Fn(&mut S) -> Result<(), ApiError> + Send + Sync + 'a>;
 
 impl GrpcAdapter {
-    pub(super) fn shown_admin(&self, _caller: &Caller, _state: &State, row: &Record<AdminSpec>) -> v1::Admin {
-        convert::admin(row)
+    pub(super) fn shown_admin(&self, _caller: &Caller, state: &State, row: &Record<AdminSpec>) -> v1::Admin {
+        convert::admin(state, row)
     }
 
     pub(super) fn shown_group(&self, caller: &Caller, state: &State, row: &Record<GroupSpec>) -> v1::Group {

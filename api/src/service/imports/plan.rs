@@ -3,13 +3,15 @@
 use flotilla_auth::name;
 use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::{
-    Difference, ImportRefusal, ImportState, LogIndex, Name, Refusal, Source, State, Username, WallTime,
+    Difference, GroupSpec, ImportRefusal, ImportState, LogIndex, Name, Refusal, Source, State, Username, WallTime,
 };
 
 use super::{PlanBase, cluster_id, stale_plan_error};
 use crate::error::ApiError;
+use crate::service::foreign_homes::other_tenant;
 use crate::service::vault::PasswordMarker;
 use crate::service::{Service, wall_ms};
+use flotilla_model::merge::merge;
 
 pub(crate) enum Verdict {
     Create,
@@ -59,6 +61,9 @@ pub(crate) fn verdict(
         return Ok(Verdict::Conflict(why));
     }
     let mut difference = state.preview_import(user, WallTime(wall_ms()))?;
+    if let Some(why) = tenant_conflict(state, source, user).filter(|_| !overwrite) {
+        return Ok(Verdict::Conflict(why));
+    }
     let leaves_store = state.filesystem(&user.username).is_some() && !user.spec.home.is_on_own_store();
     if secrets.filesystem.is_some() || leaves_store {
         difference.fields.retain(|field| field != "home_dir");
@@ -73,6 +78,22 @@ pub(crate) fn verdict(
         Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
+}
+
+/// Returns a conflict message if a member of a group would move into the home of another tenant's user. Homes that the
+/// source itself has nested are no conflict.
+fn tenant_conflict(state: &State, source: &Name, user: &ImportedUser) -> Option<String> {
+    if user.spec.groups.is_empty() {
+        return None;
+    }
+    let group = |name: &Name| state.record::<GroupSpec>(name).map(|row| &row.spec);
+    let home = merge(&user.username, 0, &user.spec, group).ok()?.home;
+    if state.user(&user.username).is_some_and(|stored| stored.home == home) {
+        return None;
+    }
+    let other = &other_tenant(state, &home, user.spec.role.as_ref())?.username;
+    let is_foreign = *other != user.username && state.import_state(source, other) != ImportState::InStep;
+    is_foreign.then(|| format!("its home lies in the home of {other}, who has another role"))
 }
 
 /// Returns whether the directory with the source's name has added the user, so that the source may take it over.

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::{StepsOutcome, Verdict};
 use crate::error::ApiError;
-use crate::service::{Caller, Service, wall_ms};
+use crate::service::{Caller, Service, group_members, wall_ms};
 
 impl Service {
     fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {
@@ -132,9 +132,7 @@ const ON_NO_STORAGE: &str = "it lies in no storage: make it a [[storage]], or pa
 
 async fn try_on_members(state: &State, record: &ImportedRecord, revision: LogIndex) -> Result<(), ApiError> {
     let (Command::PutGroup(put), 1..) = (record.put(revision), revision) else { return Ok(()) };
-    let state = state.clone();
-    let tried = tokio::task::spawn_blocking(move || state.try_group(&put, WallTime(wall_ms()))).await;
-    Ok(tried.map_err(|error| ApiError::new(crate::error::Code::Internal, error.to_string()))??)
+    group_members::try_on_members(state, put).await
 }
 
 /// Roots a folder in the home that lies `depth` components above it, although that home may not exist yet. A folder

@@ -17,7 +17,7 @@ pub struct Call {
     pub credential: Option<String>,
 }
 
-fn call(method: Method, route: &'static str, name: &str, body: Value) -> Option<Call> {
+pub fn call(method: Method, route: &'static str, name: &str, body: Value) -> Option<Call> {
     let hole = route.find('{').map(|from| &route[from..=from + route[from..].find('}').expect("a whole hole")]);
     let path = hole.map_or(route.to_owned(), |hole| route.replace(hole, name));
     Some(Call { method, route, path, body, credential: None })
@@ -34,6 +34,9 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ListUsers => call(get, "/users", name, none),
         UpdateUser => call(Method::PUT, "/users/{username}", name, user),
         DeleteUser => call(Method::DELETE, "/users/{username}", name, none),
+        ResetDirectoryUser => {
+            call(Method::DELETE, "/directories/edits/{username}", super::accounts::outside(name), none)
+        }
         ListSessions => call(get, "/connections", name, none),
         KillSession => call(Method::DELETE, "/connections/{id}", session, none),
         ListRefusedLogins => call(get, "/logins/refused", name, none),

@@ -32,8 +32,8 @@ struct Login {
 }
 
 impl Control<'_> {
-    /// Serves the client until it has a session, or until the connection must close. Also returns the reason to penalize
-    /// its address.
+    /// Serves the client until it has a session, or until the connection must close. Also returns the reason to
+    /// penalize its address.
     pub(super) async fn log_in(&mut self, deadline: Instant) -> (Outcome<AdmittedSession>, Option<Offence>) {
         let mut login = Login::default();
         let ended = timeout_at(deadline, self.serve_login(&mut login)).await;

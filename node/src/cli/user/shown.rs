@@ -73,7 +73,11 @@ fn record(user: &v1::User, values: &v1::User) -> Value {
     if !user.lockout.is_empty() {
         value["lockout"] = json!(user.lockout);
     }
-    joined(joined(json!({"username": user.username}), mergeable(values)), value)
+    let mut value = joined(joined(json!({"username": user.username}), mergeable(values)), value);
+    if user.has_totp {
+        value["filters"]["totp_config"] = json!({"enabled": true, "protocols": user.totp_protocols});
+    }
+    value
 }
 
 fn mergeable(user: &v1::User) -> Value {

@@ -189,7 +189,7 @@ impl ObjectOps for ObjectRoot {
 }
 
 impl ObjectRoot {
-    /// Refuses an upload over a `no-write` file or into such a folder at once, since many clients ignore a failed CLOSE.
+    /// Refuses an upload over a `no-write` file or into such a folder at once. Many clients ignore a failed CLOSE.
     async fn refuse_no_write(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
         if !self.store.capabilities().keeps_no_write {
             return Ok(());
