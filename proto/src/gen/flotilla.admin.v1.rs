@@ -808,6 +808,11 @@ pub struct User {
     /// Why the user is disabled although no admin disabled it: it cannot follow a change of its groups.
     #[prost(string, tag = "44")]
     pub lockout: ::prost::alloc::string::String,
+    /// The protocols for which the user is enrolled for one-time codes. See Credentials.SetUserTotp.
+    #[prost(string, repeated, tag = "45")]
+    pub totp_protocols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "46")]
+    pub has_totp: bool,
 }
 /// A value in force that comes from a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2154,6 +2159,9 @@ pub struct Admin {
     pub updated_at: u64,
     #[prost(bool, tag = "36")]
     pub has_password: bool,
+    /// Whether a login by password needs a one-time code. See Credentials.SetAdminTotp.
+    #[prost(bool, tag = "37")]
+    pub has_totp: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateAdminRequest {
@@ -7764,8 +7772,8 @@ pub mod groups_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Groups", "ListGroups"));
             self.inner.unary(req, path, codec).await
         }
-        /// Changes the fields named in the mask. Any field but the description activates a dormant group. The path "active" does
-        /// nothing else.
+        /// Changes the fields named in the mask. Any field but the description activates a dormant group. The path "active"
+        /// does nothing else.
         pub async fn update_group(
             &mut self,
             request: impl tonic::IntoRequest<super::UpdateGroupRequest>,
@@ -7847,8 +7855,8 @@ pub mod groups_server {
             tonic::Response<super::ListGroupsResponse>,
             tonic::Status,
         >;
-        /// Changes the fields named in the mask. Any field but the description activates a dormant group. The path "active" does
-        /// nothing else.
+        /// Changes the fields named in the mask. Any field but the description activates a dormant group. The path "active"
+        /// does nothing else.
         async fn update_group(
             &self,
             request: tonic::Request<super::UpdateGroupRequest>,
