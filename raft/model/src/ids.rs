@@ -106,17 +106,17 @@ pub struct InvalidName {
 /// It has 1 to 255 bytes, without `/`, `:` or hidden characters. It neither starts nor ends with white space, and does
 /// not start with `.` or `-`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "String")]
 pub struct Username(Arc<str>);
 
 /// A storage's name as configured on the nodes. It must pass [`check_plain_name`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "String")]
 pub struct StorageName(Arc<str>);
 
 /// The name of an admin, group, folder, role or API key. It has the same grammar as [`Username`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "String")]
 pub struct Name(Arc<str>);
 
 /// Returns whether a character moves the cursor, changes the text direction or is invisible.
@@ -221,10 +221,22 @@ name!(Name, "name", check_name);
 ///
 /// `path` is relative to the storage's path, with components joined by `/`. It has no `.`, `..`, empty component or
 /// NUL. The empty path is the storage's own folder.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Root {
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Root(Arc<RootParts>);
+
+/// The fields of a [`Root`]. They are behind one pointer, because five rows and index entries hold each home.
+#[derive(PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct RootParts {
     pub storage: StorageName,
-    path: Arc<str>,
+    path: Box<str>,
+}
+
+impl std::ops::Deref for Root {
+    type Target = RootParts;
+
+    fn deref(&self) -> &RootParts {
+        &self.0
+    }
 }
 
 impl Root {
@@ -244,7 +256,18 @@ impl Root {
                 }
             }
         }
-        Ok(Root { storage, path: path.into() })
+        Ok(Root::unchecked(storage, path))
+    }
+
+    fn unchecked(storage: StorageName, path: &str) -> Self {
+        Root(Arc::new(RootParts { storage, path: path.into() }))
+    }
+
+    /// Shares the memory of the storage's name with one of `others`, if one is on the same storage.
+    pub(crate) fn share_storage<'a>(&mut self, mut others: impl Iterator<Item = &'a Root>) {
+        if let Some(other) = others.find(|other| other.storage == self.storage) {
+            *self = Root::unchecked(other.storage.clone(), &self.path);
+        }
     }
 
     pub fn path(&self) -> &str {
@@ -275,13 +298,19 @@ impl Root {
     pub fn ancestors(&self) -> impl Iterator<Item = Root> + '_ {
         let cuts = self.path.rmatch_indices('/').map(|(at, _)| at);
         let storage_itself = (!self.path.is_empty()).then_some(0);
-        cuts.chain(storage_itself).map(|end| Root { storage: self.storage.clone(), path: self.path[..end].into() })
+        cuts.chain(storage_itself).map(|end| Root::unchecked(self.storage.clone(), &self.path[..end]))
     }
 
     /// Returns the lower range bound of the roots inside this one. They follow it contiguously in sort order.
     pub(crate) fn first_inside(&self) -> Root {
         let path = if self.path.is_empty() { "\0".into() } else { format!("{}/", self.path) };
-        Root { storage: self.storage.clone(), path: path.into() }
+        Root::unchecked(self.storage.clone(), &path)
+    }
+}
+
+impl fmt::Debug for Root {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Root").field("storage", &self.storage).field("path", &self.path).finish()
     }
 }
 

@@ -1,14 +1,17 @@
 //! Indices derived from the tables, so that apply never has to scan a table.
 
+mod home_users;
 mod roots;
 
+use std::sync::Arc;
+
+use home_users::HomeUsers;
 use imbl::{OrdMap, OrdSet};
 pub use roots::AccountUsers;
 use roots::RootFolders;
 
-use crate::rights::allow_changes;
 use crate::{
-    Account, AccountId, Epoch, Limits, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
+    Account, AccountId, Epoch, LogIndex, Name, NodeId, Origin, RecordKind, Root, Session, Token, User, Username,
 };
 
 /// The number of sessions that one user has under one node lease, and the slots (units of `max_sessions`) that they
@@ -52,16 +55,13 @@ pub struct Indices {
     pub sessions_by_age: OrdSet<SessionByAge>,
     pub slots: OrdMap<(Username, NodeId, Epoch), SlotCount>,
     pub accounts_by_root: OrdMap<Root, AccountId>,
-    pub users_by_account: OrdSet<(AccountId, Username)>,
-    pub account_users: OrdMap<AccountId, AccountUsers>,
+    pub users_by_account: OrdMap<AccountId, HomeUsers>,
     /// The number of an account's users with each role.
     pub role_users: OrdMap<(AccountId, Name), u32>,
     /// The quota account of each folder that is a user's home. `limited_roots` is the subset in which a user has a
     /// quota.
     pub used_roots: OrdMap<Root, AccountId>,
     pub limited_roots: OrdMap<Root, AccountId>,
-    /// The number of an account's users with each quota.
-    pub home_limits: OrdMap<(AccountId, Limits), u32>,
     pub folder_roots: OrdMap<Root, RootFolders>,
     /// The number of folders with a quota in each root.
     pub limited_folder_roots: OrdMap<Root, u32>,
@@ -106,7 +106,9 @@ impl Indices {
         }
     }
 
-    pub fn user(&mut self, before: Option<&User>, after: Option<&User>) {
+    pub fn user(&mut self, before: Option<&User>, after: Option<&Arc<User>>) {
+        self.home(before, after);
+        let after = after.map(|user| &**user);
         let named = |user: &User| (Referrer::User(user.username.clone()), user.references());
         if before.is_some_and(User::names_records) || after.is_some_and(User::names_records) {
             self.references(before.map(named), after.map(named));
@@ -116,18 +118,6 @@ impl Indices {
         if was != is {
             was.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_sub));
             is.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_add));
-        }
-        let place = |user: &User| (user.account, user.limits(), allow_changes(&user.permissions));
-        if before.map(place) == after.map(place) {
-            return;
-        }
-        if let Some(user) = before {
-            self.users_by_account.remove(&(user.account, user.username.clone()));
-            self.count_user(user, u32::wrapping_sub);
-        }
-        if let Some(user) = after {
-            self.users_by_account.insert((user.account, user.username.clone()));
-            self.count_user(user, u32::wrapping_add);
         }
     }
 

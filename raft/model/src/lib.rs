@@ -30,6 +30,7 @@ pub use reply::{
 mod apply;
 mod cidr;
 pub mod codec;
+mod compact;
 mod history;
 mod index;
 pub mod invariant;

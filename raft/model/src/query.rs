@@ -97,9 +97,7 @@ impl State {
     }
     /// Returns the users whose home is the account's root.
     pub fn users_of_account(&self, account: AccountId) -> impl Iterator<Item = &Arc<User>> {
-        let from = Bound::Included((account, Username::least()));
-        let members = self.indices.users_by_account.range((from, Bound::Unbounded));
-        members.take_while(move |member| member.0 == account).filter_map(|member| self.users.get(&member.1))
+        self.indices.users_by_account.get(&account).into_iter().flat_map(|home| home.users())
     }
     pub fn storage(&self, name: &StorageName) -> Option<&Arc<Storage>> {
         self.storages.get(name)

@@ -53,7 +53,7 @@ impl State {
             state.action_blocks = self.action_blocks.rewritten(|row| (row.set == ActionSet::GivenUp).then_some(*row));
             for action in self.pending_actions().map(|row| row.number).chain(self.actions_in(ActionSet::Backlog, 0)) {
                 let block = state.block_with(ActionSet::GivenUp, action);
-                table::restore(&mut state, Arc::new(block));
+                table::restore(&mut state, block);
             }
         }
         state.storages = Table::default();

@@ -300,7 +300,7 @@ impl Restore {
     }
 
     fn table<R: Row>(&mut self, rows: &[u8]) -> Result<(), SnapshotError> {
-        each(rows, |row: R| table::restore(&mut self.state, Arc::new(row)))
+        each(rows, |row: R| table::restore(&mut self.state, row))
     }
 }
 

@@ -1,5 +1,6 @@
 //! Tables: ordered persistent maps whose every write is counted and feeds the state hash.
 
+use std::borrow::Borrow;
 use std::ops::RangeBounds;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 
 use crate::index::Indices;
-use crate::{LogIndex, State};
+use crate::{LogIndex, State, compact};
 
 /// A record that lives in a table of the state.
 pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static {
@@ -23,7 +24,9 @@ pub trait Row: Clone + PartialEq + Serialize + DeserializeOwned + Send + Sync + 
     fn table(state: &State) -> &Table<Self>;
     fn table_mut(state: &mut State) -> &mut Table<Self>;
     /// Updates the indices for a change of one row.
-    fn index(_indices: &mut Indices, _before: Option<&Self>, _after: Option<&Self>) {}
+    fn index(_indices: &mut Indices, _before: Option<&Self>, _after: Option<&Arc<Self>>) {}
+    /// Reduces the memory of a row that is about to be stored. The row stays equal.
+    fn compact(&mut self, _state: &State) {}
 }
 
 /// An ordered, persistent map of rows by key.
@@ -66,12 +69,15 @@ impl<R: Row> Table<R> {
 pub(crate) struct Meter {
     rows: u64,
     hasher: Sha256,
+    /// The buffer in which each row is encoded.
+    buffer: Vec<u8>,
 }
 
 impl Meter {
     /// Starts the meter of an entry, chained to the previous state hash.
     pub fn new(before: &[u8; 32], index: LogIndex) -> Self {
-        Meter { rows: 0, hasher: Sha256::new().chain_update(before).chain_update(index.to_le_bytes()) }
+        let hasher = Sha256::new().chain_update(before).chain_update(index.to_le_bytes());
+        Meter { rows: 0, hasher, buffer: Vec::with_capacity(512) }
     }
     pub fn rows(&self) -> u64 {
         self.rows
@@ -82,7 +88,9 @@ impl Meter {
     /// Counts and hashes a written (`Some`) or removed row.
     pub fn write(&mut self, table: u8, key: &impl Serialize, value: Option<&impl Serialize>) {
         self.rows += 1;
-        let head = postcard::to_extend(key, vec![table, u8::from(value.is_some())]);
+        self.buffer.clear();
+        self.buffer.extend([table, u8::from(value.is_some())]);
+        let head = postcard::to_extend(key, std::mem::take(&mut self.buffer));
         let bytes = match value {
             None => head,
             Some(value) => head.and_then(|head| postcard::to_extend(value, head)),
@@ -90,6 +98,7 @@ impl Meter {
         let bytes = bytes.expect("records hold no type that postcard cannot encode");
         self.hasher.update((bytes.len() as u64).to_le_bytes());
         self.hasher.update(&bytes);
+        self.buffer = bytes;
     }
     pub fn finish(self) -> [u8; 32] {
         self.hasher.finalize().into()
@@ -101,11 +110,13 @@ pub(crate) fn put<R: Row>(state: &mut State, meter: &mut Meter, row: R) {
     let key = row.key();
     meter.write(R::TABLE, &key, Some(&row));
     meter.touch(R::INDEX_ROWS);
-    restore(state, Arc::new(row));
+    restore(state, row);
 }
 
 /// Inserts a row without counting or hashing it, as loading a snapshot requires.
-pub(crate) fn restore<R: Row>(state: &mut State, row: Arc<R>) {
+pub(crate) fn restore<R: Row>(state: &mut State, mut row: R) {
+    row.compact(state);
+    let row = Arc::new(row);
     let before = R::table_mut(state).0.insert(row.key(), Arc::clone(&row));
     R::index(&mut state.indices, before.as_deref(), Some(&row));
 }
@@ -125,13 +136,19 @@ macro_rules! row {
             row!(@body $table, $field, $key, |$row| $of);
         }
     };
-    ($record:ty, $table:literal, $field:ident, $key:ty, |$row:ident| $of:expr, indexed by $index:path, $rows:literal) => {
+    (
+        $record:ty, $table:literal, $field:ident, $key:ty, |$row:ident| $of:expr,
+        indexed by $index:path, $rows:literal $(, $compact:path)?
+    ) => {
         impl Row for $record {
             row!(@body $table, $field, $key, |$row| $of);
             const INDEX_ROWS: u64 = $rows;
-            fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Self>) {
-                $index(indices, before, after);
+            fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Arc<Self>>) {
+                $index(indices, before, after.map(Borrow::borrow));
             }
+            $(fn compact(&mut self, state: &State) {
+                $compact(self, state);
+            })?
         }
     };
     (@body $table:literal, $field:ident, $key:ty, |$row:ident| $of:expr) => {
@@ -156,9 +173,9 @@ use crate::{
 };
 
 row!(Node, 1, nodes, NodeId, |row| row.id);
-row!(User, 2, users, Username, |row| row.username.clone(), indexed by Indices::user, 12);
+row!(User, 2, users, Username, |row| row.username.clone(), indexed by Indices::user, 12, compact::user);
 row!(Session, 3, sessions, SessionId, |row| row.id, indexed by Indices::session, 2);
-row!(Account, 4, accounts, AccountId, |row| row.id, indexed by Indices::account, 1);
+row!(Account, 4, accounts, AccountId, |row| row.id, indexed by Indices::account, 1, compact::account);
 row!(Storage, 5, storages, StorageName, |row| row.name.clone());
 row!(SealedSecret, 6, secrets, String, |row| row.name.clone());
 row!(Token, 7, tokens, String, |row| row.name.clone(), indexed by Indices::token, 2);
@@ -167,7 +184,7 @@ row!(AnsweredNumber, 9, answered_numbers, (Epoch, u64), |row| (row.epoch, row.nu
 row!(DeadEpoch, 10, dead_epochs, Epoch, |row| row.epoch);
 row!(crate::Uploads, 11, uploads, AccountId, |row| row.account);
 row!(Source, 13, sources, Name, |row| row.name.clone());
-row!(Origin, 14, origins, Username, |row| row.username.clone(), indexed by Indices::origin, 1);
+row!(Origin, 14, origins, Username, |row| row.username.clone(), indexed by Indices::origin, 1, compact::origin);
 row!(crate::PendingAction, 15, pending_actions, u64, |row| row.number);
 row!(MarkedRequest, 16, marked_requests, RequestId, |row| row.id);
 row!(crate::Move, 24, moves, Username, |row| row.username.clone());

@@ -49,7 +49,7 @@ async fn a_dump_loads_once_into_another_cluster_and_replaces_only_with_consent()
     }
     let dump = source.admin("other", &["*"], None).post("/maintenance/dump", &[]).await.html;
     site.add_user("ann", |_| {});
-    let (root, description) = (site.root(), || site.user("ann").expect("ann").description.clone());
+    let (root, description) = (site.root(), || site.user("ann").expect("ann").description.to_string());
 
     let form = load_form(&root).await;
     assert_eq!(user_counts(&upload(&root, &form, &dump).await), ["2", "0", "1"]);

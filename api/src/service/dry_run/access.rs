@@ -160,7 +160,7 @@ impl AccessQuestion {
 
 fn login(user: &User, attempt: LoginAttempt) -> Verdict {
     let address = attempt.address;
-    let Filters { allowed_ip, denied_ip, .. } = &user.filters;
+    let Filters { allowed_ip, denied_ip, .. } = &*user.filters;
     let range = match (matching_range(denied_ip, address), matching_range(allowed_ip, address)) {
         (Some(range), _) => format!("{range} is denied"),
         (None, Some(range)) => format!("{range} is allowed"),

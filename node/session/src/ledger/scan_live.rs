@@ -193,7 +193,7 @@ impl Inner {
 }
 
 fn scan_of(row: &Account, begun: LogIndex) -> Option<Scan> {
-    row.scan.clone().filter(|scan| scan.begun == begun)
+    row.scan.as_deref().filter(|scan| scan.begun == begun).cloned()
 }
 
 fn awaited(scan: &Scan) -> Vec<(NodeId, flotilla_model::Epoch)> {

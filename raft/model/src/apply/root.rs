@@ -214,7 +214,7 @@ pub(super) fn forget_filesystem(scope: &mut Scope<'_>, user: &User) {
 
 /// Returns whether the account has a user without `role`.
 fn is_shared(state: &State, role: &Name, account: AccountId) -> bool {
-    let all = state.indices.account_users.get(&account).map_or(0, |count| count.users);
+    let all = state.indices.users_of(account).users;
     all > state.indices.role_users.get(&(account, role.clone())).copied().unwrap_or_default()
 }
 

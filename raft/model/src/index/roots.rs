@@ -1,8 +1,10 @@
 //! Indexes the users and folders that live in each root, for protocol rules 4.1 and 17.2.
 
+use std::sync::Arc;
+
 use imbl::{OrdMap, OrdSet};
 
-use super::{Indices, count};
+use super::{HomeUsers, Indices, count};
 use crate::rights::{Permissions, allow_changes};
 use crate::{AccountId, Folder, FolderSpec, Limits, Name, Root, User};
 
@@ -76,7 +78,12 @@ impl AccountUsers {
 impl Indices {
     /// Counts the users whose home is `root`.
     pub fn users_in(&self, root: &Root) -> AccountUsers {
-        self.used_roots.get(root).and_then(|account| self.account_users.get(account)).copied().unwrap_or_default()
+        self.used_roots.get(root).map(|account| self.users_of(*account)).unwrap_or_default()
+    }
+
+    /// Counts the users whose home is the account's root.
+    pub fn users_of(&self, account: AccountId) -> AccountUsers {
+        self.users_by_account.get(&account).map(HomeUsers::count).unwrap_or_default()
     }
 
     /// Counts the users and the folders of `root`.
@@ -85,19 +92,23 @@ impl Indices {
         self.users_in(root).with(u32::wrapping_add, folders)
     }
 
-    pub(super) fn count_user(&mut self, user: &User, change: fn(u32, u32) -> u32) {
-        let users = self.account_users.get(&user.account).copied().unwrap_or_default();
-        let users = users.with(change, AccountUsers::of_user(user));
-        if users.users == 0 {
-            self.account_users.remove(&user.account);
-        } else {
-            self.account_users.insert(user.account, users);
+    pub(super) fn home(&mut self, before: Option<&User>, after: Option<&Arc<User>>) {
+        if let Some(user) = before
+            && let Some(others) = self.users_by_account.remove(&user.account).and_then(|users| users.without(user))
+        {
+            self.users_by_account.insert(user.account, others);
         }
-        if !user.limits().is_none() {
-            count(&mut self.home_limits, (user.account, user.limits()), change);
+        if let Some(user) = after {
+            match self.users_by_account.get_mut(&user.account) {
+                Some(users) => users.add(user),
+                None => _ = self.users_by_account.insert(user.account, HomeUsers::One(Arc::clone(user))),
+            }
         }
-        note(&mut self.used_roots, user, users.users > 0);
-        note(&mut self.limited_roots, user, users.limited > 0);
+        for user in before.into_iter().chain(after.map(|user| &**user)) {
+            let users = self.users_of(user.account);
+            note(&mut self.used_roots, user, users.users > 0);
+            note(&mut self.limited_roots, user, users.limited > 0);
+        }
     }
 
     pub fn folder(&mut self, before: Option<&Folder>, after: Option<&Folder>) {
@@ -124,9 +135,9 @@ impl Indices {
 }
 
 fn note(roots: &mut OrdMap<Root, AccountId>, user: &User, present: bool) {
-    if !present {
-        roots.remove(&user.home);
-    } else if !roots.contains_key(&user.home) {
-        roots.insert(user.home.clone(), user.account);
+    match (roots.contains_key(&user.home), present) {
+        (true, false) => _ = roots.remove(&user.home),
+        (false, true) => _ = roots.insert(user.home.clone(), user.account),
+        _ => {}
     }
 }

@@ -29,11 +29,10 @@ impl State {
     /// that span its whole root (protocol rule 17.2).
     pub fn folder_limits(&self, folder: &FolderSpec) -> Limits {
         let Some(account) = self.folder_account(folder) else { return folder.limits() };
-        let all = (account.id, Limits::ZERO)..=(account.id, Limits::NONE);
-        let of_homes = self.indices.home_limits.range(all).map(|((_, limits), _)| *limits);
+        let of_homes = self.indices.users_by_account.get(&account.id).map(|home| home.lowest_limits());
         let folders = self.indices.folder_roots.get(&account.root);
         let of_folders = folders.into_iter().flat_map(|folders| folders.spanning_limits.keys().copied());
-        of_homes.chain(of_folders).fold(folder.limits(), Limits::min_each)
+        of_folders.chain(of_homes).fold(folder.limits(), Limits::min_each)
     }
 
     /// Returns the lowest limits among the user's home and mounts in the account, or `None` if it has neither there.
@@ -65,7 +64,7 @@ impl State {
 
     /// Returns whether a user or a folder lives in the account.
     pub fn is_account_used(&self, row: &Account) -> bool {
-        self.indices.account_users.contains_key(&row.id) || self.indices.folder_roots.contains_key(&row.root)
+        self.indices.users_by_account.contains_key(&row.id) || self.indices.folder_roots.contains_key(&row.root)
     }
 
     /// Returns the place that a mount shows to the user with this name and role.

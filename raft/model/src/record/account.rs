@@ -389,7 +389,7 @@ pub struct Account {
     pub credited: Arc<BTreeMap<CreditedInode, LogIndex>>,
     /// The log index at which a session last opened or closed, or a node last reserved quota or reported usage.
     pub activity: LogIndex,
-    pub scan: Option<Scan>,
+    pub scan: Option<Box<Scan>>,
     pub scan_committed: LogIndex,
     /// The number of consecutive scans whose result was discarded because files were renamed or truncated meanwhile.
     pub scan_tries: u8,

@@ -3,6 +3,7 @@
 //! A [`Record`] combines the caller-supplied [`Spec`] with the metadata that the cluster adds.
 
 use std::fmt::Debug;
+use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -90,7 +91,8 @@ impl<S: Spec> Row for Record<S> {
     fn table_mut(state: &mut State) -> &mut Table<Self> {
         S::table_mut(state)
     }
-    fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Self>) {
+    fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Arc<Self>>) {
+        let after = after.map(|row| &**row);
         let named = |row: &Self| (S::referrer(&row.name), row.spec.references());
         indices.references(before.map(named), after.map(named));
         S::index(indices, before, after);

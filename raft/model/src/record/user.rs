@@ -85,6 +85,8 @@ pub struct Filters {
 }
 
 /// A user's replicated record. Its fields hold the values in force, which include those from the user's groups.
+///
+/// Users share equal values of the fields that are behind an `Arc`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct User {
     pub username: Username,
@@ -117,14 +119,14 @@ pub struct User {
     /// Files and symlinks; 0 = unlimited.
     pub quota_files: u64,
     /// The permissions by virtual folder. Paths are absolute and canonical, and `/` is always present.
-    pub permissions: BTreeMap<String, Vec<Permission>>,
+    pub permissions: Arc<BTreeMap<String, Vec<Permission>>>,
     /// KB/s; 0 = unlimited.
     pub upload_bandwidth: u64,
     pub download_bandwidth: u64,
-    pub filters: Filters,
+    pub filters: Arc<Filters>,
     pub email: String,
-    pub description: String,
-    pub additional_info: String,
+    pub description: Arc<String>,
+    pub additional_info: Arc<String>,
     pub groups: Vec<MemberOf>,
     /// The user's tenant. An admin with a role can see and change only that role's users.
     pub role: Option<Name>,

@@ -41,18 +41,18 @@ macro_rules! fields {
                     updated_at: wall.0,
                     rules: spec.rules,
                     own: None,
-                    $($field: spec.$field),+
+                    $($field: spec.$field.into()),+
                 }
             }
 
             /// Returns the values in force, which include those from the user's groups.
             pub fn effective(&self) -> UserSpec {
-                UserSpec { $($field: self.$field.clone(),)+ rules: self.rules.clone() }
+                UserSpec { $($field: <$type>::clone(&self.$field),)+ rules: self.rules.clone() }
             }
 
             /// Returns a copy of the user with the values of `spec` in force.
             pub(crate) fn with(&self, spec: UserSpec, account: AccountId) -> User {
-                User { account, rules: spec.rules, $($field: spec.$field),+, ..self.clone() }
+                User { account, rules: spec.rules, $($field: spec.$field.into()),+, ..self.clone() }
             }
         }
 

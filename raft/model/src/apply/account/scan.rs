@@ -32,7 +32,7 @@ pub(super) fn begin(scope: &mut Scope<'_>, command: &ScanBegin) -> Reply {
         }
         let (node, epoch) = (command.node, command.epoch);
         let live = command.live.then(|| live(update));
-        update.row.scan = Some(Scan { begun: update.index, node, epoch, begun_wall: update.wall, live });
+        update.row.scan = Some(Box::new(Scan { begun: update.index, node, epoch, begun_wall: update.wall, live }));
         Ok(AccountOutput::ScanBegun { begun: update.index })
     })
 }
