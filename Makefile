@@ -105,10 +105,10 @@ import-million:  ## 1,000,000 users from PostgreSQL into three nodes, searched, 
 	$(CARGO) build --release --locked -p flotilla
 	jepsen/scripts/import-million.sh $(TARGET)/release/flotilla $(USERS)
 
-bench:           ## benchmark against OpenSSH, vsftpd, Pure-FTPd and ProFTPD in the same run (minutes; ARGS=--quick for a smoke test)
+bench:           ## benchmark against other SFTP and FTPS servers in the same run (ARGS=compare: the table of docs/figures.md; ARGS=--quick: a smoke test)
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
-	$(TARGET)/release/bench $(ARGS)
-	$(CARGO) bench --locked -p flotilla-raft -p flotilla-model -p flotilla-vfs
+	TOOLS=$(abspath $(TARGET))/tmp $(TARGET)/release/bench --figures docs/figures.md $(ARGS)
+	$(if $(filter-out --quick,$(ARGS)),,$(CARGO) bench --locked -p flotilla-raft -p flotilla-model -p flotilla-vfs)
 
 # Settings of `make jepsen` and `make soak`: workloads, faults, nodes, seconds and output folder. A fault that is listed
 # twice is injected twice as often.

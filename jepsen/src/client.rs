@@ -145,9 +145,18 @@ impl SshClient {
 impl PreAuthClient {
     /// Connects and exchanges keys, without a timeout.
     pub async fn connect(address: SocketAddr) -> Result<PreAuthClient, SshLoginError> {
+        PreAuthClient::connect_with(address, russh::Preferred::default()).await
+    }
+
+    /// Like [`PreAuthClient::connect`], but offers only the given algorithms.
+    pub async fn connect_with(
+        address: SocketAddr,
+        algorithms: russh::Preferred,
+    ) -> Result<PreAuthClient, SshLoginError> {
         let (sender, farewell) = watch::channel(None);
         let mut config = client::Config::default();
         config.window_size = 16 << 20;
+        config.preferred = algorithms;
         let connected = match Tap::connect(address).await {
             Ok((tap, valve)) => client::connect_stream(Arc::new(config), tap, TrustingHandler { farewell: sender })
                 .await
@@ -160,6 +169,18 @@ impl PreAuthClient {
     /// Logs in with a password and starts an SFTP session, without a timeout.
     pub async fn login(self, username: &str, password: &str) -> Result<Result<Sftp, SshLoginError>> {
         match self.authenticate(username, Credential::Password(password.to_owned())).await? {
+            Ok(own) => Ok(own.sftp().await),
+            Err(no) => Ok(Err(no)),
+        }
+    }
+
+    /// Like [`PreAuthClient::login`], but with a key.
+    pub async fn login_by_key(
+        self,
+        username: &str,
+        key: Arc<russh::keys::PrivateKey>,
+    ) -> Result<Result<Sftp, SshLoginError>> {
+        match self.authenticate(username, Credential::Key(key)).await? {
             Ok(own) => Ok(own.sftp().await),
             Err(no) => Ok(Err(no)),
         }
@@ -211,8 +232,8 @@ impl Sftp {
         username: &str,
         key: Arc<russh::keys::PrivateKey>,
     ) -> Result<Result<Sftp, SshLoginError>> {
-        match SshClient::connect(address, username, Credential::Key(key)).await? {
-            Ok(own) => Ok(own.sftp().await),
+        match PreAuthClient::connect(address).await {
+            Ok(greeted) => greeted.login_by_key(username, key).await,
             Err(no) => Ok(Err(no)),
         }
     }

@@ -130,12 +130,22 @@ impl Lab {
         self.dev.nodes[node - 1].pid.as_raw_pid()
     }
 
+    pub fn pids(&self) -> Vec<i32> {
+        (1..=self.size()).map(|node| self.pid(node)).collect()
+    }
+
     pub fn signal(&self, node: usize, signal: Signal) -> Result<()> {
         self.dev.nodes[node - 1].signal(signal)
     }
     /// Sends SIGKILL.
     pub fn kill(&mut self, node: usize) -> Result<()> {
         self.signal(node, Signal::KILL)
+    }
+    /// Sends SIGKILL to all nodes. Before a drop, that saves the seconds of an orderly stop.
+    pub fn kill_all(&self) {
+        for node in &self.dev.nodes {
+            let _ = node.signal(Signal::KILL);
+        }
     }
     /// Sends SIGSTOP and waits until every thread has stopped, because a running thread may still reply.
     pub async fn freeze(&self, node: usize) -> Result<()> {

@@ -1,5 +1,7 @@
 //! Configures a lab's nodes, settings and file systems before it starts.
 
+use std::path::{Path, PathBuf};
+
 use anyhow::Result;
 
 use super::{Lab, Mount};
@@ -12,11 +14,33 @@ pub struct Plan {
     settings: Vec<(usize, String)>,
     mounts: Vec<(String, u32)>,
     ports: Option<Ports>,
+    parent: PathBuf,
+    binary: Option<PathBuf>,
 }
 
 impl Plan {
     pub(super) fn new(nodes: usize) -> Plan {
-        Plan { nodes, arguments: Vec::new(), settings: Vec::new(), mounts: Vec::new(), ports: None }
+        Plan {
+            nodes,
+            arguments: Vec::new(),
+            settings: Vec::new(),
+            mounts: Vec::new(),
+            ports: None,
+            parent: Site::default_parent(),
+            binary: None,
+        }
+    }
+
+    /// Puts the lab's folder into `parent`.
+    pub fn under(mut self, parent: &Path) -> Plan {
+        self.parent = parent.to_owned();
+        self
+    }
+
+    /// Runs the nodes from another `flotilla` binary.
+    pub fn binary(mut self, path: &Path) -> Plan {
+        self.binary = Some(path.to_owned());
+        self
     }
 
     /// Adds arguments for `flotilla dev`.
@@ -38,7 +62,7 @@ impl Plan {
 
     /// Makes the cluster use ports that the caller has already reserved. Also adds `settings`, which are pairs of a
     /// node number and TOML that may refer to those ports.
-    pub(super) fn on(mut self, ports: Ports, settings: Vec<(usize, String)>) -> Plan {
+    pub fn on(mut self, ports: Ports, settings: Vec<(usize, String)>) -> Plan {
         self.ports = Some(ports);
         self.settings.extend(settings);
         self
@@ -52,7 +76,7 @@ impl Plan {
 
     /// Starts the test cluster with `flotilla dev`, and waits until that command prints `ready`.
     pub async fn start(self) -> Result<Lab> {
-        let mut site = Site::claim(self.ports)?;
+        let mut site = Site::claim_in(&self.parent, self.ports)?;
         let mut mounts = Vec::new();
         for (path, mib) in &self.mounts {
             mounts.push((path.clone(), Mount::at(&site.folder().join(path), *mib)?));
@@ -63,7 +87,8 @@ impl Plan {
             let number = std::fs::read_dir(&conf_d)?.count();
             std::fs::write(conf_d.join(format!("{number}-lab.toml")), toml)?;
         }
-        let dev = Dev::start(&binary()?, site.folder(), self.nodes, site.port_offset(), &self.arguments).await;
+        let binary = self.binary.map_or_else(binary, Ok)?;
+        let dev = Dev::start(&binary, site.folder(), self.nodes, site.port_offset(), &self.arguments).await;
         Ok(Lab { dev: dev.inspect_err(|_| site.keep())?, mounts, site })
     }
 }

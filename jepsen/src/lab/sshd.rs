@@ -52,16 +52,8 @@ impl Sshd {
         Ok(Sshd { process, port, user, files })
     }
 
-    /// The server's processes, those of its sessions included.
-    pub fn processes(&self) -> Result<Vec<u32>> {
-        let mut all = vec![self.process.id()];
-        let mut next = 0;
-        while let Some(parent) = all.get(next) {
-            let children = std::fs::read_to_string(format!("/proc/{parent}/task/{parent}/children"))?;
-            all.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
-            next += 1;
-        }
-        Ok(all)
+    pub fn pid(&self) -> i32 {
+        self.process.id() as i32
     }
 }
 

@@ -19,8 +19,16 @@ pub struct Site {
 }
 
 impl Site {
+    /// Returns `FLOTILLA_LAB_DIR`, or else the folder for temporary files.
+    pub fn default_parent() -> PathBuf {
+        std::env::var_os("FLOTILLA_LAB_DIR").map_or_else(std::env::temp_dir, PathBuf::from)
+    }
+
     pub fn claim(ports: Option<Ports>) -> Result<Site> {
-        let parent = std::env::var_os("FLOTILLA_LAB_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
+        Site::claim_in(&Site::default_parent(), ports)
+    }
+
+    pub fn claim_in(parent: &Path, ports: Option<Ports>) -> Result<Site> {
         let folder = tempfile::Builder::new().prefix("flotilla-lab-").tempdir_in(parent)?;
         let longest_stall = Arc::new(Mutex::new(None));
         let longest = Arc::clone(&longest_stall);

@@ -1,36 +1,36 @@
-//! Measures transfers of large and small files with OpenSSH's client, alternating between Flotilla and `sshd`.
+//! Creates and checks the files of transfers. Also measures SCP, and uploads at a full quota.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use flotilla_jepsen::client::openssh_sftp;
 use flotilla_jepsen::lab::{Lab, Sshd};
-use serde_json::json;
+use flotilla_jepsen::launch::run;
+use tempfile::TempDir;
+use tokio::process::Command;
 
-use crate::{Size, median, print_comparison};
+use crate::{Size, median};
 
-pub async fn large(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
-    let source = lab.folder().join("large.bin");
-    std::fs::write(&source, vec![42u8; (size.large_mib << 20) as usize])?;
-    let theirs = sshd.files.join("large.bin");
-    let (mut up, mut up_peer, mut down, mut down_peer) = (vec![], vec![], vec![], vec![]);
-    let put_peer = format!("put {} {}\n", source.display(), theirs.display());
-    for _ in 0..size.rounds {
-        up.push(timed(lab.sftp_port(1), "demo", lab, &format!("put {} large.bin\n", source.display())).await?);
-        up_peer.push(timed(sshd.port, &sshd.user, lab, &put_peer).await?);
-        down.push(timed(lab.sftp_port(1), "demo", lab, "get large.bin /dev/null\n").await?);
-        down_peer.push(timed(sshd.port, &sshd.user, lab, &format!("get {} /dev/null\n", theirs.display())).await?);
+/// Creates a folder in `parent` with `count` files, which are named by their numbers from 0.
+pub fn random_files(parent: &Path, count: usize, bytes: u64) -> Result<TempDir> {
+    let folder = tempfile::tempdir_in(parent)?;
+    for number in 0..count {
+        let mut random = File::open("/dev/urandom")?.take(bytes);
+        std::io::copy(&mut random, &mut File::create(folder.path().join(number.to_string()))?)?;
     }
-    print_comparison(&format!("{} MiB up", size.large_mib), up, up_peer);
-    print_comparison(&format!("{} MiB down", size.large_mib), down, down_peer);
-    std::fs::remove_file(&theirs)?;
-    timed(lab.sftp_port(1), "demo", lab, "rm large.bin\n").await?;
-    Ok(())
+    Ok(folder)
 }
 
-/// Transfers the file from [`large`] with the legacy SCP protocol.
+pub async fn ensure_same(source: &Path, copy: &Path) -> Result<()> {
+    run(Command::new("diff").args(["--recursive", "--brief"]).args([source, copy])).await?.ok().map(drop)
+}
+
+/// Transfers a large file with the legacy SCP protocol, alternating between Flotilla and `sshd`.
 pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
+    std::fs::write(lab.folder().join("large.bin"), vec![42u8; (size.large_mib << 20) as usize])?;
     let theirs = format!("n9:{}/large.bin", sshd.files.display());
     for (way, command) in [("up", "scp -O large.bin THERE"), ("down", "scp -O THERE /dev/null")] {
         let (mut ours, mut peer) = (vec![], vec![]);
@@ -38,13 +38,14 @@ pub async fn by_scp(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
             ours.push(timed_script(lab, &command.replace("THERE", "n1:large.bin")).await?);
             peer.push(timed_script(lab, &command.replace("THERE", &theirs)).await?);
         }
-        print_comparison(&format!("{} MiB {way} by SCP", size.large_mib), ours, peer);
+        let (mib, ours, peer) = (size.large_mib, median(ours), median(peer));
+        println!("{mib} MiB {way} by SCP: {ours:.2} s, OpenSSH {peer:.2} s, ratio {:.2}", peer / ours);
     }
     std::fs::remove_file(sshd.files.join("large.bin"))?;
     lab.shell("sftp n1 'rm large.bin'").await.map(drop)
 }
 
-/// Times uploads of the file that [`large`] created, under a quota of exactly the file's size.
+/// Times uploads of the file that [`by_scp`] created, under a quota of exactly the file's size.
 ///
 /// The three cases are a new file, a replacement, and the resumption of an upload that was interrupted early on another
 /// node.
@@ -66,31 +67,6 @@ pub async fn again(lab: &Lab, size: &Size) -> Result<()> {
         "{} MiB at a full quota: new {new:.2} s, replaced {replaced:.2} s, resumed {resumed:.2} s",
         size.large_mib
     );
-    Ok(())
-}
-
-/// Uploads 1 KiB files as a user with a quota. The OpenSSH baseline has no quota.
-pub async fn small(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
-    let (status, answer) = {
-        let rest = lab.rest(1)?;
-        let (_, mut demo) = rest.get("/api/v2/users/demo").await?;
-        demo["quota_size"] = json!(4u64 << 30);
-        demo["quota_files"] = json!(1_000_000);
-        rest.put("/api/v2/users/demo", &demo).await?
-    };
-    ensure!(status == 200, "giving demo a quota: {answer}");
-    let source = lab.folder().join("small");
-    std::fs::create_dir_all(&source)?;
-    for n in 0..size.small_files {
-        std::fs::write(source.join(format!("f{n:04}")), vec![n as u8; 1024])?;
-    }
-    let (mut ours, mut peer) = (vec![], vec![]);
-    for round in 0..size.rounds {
-        ours.push(timed(lab.sftp_port(round % 3 + 1), "demo", lab, &put_all(&source, &format!("s{round}"))).await?);
-        let folder = sshd.files.join(format!("s{round}"));
-        peer.push(timed(sshd.port, &sshd.user, lab, &put_all(&source, &folder.display().to_string())).await?);
-    }
-    print_comparison(&format!("{} files of 1 KiB up, with a quota", size.small_files), ours, peer);
     Ok(())
 }
 

@@ -3,16 +3,15 @@
 
 mod server;
 
-use std::io::Read;
 use std::path::Path;
 
 use anyhow::Result;
 use flotilla_jepsen::certificate::Certificate;
-use flotilla_jepsen::launch::{Site, run};
-use tokio::process::Command;
+use flotilla_jepsen::launch::Site;
 
 use self::server::{Cost, Server};
-use crate::{Size, median};
+use crate::files::{ensure_same, random_files};
+use crate::{Size, median, turns};
 
 const PEERS: [&str; 3] = ["vsftpd", "pure-ftpd", "proftpd"];
 const CONDITIONS: &str = "\
@@ -62,17 +61,8 @@ async fn start_servers(folder: &Path) -> Result<Vec<Server>> {
     Ok(servers)
 }
 
-/// Returns the servers with their indices, once for each round. Each round begins with another server.
-fn turns(servers: &[Server], rounds: usize) -> impl Iterator<Item = (usize, &Server)> {
-    (0..rounds).flat_map(|round| servers.iter().enumerate().cycle().skip(round).take(servers.len()))
-}
-
 async fn transfers(what: &str, files: &Files, servers: &[Server], folder: &Path, rounds: usize) -> Result<()> {
-    let source = tempfile::tempdir_in(folder)?;
-    for number in 0..files.count {
-        let mut random = std::fs::File::open("/dev/urandom")?.take(files.bytes);
-        std::io::copy(&mut random, &mut std::fs::File::create(source.path().join(number.to_string()))?)?;
-    }
+    let source = random_files(folder, files.count, files.bytes)?;
     let (mut up, mut down) = (Vec::new(), Vec::new());
     for (index, server) in turns(servers, rounds) {
         let (stored, fetched) = (server.home.join("case"), tempfile::tempdir_in(folder)?);
@@ -93,10 +83,6 @@ async fn download(server: &Server, files: &Files, target: &Path) -> Result<Cost>
     let names = Vec::from_iter((0..files.count).map(|number| number.to_string())).join(" ");
     let cost = server.time(files.tls, &format!("cd case; lcd '{}'; get {names}", target.display())).await?;
     if files.count == 1 { server.time(files.tls, "get case/0 -o /dev/null").await } else { Ok(cost) }
-}
-
-async fn ensure_same(source: &Path, copy: &Path) -> Result<()> {
-    run(Command::new("diff").args(["--recursive", "--brief"]).args([source, copy])).await?.ok().map(drop)
 }
 
 async fn logins(servers: &[Server], count: usize, rounds: usize) -> Result<()> {

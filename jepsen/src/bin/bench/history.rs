@@ -10,7 +10,7 @@ use flotilla_jepsen::lab::Lab;
 use futures::future::try_join_all;
 
 use crate::files::{put_all, timed};
-use crate::memory::memory;
+use crate::usage::memory;
 use crate::{Size, median};
 
 /// The number of clients that upload at once, to reach a node's full rate.
@@ -50,7 +50,7 @@ pub async fn cost(size: &Size, nodes: usize, durability: &str) -> Result<()> {
 /// Measures one node whose archive has `events` file events.
 pub async fn archive(events: u64) -> Result<()> {
     let mut lab = Lab::start(1).await?;
-    let (empty, started) = (memory(&[lab.pid(1) as u32], "Rss")?, Instant::now());
+    let (empty, started) = (memory(&[lab.pid(1)], "Rss")?, Instant::now());
     let first_time = seed::restore_with_events(&mut lab, events).await?;
     let bytes: u64 = lab.shell("du -sb node1/data/history | cut -f1").await?.trim().parse()?;
     println!("{events} events, written in {:.0} s: {} bytes each", started.elapsed().as_secs_f64(), bytes / events);
@@ -74,6 +74,6 @@ pub async fn archive(events: u64) -> Result<()> {
         }
         println!("  {what}: {:.1} ms, {rows} rows", median(times));
     }
-    println!("  memory: {} MiB, {} MiB without events", memory(&[lab.pid(1) as u32], "Rss")? >> 10, empty >> 10);
+    println!("  memory: {} MiB, {} MiB without events", memory(&[lab.pid(1)], "Rss")? >> 10, empty >> 10);
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! Measures a node's resident memory per idle session, and compares it with OpenSSH's.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use flotilla_jepsen::client::{Sftp, SshClient};
 use flotilla_jepsen::lab::{Lab, Sshd};
 use futures::stream::{self, StreamExt};
 
 use crate::Size;
+use crate::usage::{memory, tree};
 
 /// The memory budget of one session, in KiB.
 const SESSION_BUDGET: f64 = 60.0;
@@ -14,7 +15,7 @@ const NODE_BUDGET: f64 = 600.0 * 1024.0;
 
 pub async fn per_idle_session(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
     let key = lab.folder().join("demo.key");
-    let node = [lab.pid(1) as u32];
+    let node = [lab.pid(1)];
     // The first login allocates the state that all sessions share.
     drop(login(lab.sftp_port(1), "demo", &key).await?);
     let before = memory(&node, "Rss")?;
@@ -33,9 +34,9 @@ pub async fn per_idle_session(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()>
     drop(sessions);
 
     // The processes share pages, so PSS gives the cost of one more.
-    let before = memory(&sshd.processes()?, "Pss")?;
+    let before = memory(&tree(sshd.pid()), "Pss")?;
     let sessions = many(sshd.port, &sshd.user, &key, size.idle_sessions.min(100)).await?;
-    let after = memory(&sshd.processes()?, "Pss")?;
+    let after = memory(&tree(sshd.pid()), "Pss")?;
     let theirs = after.saturating_sub(before) as f64 / sessions.len() as f64;
     println!("  OpenSSH {theirs:.0} KiB each, ratio {:.1} (over 1: we take less)", theirs / ours);
     Ok(())
@@ -53,15 +54,4 @@ async fn many(port: u16, user: &str, key: &std::path::Path, count: usize) -> Res
     let sessions: Vec<Sftp> = sessions.into_iter().collect::<Result<_>>()?;
     ensure!(!sessions.is_empty(), "no sessions");
     Ok(sessions)
-}
-
-/// Sums a row of `smaps_rollup` over `processes`, in KiB.
-pub fn memory(processes: &[u32], row: &str) -> Result<u64> {
-    let mut sum = 0;
-    for pid in processes {
-        let text = std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;
-        let line = text.lines().find(|line| line.starts_with(&format!("{row}:"))).context("no such row")?;
-        sum += line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok()).context("no number")?;
-    }
-    Ok(sum)
 }

@@ -1,31 +1,20 @@
-//! Measures the rate and latency of logins and commits.
+//! Measures the rate and latency of password logins and commits.
 
 use std::time::Instant;
 
 use anyhow::Result;
 use flotilla_jepsen::client::SshClient;
-use flotilla_jepsen::lab::{Lab, Sshd};
+use flotilla_jepsen::lab::Lab;
 use futures::stream::{self, StreamExt};
 use serde_json::json;
 
 use crate::{Size, percentile};
 
-/// Measures the rate of public-key logins and compares it with OpenSSH's. Also measures Flotilla's password logins,
-/// which are CPU-bound because of Argon2id.
-pub async fn logins(lab: &Lab, sshd: &Sshd, size: &Size) -> Result<()> {
-    let key = lab.folder().join("demo.key");
+/// Measures logins with one password, which the nodes remember after its first check.
+pub async fn password_logins(lab: &Lab, size: &Size) -> Result<()> {
     lab.user("logins", 0, 0, 0).await?;
     for parallel in [1usize, 8] {
         let total = if parallel == 1 { size.logins / 4 } else { size.logins };
-        let ours = rate(parallel, total, async |n| {
-            let login = SshClient::login_with_key(lab.sftp_port(n % 3 + 1), "demo", &key).await;
-            leave(login).await
-        });
-        let ours = ours.await.report(&format!("logins by key, {parallel} at once"));
-        let theirs =
-            rate(parallel, total, async |_| leave(SshClient::login_with_key(sshd.port, &sshd.user, &key).await).await);
-        let theirs = theirs.await.report("  OpenSSH");
-        println!("  ratio {:.2} (over 1: we are faster)", ours / theirs);
         let by_password =
             rate(parallel, total, async |n| leave(SshClient::login(lab.sftp_port(n % 3 + 1), "logins").await).await);
         by_password.await.report(&format!("logins by password, {parallel} at once"));

@@ -1,23 +1,23 @@
 //! Starts an FTPS server on loopback, and times lftp against it.
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use flotilla_jepsen::certificate::Certificate;
 use flotilla_jepsen::lab::{Lab, password_of};
-use flotilla_jepsen::launch::{Process, until};
 use tokio::process::Command;
+
+use crate::peer::Peer;
+use crate::usage::cpu_seconds;
 
 const USER: &str = "bench";
 /// The first server's port, above the ephemeral range. A server's passive ports follow its own.
 const FIRST_PORT: u16 = 61_000;
 const PORTS_PER_SERVER: u16 = 900;
-/// The time allowed for a peer's download and start, and for a run of lftp.
+/// The time allowed for a run of lftp.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// The unit of the times in `/proc/PID/stat` (`USER_HZ`).
-const TICKS_PER_SECOND: f64 = 100.0;
 /// The settings that make lftp use TLS throughout, stop at the first error, and skip optional commands for each file.
 const SETTINGS: &str = "set cmd:fail-exit yes; set net:max-retries 1; set xfer:clobber yes; set xfer:log no; \
     set ftp:proxy ''; set ftp:ssl-force yes; set ftp:ssl-protect-data yes; set ftp:use-size no; set ftp:use-mdtm no; \
@@ -34,7 +34,7 @@ pub struct Server {
 
 enum Program {
     Flotilla(Box<Lab>),
-    Peer(Process),
+    Peer(Box<Peer>),
 }
 
 /// The duration of a run of lftp, and the server's CPU time in it.
@@ -61,23 +61,14 @@ impl Server {
         })
     }
 
-    /// Unpacks a peer under `folder`, which holds the certificate. Its mounts and processes end with its namespaces.
+    /// Unpacks a peer under `folder`, which holds the certificate.
     pub async fn peer(index: usize, name: &str, folder: &Path, certificate: &Certificate) -> Result<Server> {
-        let (address, own) = (free_address(index)?, folder.join(name));
-        let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL", "unshare", "--mount", "--pid", "--fork", "--kill-child"]);
-        command.args(["bash", "-c", include_str!("peer.sh"), "peer.sh", name]);
-        command.args([0, 1, PORTS_PER_SERVER - 1].map(|step| (address.port() + step).to_string()));
-        let log = own.with_extension("log");
-        let mut process = Process::spawn(command.env("PASSWORD", password_of(USER)).current_dir(folder), &log)?;
-        let listens = async || match process.status() {
-            Some(status) => bail!("{status}: {}", std::fs::read_to_string(&log)?.trim()),
-            None => Ok(TcpStream::connect(address).is_ok()),
-        };
-        until(TIMEOUT, "starting it, which needs root and apt-get", listens).await?;
-        let name = format!("{name} {}", std::fs::read_to_string(own.join("version"))?.trim());
-        let certificate = certificate.file.clone();
-        Ok(Server { name, home: own.join("home"), address, certificate, program: Program::Peer(process) })
+        let address = free_address(index)?;
+        let last_port = address.port() + PORTS_PER_SERVER - 1;
+        let variables = [("PASSWORD", password_of(USER)), ("LAST_PASSIVE_PORT", last_port.to_string())];
+        let peer = Peer::start(include_str!("peer.sh"), name, address.port(), folder, &variables).await?;
+        let (name, home, certificate) = (peer.title.clone(), peer.home.clone(), certificate.file.clone());
+        Ok(Server { name, home, address, certificate, program: Program::Peer(peer.into()) })
     }
 
     pub fn is_peer(&self) -> bool {
@@ -104,25 +95,14 @@ impl Server {
     }
 
     fn cpu_seconds(&self) -> f64 {
-        let read = || match &self.program {
-            Program::Flotilla(lab) => (1..=lab.size()).map(|node| ticks(lab.pid(node))).sum(),
-            Program::Peer(process) => ticks(process.pid.as_raw_pid()),
-        };
-        // A reading misses a session whose process is reaped during it.
-        read().max(read()).max(read()) as f64 / TICKS_PER_SECOND
+        match &self.program {
+            Program::Flotilla(lab) => lab.pids().into_iter().map(cpu_seconds).sum(),
+            Program::Peer(peer) => cpu_seconds(peer.pid()),
+        }
     }
 }
 
 fn free_address(index: usize) -> Result<SocketAddr> {
     let port = FIRST_PORT + PORTS_PER_SERVER * index as u16;
     Ok(TcpListener::bind(("127.0.0.1", port)).with_context(|| format!("port {port}"))?.local_addr()?)
-}
-
-/// Returns the CPU time of a process and its descendants, running or reaped.
-fn ticks(pid: i32) -> u64 {
-    let read = |name: &str| std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
-    let (stat, children) = (read("stat"), read(&format!("task/{pid}/children")));
-    // proc(5): utime, stime, cutime and cstime are fields 14 to 17, and the name is field 2.
-    let own = stat.rsplit(") ").next().unwrap_or_default().split(' ').skip(11).take(4).flat_map(str::parse::<u64>);
-    own.chain(children.split_whitespace().flat_map(str::parse).map(ticks)).sum()
 }

@@ -1,0 +1,126 @@
+//! The rows of the comparison.
+
+use std::path::PathBuf;
+
+use flotilla_jepsen::launch::Site;
+
+use super::logins::Logins;
+use super::transfer::{Transfer, Verb};
+use crate::load::SMALL_FILE_BYTES;
+use crate::{Size, TMPFS, WHOLE};
+
+pub struct Row {
+    pub name: &'static str,
+    pub title: String,
+    pub setting: Setting,
+    pub work: Work,
+}
+
+/// Where the servers run. Each setting gets new servers, and all but `Disk` keep their data on tmpfs.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Setting {
+    Tmpfs,
+    Disk,
+    DistantClient,
+    DistantNodes,
+}
+
+#[derive(Clone, Copy)]
+pub enum Work {
+    /// Reads this row of `smaps_rollup`.
+    Memory(&'static str),
+    Logins(Logins),
+    Transfer(Transfer),
+}
+
+pub fn all(size: &Size) -> Vec<Row> {
+    use Setting::{Disk, DistantClient, DistantNodes, Tmpfs};
+    use Verb::{Get, Put, PutAndSync};
+    let logins = |clients, stores| Work::Logins(Logins { clients, stores });
+    let files = |verb, sessions, count, bytes| Work::Transfer(Transfer { verb, sessions, count, bytes });
+    let small = |verb, sessions| files(verb, sessions, size.small_files / sessions, SMALL_FILE_BYTES);
+    let few = |verb| files(verb, 1, size.distant_files, SMALL_FILE_BYTES);
+    let large = |verb| files(verb, 1, 1, size.large_mib << 20);
+    let rows = [
+        ("memory-resident", Tmpfs, Work::Memory("Rss")),
+        ("memory-anonymous", Tmpfs, Work::Memory("Anonymous")),
+        ("logins-1", Tmpfs, logins(1, false)),
+        ("logins-8", Tmpfs, logins(8, false)),
+        ("logins-store", Tmpfs, logins(8, true)),
+        ("small-up", Tmpfs, small(Put, 1)),
+        ("small-down", Tmpfs, small(Get, 1)),
+        ("transfers-up", Tmpfs, large(Put)),
+        ("transfers-down", Tmpfs, large(Get)),
+        ("disk-logins", Disk, logins(8, false)),
+        ("disk-up-1", Disk, small(Put, 1)),
+        ("disk-up-8", Disk, small(Put, 8)),
+        ("disk-sync-1", Disk, small(PutAndSync, 1)),
+        ("disk-sync-8", Disk, small(PutAndSync, 8)),
+        ("delay-small-up", DistantClient, few(Put)),
+        ("delay-small-down", DistantClient, few(Get)),
+        ("delay-large-up", DistantClient, large(Put)),
+        ("delay-large-down", DistantClient, large(Get)),
+        ("delay-logins-1", DistantNodes, logins(1, false)),
+        ("delay-logins-8", DistantNodes, logins(8, false)),
+    ];
+    rows.map(|(name, setting, work)| Row { name, title: work.title() + setting.suffix(), setting, work }).into()
+}
+
+/// Returns the names that select rows.
+pub fn names() -> Vec<&'static str> {
+    all(&WHOLE).iter().flat_map(Row::names).collect()
+}
+
+impl Row {
+    /// Returns the names that select this row: `compare`, its own, and each part of that before a hyphen.
+    pub fn names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let name = self.name;
+        name.match_indices('-').map(move |(end, _)| &name[..end]).chain([name, "compare"])
+    }
+}
+
+impl Setting {
+    /// Returns the folder in which the servers get theirs.
+    pub fn parent(self) -> PathBuf {
+        if self == Setting::Disk { Site::default_parent() } else { TMPFS.into() }
+    }
+
+    pub fn round_trip_ms(self) -> Option<u64> {
+        match self {
+            Setting::Tmpfs | Setting::Disk => None,
+            Setting::DistantClient => Some(50),
+            Setting::DistantNodes => Some(2),
+        }
+    }
+
+    fn suffix(self) -> &'static str {
+        match self {
+            Setting::Tmpfs => "",
+            Setting::Disk => ", on disk",
+            Setting::DistantClient => ", 50 ms away",
+            Setting::DistantNodes => ", nodes 2 ms apart",
+        }
+    }
+}
+
+impl Work {
+    fn title(self) -> String {
+        match self {
+            Work::Memory("Rss") => "resident memory of an idle node".to_owned(),
+            Work::Memory(kind) => format!("{} memory of an idle node", kind.to_lowercase()),
+            Work::Logins(Logins { clients, stores: false }) => format!("logins by key, {clients} at a time"),
+            Work::Logins(Logins { clients, stores: true }) => format!("logins that store 1 KiB, {clients} at a time"),
+            Work::Transfer(transfer) => transfer.title(),
+        }
+    }
+
+    /// Returns the units of a sample's value and of its CPU time.
+    pub fn units(self) -> [&'static str; 2] {
+        match self {
+            Work::Memory(_) => ["MiB", ""],
+            Work::Logins(_) => ["logins/s", "CPU ms/login"],
+            Work::Transfer(transfer) if transfer.is_large() => ["MiB/s", "CPU ms/MiB"],
+            Work::Transfer(_) => ["files/s", "CPU ms/file"],
+        }
+    }
+}

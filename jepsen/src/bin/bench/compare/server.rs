@@ -1,0 +1,137 @@
+//! Starts an SFTP server on loopback, and measures what work costs it.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use flotilla_jepsen::lab::Lab;
+use flotilla_jepsen::launch::{Ports, port, run};
+use flotilla_jepsen::net::Plane;
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::process::Command;
+
+use super::REFERENCE;
+use super::delay::Relays;
+use super::rows::Setting;
+use super::table::Sample;
+use crate::load::Key;
+use crate::peer::Peer;
+use crate::usage::{cpu_seconds, largest_mib, thread_cpu_seconds};
+
+const USER: &str = "bench";
+const NODES: usize = 3;
+/// The time for which CPU time still counts after the work, while sessions are closed and events are replicated.
+const SETTLE: Duration = Duration::from_millis(500);
+
+/// A running server with one user. Dropping it ends its processes.
+pub struct Server {
+    pub title: String,
+    pub setting: Setting,
+    pub user: String,
+    pub key: Key,
+    pub home: PathBuf,
+    /// The SFTP port of each node.
+    pub ports: Vec<u16>,
+    program: Program,
+}
+
+enum Program {
+    Flotilla { lab: Box<Lab>, _relays: Relays },
+    Peer { peer: Box<Peer>, _folder: TempDir, _ports: Ports },
+}
+
+impl Server {
+    /// Starts three nodes with the default settings.
+    pub async fn flotilla(title: &str, binary: &Path, setting: Setting, key: &Key) -> Result<Server> {
+        let (ports, mut relays, mut routes) = (Ports::claim()?, Relays::default(), String::new());
+        if let (Setting::DistantNodes, Some(round_trip_ms)) = (setting, setting.round_trip_ms()) {
+            for node in 1..=NODES {
+                let relay = relays.add(port(ports.offset, Plane::Peers, node), round_trip_ms).await?;
+                routes += &format!("peers.routes.{node} = '127.0.0.1:{relay}'\n");
+            }
+        }
+        let plan = Lab::plan(NODES).binary(binary).under(&setting.parent()).on(ports, Vec::new());
+        let lab = plan.configure_all(&routes).start().await?;
+        key.create_user(&lab.rest(1)?, USER).await?;
+        let (home, ports) = (lab.files().join(USER), (1..=NODES).map(|node| lab.sftp_port(node)).collect());
+        let program = Program::Flotilla { lab: lab.into(), _relays: relays };
+        Server { title: title.into(), setting, user: USER.into(), key: key.clone(), home, ports, program }.warm().await
+    }
+
+    pub async fn peer(name: &str, setting: Setting, key: &Key) -> Result<Server> {
+        let (ports, folder) = (Ports::claim()?, tempfile::tempdir_in(setting.parent())?);
+        let (port, mut record) = (port(ports.offset, Plane::Clients, 1), key.user(USER)?);
+        record["home_dir"] = json!(folder.path().join(name).join("home"));
+        let variables = [("PUBLIC_KEY", key.public_line()?), ("USER_JSON", record.to_string())];
+        let peer = Peer::start(include_str!("peer.sh"), name, port, folder.path(), &variables).await?;
+        let user = match name {
+            REFERENCE => run(Command::new("id").arg("-un")).await?.ok()?.trim().to_owned(),
+            _ => USER.to_owned(),
+        };
+        let (title, home) = (peer.title.clone(), peer.home.clone());
+        let program = Program::Peer { peer: peer.into(), _folder: folder, _ports: ports };
+        Server { title, setting, user, key: key.clone(), home, ports: vec![port], program }.warm().await
+    }
+
+    /// Logs in once on each node.
+    async fn warm(self) -> Result<Server> {
+        for port in &self.ports {
+            self.key.login(*port, &self.user).await?.leave().await;
+        }
+        Ok(self)
+    }
+
+    pub fn is_peer(&self) -> bool {
+        matches!(self.program, Program::Peer { .. })
+    }
+
+    /// Times `work`, which returns how many units it has done. The CPU time lacks that of the archives.
+    pub async fn measure(&self, work: impl Future<Output = Result<f64>>) -> Result<Sample> {
+        // No server shall pay for writing back the files of another.
+        rustix::fs::syncfs(std::fs::File::open(self.setting.parent())?)?;
+        let (cpu_before, started) = (self.cpu_seconds()?, Instant::now());
+        let units = work.await?;
+        let value = units / started.elapsed().as_secs_f64();
+        tokio::time::sleep(SETTLE).await;
+        let cpu_ms = (self.cpu_seconds()? - cpu_before) * 1e3 / units;
+        // With delay, the CPU time would mostly be that of waiting.
+        Ok(Sample {
+            value,
+            units,
+            cpu_ms: self.setting.round_trip_ms().is_none().then_some(cpu_ms),
+            note: String::new(),
+        })
+    }
+
+    fn cpu_seconds(&self) -> Result<f64> {
+        let times = match &self.program {
+            Program::Flotilla { lab, .. } => lab.pids().into_iter().map(cpu_seconds).collect(),
+            Program::Peer { peer, .. } => vec![cpu_seconds(peer.pid())],
+        };
+        ensure!(!times.contains(&0.0), "a node has ended");
+        Ok(times.iter().sum::<f64>() - self.archive_cpu_seconds())
+    }
+
+    /// Returns the CPU time of the threads that write the nodes' archives.
+    pub fn archive_cpu_seconds(&self) -> f64 {
+        let Program::Flotilla { lab, .. } = &self.program else { return 0.0 };
+        lab.pids().into_iter().map(|pid| thread_cpu_seconds(pid, "flotilla-arch")).sum()
+    }
+
+    /// Returns a row of `smaps_rollup` for the largest process. An idle peer has only one.
+    pub fn memory_mib(&self, row: &str) -> Result<f64> {
+        match &self.program {
+            Program::Flotilla { lab, .. } => largest_mib(&lab.pids(), row),
+            Program::Peer { peer, .. } => largest_mib(&peer.processes(), row),
+        }
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        if let Program::Flotilla { lab, .. } = &self.program {
+            lab.kill_all();
+        }
+    }
+}
