@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::types::{LogId, Vote};
 
-/// One write operation on the log store. Operations are written in atomic batches.
+/// One write operation on the log store.
 #[derive(Clone, Debug)]
 pub enum Op {
     /// Encoded entries at consecutive indexes.
@@ -44,7 +44,7 @@ pub struct StoreContents {
 
 /// The write half of a back end. The IO thread owns it.
 pub trait LogBackend: Send + 'static {
-    /// Writes `ops` atomically, so that a crash leaves either all or none of them.
+    /// Writes `ops` in order. A crash leaves a prefix of them, which may end between two entries of an append.
     fn write(&mut self, ops: &[Op]) -> io::Result<()>;
     /// Makes all earlier writes durable, also against a power cut.
     fn sync(&mut self) -> io::Result<()>;

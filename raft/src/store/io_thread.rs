@@ -5,12 +5,14 @@ use std::io;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use super::backend::{LogBackend, Op};
 use crate::{metric, priority};
 
 /// The capacity of the queue. Further requests are refused, but openraft keeps far fewer in flight.
 const QUEUE: usize = 16_384;
-/// The maximum number of operations that are written as one batch.
+/// The maximum number of queue items that are written as one batch.
 const MAX_GROUP: usize = 512;
 /// The back end's maintenance runs at least once per this many batches of writes.
 const MAINTAIN_EVERY: u64 = 64;
@@ -29,13 +31,16 @@ struct Request {
 
 /// A queue of operations for the back end.
 pub trait Writer: Send + Sync + 'static {
-    /// Queues an operation. Operations are written and answered in the order of these calls.
+    /// Queues an operation. Operations are written and answered in the order of these calls. An [`Op::Committed`] may
+    /// be replaced by the next one, and then gets no answer.
     fn push(&self, op: Op, done: WriteCallback) -> io::Result<()>;
 }
 
-#[derive(Clone)]
 pub struct IoThread {
-    queue: SyncSender<Request>,
+    queue: SyncSender<Vec<Request>>,
+    /// The newest commit index, until it is queued with the next operation. Only that one's sync would make it durable,
+    /// so an earlier write would wake the thread in vain.
+    committed: Mutex<Option<Request>>,
 }
 
 impl IoThread {
@@ -48,20 +53,31 @@ impl IoThread {
             run(backend, &requests);
             drop(guard);
         })?;
-        Ok(IoThread { queue })
+        Ok(IoThread { queue, committed: Mutex::default() })
     }
 }
 
 impl Writer for IoThread {
     fn push(&self, op: Op, done: WriteCallback) -> io::Result<()> {
-        self.queue.try_send(Request { op, done }).map_err(|error| match error {
+        let (mut committed, request) = (self.committed.lock(), Request { op, done });
+        if matches!(request.op, Op::Committed(_)) {
+            *committed = Some(request);
+            return Ok(());
+        }
+        self.queue.try_send(committed.take().into_iter().chain([request]).collect()).map_err(|error| match error {
             TrySendError::Full(_) => io::Error::other("the log's write queue is full"),
             TrySendError::Disconnected(_) => io::Error::other("the log's writer has ended"),
         })
     }
 }
 
-fn run(mut backend: impl LogBackend, requests: &Receiver<Request>) {
+impl Drop for IoThread {
+    fn drop(&mut self) {
+        let _ = self.queue.try_send(Vec::from_iter(self.committed.get_mut().take()));
+    }
+}
+
+fn run(mut backend: impl LogBackend, requests: &Receiver<Vec<Request>>) {
     let mut untidy = true;
     let mut groups = 0_u64;
     loop {
@@ -78,7 +94,8 @@ fn run(mut backend: impl LogBackend, requests: &Receiver<Request>) {
             }
         };
         if let Some(first) = first {
-            let group: Vec<Request> = std::iter::once(first).chain(requests.try_iter().take(MAX_GROUP - 1)).collect();
+            let group: Vec<Request> =
+                std::iter::once(first).chain(requests.try_iter().take(MAX_GROUP - 1)).flatten().collect();
             groups += 1;
             untidy |= groups.is_multiple_of(MAINTAIN_EVERY)
                 || group.iter().any(|request| matches!(request.op, Op::Purged(_)));
@@ -116,9 +133,9 @@ fn write_group(backend: &mut impl LogBackend, group: Vec<Request>) -> io::Result
 }
 
 /// Fails all further requests. After a failed write the disk's content is unknown.
-fn refuse_all(requests: &Receiver<Request>, error: &io::Error) {
+fn refuse_all(requests: &Receiver<Vec<Request>>, error: &io::Error) {
     tracing::error!(%error, "log store failed; this node stops writing");
-    while let Ok(request) = requests.recv() {
+    for request in requests.iter().flatten() {
         (request.done)(Err(clone_error(error)));
     }
 }

@@ -1,7 +1,7 @@
 //! Stores the Raft log in sled 0.34.7, with workarounds for durability and disk usage.
 //!
 //! - sled's `flush` never calls fsync, and lost acknowledged entries in eight of eight power cuts. So queued writes are
-//!   applied as one batch on one tree and flushed. Then `fdatasync` is called on a separate descriptor of sled's file.
+//!   applied in order to one tree and flushed. Then `fdatasync` is called on a separate descriptor of sled's file.
 //! - Values stay below 4 KiB. Otherwise sled would write blob files, which it never syncs.
 //! - sled's file never shrinks, so the log is periodically copied into a new database.
 
@@ -138,31 +138,34 @@ fn read_key<T: DiskFormat>(tree: &Tree, key: &[u8]) -> io::Result<Option<T>> {
     format::decode(body).map(Some).map_err(|error| damaged(error.to_string()))
 }
 
-fn value_of<T: DiskFormat>(value: &T) -> Vec<u8> {
-    add_checksum(&format::encode(value))
+fn write_key<T: DiskFormat>(tree: &Tree, key: &[u8], value: &T) -> io::Result<()> {
+    tree.insert(key, add_checksum(&format::encode(value))).map(drop).map_err(to_io)
 }
 
 impl SledWriter {
-    fn add(&mut self, batch: &mut Batch, op: &Op) -> io::Result<()> {
+    fn apply(&mut self, op: &Op) -> io::Result<()> {
+        let tree = &self.files.tree;
         match op {
             Op::Append(appended) => {
                 let bytes = appended.iter().map(|(_, entry)| entry.len()).sum::<usize>();
                 self.written += bytes;
                 self.appended += bytes as u64;
-                appended.iter().try_for_each(|(index, entry)| entries::put(batch, *index, entry))?;
+                appended.iter().try_for_each(|(index, entry)| entries::insert(tree, *index, entry))?;
             }
-            Op::Vote(vote) => batch.insert(KEY_VOTE, value_of(vote)),
-            Op::Committed(Some(id)) => batch.insert(KEY_COMMITTED, value_of(id)),
-            Op::Committed(None) => batch.remove(KEY_COMMITTED),
+            Op::Vote(vote) => write_key(tree, KEY_VOTE, vote)?,
+            Op::Committed(Some(id)) => write_key(tree, KEY_COMMITTED, id)?,
+            Op::Committed(None) => _ = tree.remove(KEY_COMMITTED).map_err(to_io)?,
             Op::TruncateAfter(index) => {
                 let from = index.map_or(0, |index| index + 1);
-                entries::remove(&self.files.tree, batch, from, u64::MAX, usize::MAX)?;
+                let mut batch = Batch::default();
+                entries::remove(tree, &mut batch, from, u64::MAX, usize::MAX)?;
+                tree.apply_batch(batch).map_err(to_io)?;
                 if let Some(moving) = &mut self.moving {
                     moving.truncated(from);
                 }
             }
             Op::Purged(id) => {
-                batch.insert(KEY_PURGED, value_of(id));
+                write_key(tree, KEY_PURGED, id)?;
                 self.purged = Some(id.index);
             }
         }
@@ -246,19 +249,8 @@ impl SledWriter {
 }
 
 impl LogBackend for SledWriter {
-    /// Writes `ops` to sled. A truncation gets its own sled batch, because it must read the keys written before it.
     fn write(&mut self, ops: &[Op]) -> io::Result<()> {
-        let mut batch = Batch::default();
-        for op in ops {
-            if matches!(op, Op::TruncateAfter(_)) {
-                self.files.tree.apply_batch(std::mem::take(&mut batch)).map_err(to_io)?;
-            }
-            self.add(&mut batch, op)?;
-            if matches!(op, Op::TruncateAfter(_)) {
-                self.files.tree.apply_batch(std::mem::take(&mut batch)).map_err(to_io)?;
-            }
-        }
-        self.files.tree.apply_batch(batch).map_err(to_io)
+        ops.iter().try_for_each(|op| self.apply(op))
     }
 
     fn sync(&mut self) -> io::Result<()> {

@@ -28,13 +28,29 @@ fn index_of(key: &[u8]) -> u64 {
     key.get(1..9).and_then(|bytes| bytes.try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 
-/// Adds an entry to a batch.
-pub fn put(batch: &mut Batch, index: u64, entry: &[u8]) -> io::Result<()> {
+/// Returns the value of an entry's first chunk, and the bytes that remain for further chunks.
+fn first_chunk(entry: &[u8]) -> (Vec<u8>, &[u8]) {
     let mut first = Vec::with_capacity(HEADER + entry.len().min(CHUNK));
     first.extend_from_slice(&(entry.len() as u32).to_le_bytes());
     first.extend_from_slice(&crc32fast::hash(entry).to_le_bytes());
     let (head, rest) = entry.split_at(entry.len().min(CHUNK - HEADER));
     first.extend_from_slice(head);
+    (first, rest)
+}
+
+/// Stores one entry atomically. Only an entry of several chunks takes a sled batch, which costs two more writes.
+pub fn insert(tree: &Tree, index: u64, entry: &[u8]) -> io::Result<()> {
+    if let (only, []) = first_chunk(entry) {
+        return tree.insert(entry_key(index, 0), only).map(drop).map_err(to_io);
+    }
+    let mut batch = Batch::default();
+    put(&mut batch, index, entry)?;
+    tree.apply_batch(batch).map_err(to_io)
+}
+
+/// Adds an entry to a batch.
+pub fn put(batch: &mut Batch, index: u64, entry: &[u8]) -> io::Result<()> {
+    let (first, rest) = first_chunk(entry);
     batch.insert(&entry_key(index, 0), first);
     for (number, chunk) in rest.chunks(CHUNK).enumerate() {
         let number = u16::try_from(number + 1).map_err(|_| io::Error::other("an entry is larger than 256 MiB"))?;
