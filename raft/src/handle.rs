@@ -193,6 +193,10 @@ impl Cluster for Handle {
         self.shared.applied()
     }
 
+    fn administered(&self) -> watch::Receiver<LogIndex> {
+        self.shared.administered()
+    }
+
     fn lease(&self) -> Option<Arc<Lease>> {
         self.shared.lease.borrow().clone()
     }

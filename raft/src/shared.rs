@@ -52,6 +52,8 @@ pub struct Shared {
     pub witness: crate::witness::Slot,
     state: ArcSwap<State>,
     applied: watch::Sender<LogIndex>,
+    /// The applied index as of the last administrative change or snapshot.
+    administered: watch::Sender<LogIndex>,
     callbacks: Mutex<Option<Arc<dyn NodeCallbacks>>>,
     lease_tracker: Mutex<LeaseTracker>,
 }
@@ -76,6 +78,7 @@ impl Shared {
             witness: Default::default(),
             state: ArcSwap::from_pointee(State::default()),
             applied: watch::Sender::new(0),
+            administered: watch::Sender::new(0),
             callbacks: Mutex::new(None),
         })
     }
@@ -86,6 +89,10 @@ impl Shared {
 
     pub fn applied(&self) -> watch::Receiver<LogIndex> {
         self.applied.subscribe()
+    }
+
+    pub fn administered(&self) -> watch::Receiver<LogIndex> {
+        self.administered.subscribe()
     }
 
     pub fn applied_index(&self) -> LogIndex {
@@ -124,7 +131,7 @@ impl Shared {
     /// extend the lease, advance the applied index (protocol rule 1.2).
     pub fn publish(&self, state: State, index: LogIndex, changed: &StateChange) {
         let state = Arc::new(state);
-        self.state.store(Arc::clone(&state));
+        let before = self.state.swap(Arc::clone(&state));
         if touches_nodes(changed) {
             self.rosters.follow(&state);
         }
@@ -138,6 +145,10 @@ impl Shared {
         tracker.settle(&self.lease, &self.renewed);
         drop(tracker);
         self.applied.send_replace(index);
+        let is_routine = state.changes_after(before.last_event_number()).is_ok_and(|mut new| new.next().is_none());
+        if !is_routine || matches!(changed, StateChange::Everything) {
+            self.administered.send_replace(index);
+        }
     }
 
     pub fn record_growth(&self, entries: u64, bytes: u64) {

@@ -207,10 +207,7 @@ impl Ledger {
             StateChange::Rows(effects) => {
                 for effect in effects {
                     match effect {
-                        Effect::Account(account) => {
-                            self.inner.engines_of(*account).iter().for_each(wait_for_running_charge);
-                            self.inner.touch(*account);
-                        }
+                        Effect::Account(account) => self.inner.account_changed(state, *account),
                         Effect::Node(_) => self.inner.epoch_changed(),
                         _ => {}
                     }
@@ -250,6 +247,17 @@ fn wait_for_running_charge(engine: &Arc<Driver>) {
 }
 
 impl Inner {
+    /// Handles a change of an account. It wakes no task on a node that does not use the account.
+    fn account_changed(&self, state: &State, account: AccountId) {
+        let (engines, own) = (self.engines_of(account), self.cluster.node());
+        engines.iter().for_each(wait_for_running_charge);
+        let is_holder = state.account(account).is_some_and(|row| row.holders.keys().any(|(node, _)| *node == own));
+        if is_holder || !engines.is_empty() {
+            self.schedule_reconcile(account);
+        }
+        self.scans.note(account);
+    }
+
     fn touch(&self, account: AccountId) {
         self.schedule_reconcile(account);
         self.scans.note(account);

@@ -43,10 +43,15 @@ pub(super) async fn follow_host_keys(
     ssh: flotilla_ssh::Handle,
     mut current: Option<u64>,
 ) {
-    let mut applied = handle.applied();
+    let (mut applied, mut administered) = (handle.applied(), handle.administered());
     // A node that catches up may have applied newer keys since its first read.
     applied.mark_changed();
-    while applied.changed().await.is_ok() {
+    loop {
+        // Keys that could not be read yet are tried again after every entry.
+        let changes = if host_keys_revision(&handle) == current { &mut administered } else { &mut applied };
+        if changes.changed().await.is_err() {
+            return;
+        }
         let revision = host_keys_revision(&handle);
         if revision == current {
             continue;

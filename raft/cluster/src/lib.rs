@@ -192,6 +192,12 @@ pub trait Cluster: Send + Sync + 'static {
     /// Watches the applied index. It changes with every batch, after [`NodeCallbacks::reconcile`].
     fn applied(&self) -> watch::Receiver<LogIndex>;
 
+    /// Like [`Cluster::applied`], but need only change with administrative events. Logins then do not wake its
+    /// watchers.
+    fn administered(&self) -> watch::Receiver<LogIndex> {
+        self.applied()
+    }
+
     /// Returns the lease of the current epoch, if there is one. A session retains the lease that it was opened under.
     fn lease(&self) -> Option<Arc<Lease>>;
     fn lease_changes(&self) -> watch::Receiver<Option<Arc<Lease>>>;
@@ -261,8 +267,8 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
-    /// Calls [`EventArchive::answer`] on any node. Returns `None` if the node times out, is unreachable or runs an older
-    /// version.
+    /// Calls [`EventArchive::answer`] on any node. Returns `None` if the node times out, is unreachable or runs an
+    /// older version.
     async fn ask_archive(&self, _node: NodeId, _request: Vec<u8>, _deadline: std::time::Duration) -> Option<Vec<u8>> {
         None
     }

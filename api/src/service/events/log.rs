@@ -13,7 +13,7 @@ impl Service {
     /// call are skipped, because they are replayed after a restart and were already logged.
     pub(crate) async fn log_changes(&self) {
         let started = wall_ms();
-        let mut applied = self.cluster.applied();
+        let mut applied = self.cluster.administered();
         let mut seen = self.local_state().last_event_number();
         loop {
             applied.borrow_and_update();
