@@ -103,6 +103,8 @@ pub struct Config {
     pub route: Route,
     /// The store that receives the events of all applied entries.
     pub archive: Option<Arc<dyn EventArchive>>,
+    /// Whether clients wait until their file events are in the log. Such events are never held back for a batch.
+    pub strict_history: bool,
 }
 
 impl Config {
@@ -143,6 +145,7 @@ impl Config {
             keep_entries: Self::KEEP_ENTRIES,
             clock: Arc::new(SystemClock),
             archive: None,
+            strict_history: false,
             route: Arc::new(|_, address| address.to_owned()),
         }
     }

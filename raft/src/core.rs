@@ -21,7 +21,7 @@ use crate::lease::{LeaderLeaseTask, LeaseKeeper, Renewal};
 use crate::machine::StateMachine;
 use crate::members::MembershipTask;
 use crate::net::PeerRpc;
-use crate::propose::{ForwardedCommands, Forwarder, LeaderQueue, Outcome, Proposer};
+use crate::propose::{ForwardedCommands, Forwarder, LeaderQueue, Outcome, Proposer, Urgency};
 use crate::quorum::QuorumMonitor;
 use crate::read::{self, ReadBarriers};
 use crate::shared::{Leadership, Shared};
@@ -81,6 +81,7 @@ impl Core {
             forwarder: Forwarder::new(Arc::clone(&calls), tokio::runtime::Handle::current()),
             calls: Arc::clone(&calls),
             renewals,
+            strict_history: config.strict_history,
         };
         let duty = MembershipTask { raft: raft.clone(), shared: Arc::clone(&shared) };
         tokio::spawn(duty.run());
@@ -105,7 +106,8 @@ impl Core {
     pub async fn propose(&self, forwarded: ForwardedCommands) -> Vec<Outcome> {
         let deadline = Instant::now() + Duration::from_millis(forwarded.within_ms).min(MAX_PROPOSE_TIMEOUT);
         let queue = &self.proposer.queue;
-        let outcomes = forwarded.commands.into_iter().map(|envelope| queue.push(envelope, None, deadline));
+        let outcomes =
+            forwarded.commands.into_iter().map(|envelope| queue.push(Urgency::AtOnce, envelope, None, deadline));
         let outcomes: Vec<_> = outcomes.collect();
         join_all(outcomes).await
     }

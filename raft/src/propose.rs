@@ -1,6 +1,7 @@
 //! Proposals. This module carries a node's commands to the leader's log, and returns their replies.
 
 mod forward;
+mod inbox;
 mod leader;
 mod split;
 mod submit;
@@ -9,6 +10,7 @@ use flotilla_model::{Envelope, LogIndex, Reply};
 use serde::{Deserialize, Serialize};
 
 pub use forward::Forwarder;
+pub use inbox::Urgency;
 pub use leader::LeaderQueue;
 pub use submit::Proposer;
 

@@ -33,6 +33,7 @@ pub fn raft_config(config: &Config, identity: &Identity) -> Result<flotilla_raft
     raft.snapshot_entries = config.raft.snapshot_entries;
     raft.snapshot_bytes = config.raft.snapshot_bytes;
     raft.keep_entries = config.raft.keep_entries;
+    raft.strict_history = config.history.strict;
     Ok(raft)
 }
 

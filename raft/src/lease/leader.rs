@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Renewal, RenewalRecord};
-use crate::propose::{LeaderQueue, Outcome};
+use crate::propose::{LeaderQueue, Outcome, Urgency};
 use crate::shared::Shared;
 
 /// How long the leader holds back a lease renewal, so that the other live nodes' renewals can share its log entry.
@@ -124,7 +124,7 @@ impl LeaderLeaseTask {
 
     fn propose(&self, term: u64, command: Command, done: Option<(NodeId, mpsc::Sender<NodeId>)>) {
         let envelope = Envelope { id: CommandId::Unnumbered, actor: "leader".to_owned(), command };
-        let answer = self.queue.push(envelope, Some(term), Instant::now() + PROPOSE_TIMEOUT);
+        let answer = self.queue.push(Urgency::AtOnce, envelope, Some(term), Instant::now() + PROPOSE_TIMEOUT);
         tokio::spawn(async move {
             if let Outcome::Unknown(why) | Outcome::NotAppended(why) = answer.await {
                 tracing::debug!(why, "the leader's own command was not applied");

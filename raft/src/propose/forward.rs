@@ -8,6 +8,7 @@ use flotilla_model::{Envelope, NodeId};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::inbox::{Inbox, Urgency};
 use super::{ForwardedCommands, GROUP_BYTES, GROUP_COMMANDS, Outcome, size_of};
 use crate::net::{CallError, PeerRpc};
 
@@ -16,6 +17,8 @@ const QUEUE: usize = 4_096;
 const IN_FLIGHT: usize = 8;
 /// The longest wait for the leader's response to a batch of commands. The commands are then retried under the same ids.
 const MAX_FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
+
+type Queue = mpsc::Sender<(Urgency, QueuedCommand)>;
 
 struct QueuedCommand {
     envelope: Envelope,
@@ -27,7 +30,7 @@ struct QueuedCommand {
 #[derive(Clone)]
 pub struct Forwarder {
     calls: Arc<dyn PeerRpc>,
-    queues: Arc<Mutex<BTreeMap<NodeId, mpsc::Sender<QueuedCommand>>>>,
+    queues: Arc<Mutex<BTreeMap<NodeId, Queue>>>,
     runtime: tokio::runtime::Handle,
 }
 
@@ -36,62 +39,40 @@ impl Forwarder {
         Forwarder { calls, queues: Arc::default(), runtime }
     }
 
-    pub async fn send(&self, leader: NodeId, envelope: Envelope, deadline: Instant) -> Outcome {
+    pub async fn send(&self, leader: NodeId, urgency: Urgency, envelope: Envelope, deadline: Instant) -> Outcome {
         let (answer, outcome) = oneshot::channel();
-        match self.queue(leader).try_send(QueuedCommand { envelope, deadline, answer }) {
+        match self.queue(leader).try_send((urgency, QueuedCommand { envelope, deadline, answer })) {
             Ok(()) => outcome.await.unwrap_or_else(|_| Outcome::Unknown("this node is shutting down".to_owned())),
             Err(_) => Outcome::NotAppended("too many commands wait for the leader".to_owned()),
         }
     }
 
-    fn queue(&self, leader: NodeId) -> mpsc::Sender<QueuedCommand> {
+    fn queue(&self, leader: NodeId) -> Queue {
         let mut queues = self.queues.lock().expect("no panic while the queues are locked");
         let make = || {
             let (queue, waiting) = mpsc::channel(QUEUE);
-            self.runtime.spawn(run(Arc::clone(&self.calls), leader, waiting));
+            self.runtime.spawn(run(Arc::clone(&self.calls), leader, Inbox::new(waiting)));
             queue
         };
         queues.entry(leader).or_insert_with(make).clone()
     }
 }
 
-async fn run(calls: Arc<dyn PeerRpc>, leader: NodeId, mut waiting: mpsc::Receiver<QueuedCommand>) {
+async fn run(calls: Arc<dyn PeerRpc>, leader: NodeId, mut inbox: Inbox<QueuedCommand>) {
     let permits = Arc::new(Semaphore::new(IN_FLIGHT));
-    let mut kept = None;
-    loop {
-        let first = match kept.take() {
-            Some(first) => first,
-            None => match waiting.recv().await {
-                Some(first) => first,
-                None => return,
-            },
-        };
+    while let Some(first) = inbox.first().await {
         let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
-        let (group, next) = gather(first, &mut waiting);
-        kept = next;
+        let (mut count, mut bytes) = (1, size_of(&first.envelope));
+        let group = inbox.batch(first, |next| {
+            (count, bytes) = (count + 1, bytes + size_of(&next.envelope));
+            count <= GROUP_COMMANDS && bytes <= GROUP_BYTES
+        });
         let calls = Arc::clone(&calls);
         tokio::spawn(async move {
             send_group(&*calls, leader, group).await;
             drop(permit);
         });
     }
-}
-
-fn gather(
-    first: QueuedCommand,
-    waiting: &mut mpsc::Receiver<QueuedCommand>,
-) -> (Vec<QueuedCommand>, Option<QueuedCommand>) {
-    let mut bytes = size_of(&first.envelope);
-    let mut group = vec![first];
-    while group.len() < GROUP_COMMANDS {
-        let Ok(next) = waiting.try_recv() else { break };
-        bytes += size_of(&next.envelope);
-        if bytes > GROUP_BYTES {
-            return (group, Some(next));
-        }
-        group.push(next);
-    }
-    (group, None)
 }
 
 async fn send_group(calls: &dyn PeerRpc, leader: NodeId, group: Vec<QueuedCommand>) {

@@ -11,6 +11,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Duration, Instant, timeout};
 
 use super::Outcome;
+use super::inbox::{Inbox, Urgency};
 use super::split::EntrySize;
 use crate::metric;
 use crate::shared::{Shared, TermBase};
@@ -35,7 +36,7 @@ struct Proposal {
 /// The queue of commands for the leader's next entry. Clones are cheap.
 #[derive(Clone)]
 pub struct LeaderQueue {
-    queue: mpsc::Sender<Proposal>,
+    queue: mpsc::Sender<(Urgency, Proposal)>,
 }
 
 impl LeaderQueue {
@@ -43,7 +44,7 @@ impl LeaderQueue {
     pub fn spawn(raft: Raft, shared: Arc<Shared>) -> Self {
         let (queue, proposals) = mpsc::channel(QUEUE);
         let batcher =
-            EntryBatcher { raft, shared, proposals, overflow: None, permits: Arc::new(Semaphore::new(IN_FLIGHT)) };
+            EntryBatcher { raft, shared, inbox: Inbox::new(proposals), permits: Arc::new(Semaphore::new(IN_FLIGHT)) };
         tokio::spawn(batcher.run());
         LeaderQueue { queue }
     }
@@ -51,12 +52,13 @@ impl LeaderQueue {
     /// Queues a command immediately, and returns a future of its outcome.
     pub fn push(
         &self,
+        urgency: Urgency,
         envelope: Envelope,
         term: Option<u64>,
         deadline: Instant,
     ) -> impl Future<Output = Outcome> + Send + use<> {
         let (answer, outcome) = oneshot::channel();
-        let pushed = self.queue.try_send(Proposal { envelope, term, deadline, answer });
+        let pushed = self.queue.try_send((urgency, Proposal { envelope, term, deadline, answer }));
         async move {
             match pushed {
                 Ok(()) => outcome.await.unwrap_or_else(|_| Outcome::Unknown("the node is shutting down".to_owned())),
@@ -69,24 +71,16 @@ impl LeaderQueue {
 struct EntryBatcher {
     raft: Raft,
     shared: Arc<Shared>,
-    proposals: mpsc::Receiver<Proposal>,
-    /// The proposal that did not fit into the previous entry.
-    overflow: Option<Proposal>,
+    inbox: Inbox<Proposal>,
     permits: Arc<Semaphore>,
 }
 
 impl EntryBatcher {
     async fn run(mut self) {
-        loop {
-            let first = match self.overflow.take() {
-                Some(first) => first,
-                None => match self.proposals.recv().await {
-                    Some(first) => first,
-                    None => return,
-                },
-            };
+        while let Some(first) = self.inbox.first().await {
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
-            let group = self.gather(first);
+            let mut size = EntrySize::of(&first.envelope);
+            let group = self.inbox.batch(first, |next| size.try_add(&next.envelope));
             let Some(base) = self.term_base().await else {
                 let leader = self.shared.leader().map_or("unknown".to_owned(), |node| node.to_string());
                 refuse(group, &format!("this node does not lead, the leader is {leader}"));
@@ -100,20 +94,6 @@ impl EntryBatcher {
                 self.propose(base, group, permit).await;
             }
         }
-    }
-
-    /// Takes as many queued proposals as fit into one entry.
-    fn gather(&mut self, first: Proposal) -> Vec<Proposal> {
-        let mut size = EntrySize::of(&first.envelope);
-        let mut group = vec![first];
-        while let Ok(next) = self.proposals.try_recv() {
-            if !size.try_add(&next.envelope) {
-                self.overflow = Some(next);
-                break;
-            }
-            group.push(next);
-        }
-        group
     }
 
     /// Returns the reference point for the timestamps of new entries, or `None` if this node does not lead. After an

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::forward::Forwarder;
-use super::{GROUP_BYTES, LeaderQueue, Outcome, size_of};
+use super::{GROUP_BYTES, LeaderQueue, Outcome, Urgency, size_of};
 use crate::lease::Renewal;
 use crate::net::PeerRpc;
 use crate::shared::Shared;
@@ -32,6 +32,7 @@ pub struct Proposer {
     pub calls: Arc<dyn PeerRpc>,
     /// Passes lease renewals to this node's `LeaderLeaseTask`, which proposes them while this node leads.
     pub renewals: mpsc::Sender<Renewal>,
+    pub strict_history: bool,
 }
 
 impl Proposer {
@@ -120,10 +121,11 @@ impl Proposer {
     }
 
     async fn send_to(&self, leader: NodeId, envelope: Envelope, deadline: Instant) -> Outcome {
+        let urgency = Urgency::of(&envelope.command, &self.shared.state(), self.strict_history);
         if leader == self.shared.node {
-            self.queue.push(envelope, None, deadline).await
+            self.queue.push(urgency, envelope, None, deadline).await
         } else {
-            self.forwarder.send(leader, envelope, deadline).await
+            self.forwarder.send(leader, urgency, envelope, deadline).await
         }
     }
 

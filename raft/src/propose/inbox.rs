@@ -1,0 +1,152 @@
+//! The receiving end of a queue of commands. It hands them out in batches, in their order.
+//!
+//! A commit costs far more than a command. So while logins follow each other closely, the commands that end sessions
+//! wait for the next login's batch (protocol rule 2.6).
+
+use std::collections::VecDeque;
+
+use flotilla_model::command::{AccountCommand, FilesCommand};
+use flotilla_model::{Command, State, Username};
+use tokio::sync::mpsc;
+use tokio::time::{Duration, Instant, timeout_at};
+
+/// After two logins within this time, a third is expected within it too.
+const LOGIN_GAP: Duration = Duration::from_millis(50);
+/// The number of waiting commands, or of file events in one command, that is worth a commit of its own.
+const WORTH_A_COMMIT: usize = 32;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    /// The command goes at once, and counts as a login.
+    Login,
+    AtOnce,
+    /// The command may wait for an expected login.
+    Later,
+}
+
+impl Urgency {
+    /// Judges a command. Nothing waits because of a user at its session limit, whose next login needs the slot.
+    pub fn of(command: &Command, state: &State, strict_history: bool) -> Self {
+        let has_free_slots = |name: &Username, slots: u32| {
+            state
+                .user(name)
+                .is_some_and(|user| user.max_sessions == 0 || state.slots_in_use(name) + slots <= user.max_sessions)
+        };
+        match command {
+            Command::OpenSession(open) if has_free_slots(&open.username, 2) => Urgency::Login,
+            Command::CloseSession(close)
+                if state.session(close.session).is_some_and(|row| has_free_slots(&row.username, 1)) =>
+            {
+                Urgency::Later
+            }
+            Command::Account(AccountCommand::Settle(_)) => Urgency::Later,
+            Command::Files(FilesCommand::Record { reports, .. })
+                if !strict_history && reports.len() < WORTH_A_COMMIT =>
+            {
+                Urgency::Later
+            }
+            _ => Urgency::AtOnce,
+        }
+    }
+}
+
+pub struct Inbox<T> {
+    queue: mpsc::Receiver<(Urgency, T)>,
+    /// The items that have left `queue` and are in no batch yet.
+    ahead: VecDeque<(Urgency, T)>,
+    last_login: Option<Instant>,
+    expects_login_until: Instant,
+}
+
+impl<T> Inbox<T> {
+    pub fn new(queue: mpsc::Receiver<(Urgency, T)>) -> Self {
+        Inbox { queue, ahead: VecDeque::new(), last_login: None, expects_login_until: Instant::now() }
+    }
+
+    /// Waits until a batch is due, and returns its first item. Returns `None` once the queue is closed and empty.
+    pub async fn first(&mut self) -> Option<T> {
+        if self.ahead.is_empty() {
+            self.ahead.push_back(self.queue.recv().await?);
+        }
+        while self.may_wait()
+            && let Ok(Some(next)) = timeout_at(self.expects_login_until, self.queue.recv()).await
+        {
+            self.ahead.push_back(next);
+        }
+        self.next_if(|_| true)
+    }
+
+    /// Completes the batch of `first` with the queued items, up to the first one that does not fit.
+    pub fn batch(&mut self, first: T, mut fits: impl FnMut(&T) -> bool) -> Vec<T> {
+        std::iter::successors(Some(first), |_| self.next_if(&mut fits)).collect()
+    }
+
+    fn may_wait(&self) -> bool {
+        self.ahead.len() < WORTH_A_COMMIT
+            && self.ahead.iter().all(|(urgency, _)| *urgency == Urgency::Later)
+            && Instant::now() < self.expects_login_until
+    }
+
+    fn next_if(&mut self, fits: impl FnOnce(&T) -> bool) -> Option<T> {
+        if self.ahead.is_empty() {
+            self.ahead.push_back(self.queue.try_recv().ok()?);
+        }
+        let (urgency, item) = self.ahead.pop_front_if(|(_, item)| fits(item))?;
+        if urgency == Urgency::Login
+            && self.last_login.replace(Instant::now()).is_some_and(|last| last.elapsed() < LOGIN_GAP)
+        {
+            self.expects_login_until = Instant::now() + LOGIN_GAP;
+        }
+        Some(item)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::Urgency::{AtOnce, Later, Login};
+    use super::*;
+
+    fn inbox() -> (impl Fn(Urgency, usize), Inbox<usize>) {
+        let (queue, received) = mpsc::channel(100);
+        (move |urgency, item| queue.try_send((urgency, item)).expect("room"), Inbox::new(received))
+    }
+
+    /// Returns the batch that is due now. Item 99 fits into no other item's batch.
+    fn due(inbox: &mut Inbox<usize>) -> Vec<usize> {
+        let first = inbox.first().now_or_never().flatten();
+        first.map(|first| inbox.batch(first, |item| *item != 99)).unwrap_or_default()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_close_waits_only_for_an_expected_login() {
+        let (send, mut inbox) = inbox();
+        for (item, urgency) in [AtOnce, Login, Later, Login].into_iter().enumerate() {
+            send(urgency, item);
+            assert_eq!(due(&mut inbox), [item]);
+        }
+        send(Later, 4);
+        assert!(due(&mut inbox).is_empty());
+        send(Login, 5);
+        assert_eq!(due(&mut inbox), [4, 5]);
+
+        let login = Instant::now();
+        send(Later, 6);
+        assert_eq!(inbox.first().await, Some(6));
+        assert_eq!(login.elapsed(), LOGIN_GAP);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_commands_are_bounded_and_hold_up_no_other() {
+        let (send, mut inbox) = inbox();
+        (0..2).for_each(|item| send(Login, item));
+        assert_eq!(due(&mut inbox), [0, 1]);
+        (0..WORTH_A_COMMIT).for_each(|item| send(Later, item));
+        assert_eq!(due(&mut inbox).len(), WORTH_A_COMMIT);
+
+        [(Later, 1), (Later, 99), (AtOnce, 2)].into_iter().for_each(|(urgency, item)| send(urgency, item));
+        assert_eq!(due(&mut inbox), [1]);
+        assert_eq!(due(&mut inbox), [99, 2]);
+    }
+}
