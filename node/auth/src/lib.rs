@@ -5,7 +5,6 @@ pub mod certificate;
 pub mod decoy;
 pub mod key;
 mod kind;
-mod memory;
 pub mod name;
 pub mod password;
 pub mod secret;

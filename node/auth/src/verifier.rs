@@ -67,13 +67,11 @@ pub struct Verifier {
 
 impl Verifier {
     pub fn new(config: VerifierConfig) -> Self {
-        let nobody: [u8; 16] = rand::random();
-        let dummy = hash_password(&nobody).expect("sixteen bytes can be hashed");
         Verifier {
             workers: Arc::new(Semaphore::new(config.workers.max(1))),
             large: Arc::new(Semaphore::new(MAX_CONCURRENT_LARGE)),
             waiting: AtomicUsize::new(0),
-            dummy: dummy.into(),
+            dummy: crate::kind::argon2::random_hash().into(),
             secret: rand::random(),
             cache: Mutex::new(HashMap::new()),
             config,

@@ -4,7 +4,6 @@ use argon2::password_hash::phc::{Output, ParamsString, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Params, Version};
 
 use super::{Hash, ParseResult, constant_time_eq};
-use crate::memory::with_blocks;
 
 const NS_PER_BLOCK: u64 = 500;
 
@@ -26,12 +25,21 @@ pub(super) fn parse(text: &str) -> ParseResult {
 }
 
 pub(crate) fn hash(password: &[u8], salt: &[u8; 16]) -> Option<String> {
+    encode(salt, &digest(password, salt)?)
+}
+
+/// Returns a hash of the default cost whose password nobody knows.
+pub(crate) fn random_hash() -> String {
+    encode(&rand::random(), &rand::random()).expect("the lengths are valid")
+}
+
+fn encode(salt: &[u8; 16], digest: &[u8; 32]) -> Option<String> {
     let hash = PasswordHash {
         algorithm: Algorithm::Argon2id.ident(),
         version: Some(Version::V0x13.into()),
         params: ParamsString::try_from(&Params::default()).ok()?,
         salt: Some(Salt::new(salt).ok()?),
-        hash: Some(Output::new(&digest(password, salt)?).ok()?),
+        hash: Some(Output::new(digest).ok()?),
     };
     Some(hash.to_string())
 }
@@ -43,5 +51,5 @@ pub(crate) fn digest(password: &[u8], salt: &[u8; 16]) -> Option<[u8; 32]> {
 }
 
 fn compute(argon2: &Argon2<'_>, password: &[u8], salt: &[u8], out: &mut [u8]) -> bool {
-    with_blocks(argon2.params(), |blocks| argon2.hash_password_into_with_memory(password, salt, out, blocks)).is_ok()
+    argon2.hash_password_into(password, salt, out).is_ok()
 }
