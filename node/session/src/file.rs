@@ -15,6 +15,6 @@ mod written;
 pub(crate) use directory::OpenDirectory;
 pub(crate) use in_place::{InPlaceFile, release_inode, resize};
 pub(crate) use transfer::Transfer;
-pub(crate) use upload::Upload;
+pub(crate) use upload::{CheckpointTimer, Upload};
 pub(crate) use upload_handle::UploadHandle;
 pub(crate) use upload_quota::{PublishTarget, UploadQuota};

@@ -64,6 +64,7 @@ pub(crate) struct MountState {
     pub root: ReadOnly<dyn Root>,
     /// The session's unpublished uploads, which are looked up by parent inode and name.
     uploads: Mutex<Vec<Arc<Upload>>>,
+    pub checkpoint_timer: crate::file::CheckpointTimer,
     series: Mutex<series::Series>,
     shown_sizes: kept::ShownSizes,
 }
@@ -101,6 +102,7 @@ impl MountState {
             storage,
             root: ReadOnly::new(root),
             uploads: Mutex::default(),
+            checkpoint_timer: Default::default(),
             series: Mutex::default(),
             shown_sizes: kept::ShownSizes::default(),
         }

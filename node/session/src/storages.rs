@@ -36,8 +36,8 @@ pub(crate) struct StorageState {
     refused: ArcSwap<Option<String>>,
     /// Whether this process has ever verified that the storage belongs to this cluster.
     was_usable: AtomicBool,
-    /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as for
-    /// a configured storage, whose marker shows it.
+    /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as
+    /// for a configured storage, whose marker shows it.
     checked_accounts: Option<Mutex<BTreeSet<AccountId>>>,
 }
 

@@ -3,6 +3,7 @@
 //! The data goes to a staging file, and quota is reserved for the largest size reached. The first CLOSE publishes the
 //! file under its final name (protocol rules 8.2 and 8.3).
 
+mod checkpoint_timer;
 mod end;
 mod note;
 mod publish_guard;
@@ -30,6 +31,7 @@ use crate::open_inodes::{InodeHandle, OpenInode};
 use crate::path::VPath;
 use crate::rights::RightsGuard;
 use crate::session::Work;
+pub(crate) use checkpoint_timer::CheckpointTimer;
 use note::NoteState;
 
 const AFTER_REVIEW: FileError = FileError::Unsupported("changing an upload that another handle has closed");

@@ -58,11 +58,10 @@ pub(super) async fn begin(
         (true, false) => Ok(()),
     };
     upload.end_on_error(mount, begun).await?;
-    if is_staged {
-        upload.spawn_checkpoints(
-            mount,
-            if matches!(resume, Resume::Part(_)) { std::time::Duration::ZERO } else { config.keep_after },
-        );
+    match resume {
+        _ if !is_staged => {}
+        Resume::Part(_) => upload.spawn_checkpoints(mount, std::time::Duration::ZERO),
+        _ => mount.plan_checkpoints(&upload),
     }
     Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -21,11 +22,17 @@ use tracing::Instrument;
 /// the number of queued messages, so this size bounds the queue's memory.
 const MAX_MESSAGE_BYTES: usize = 32 << 10;
 
+/// The number of short replies that may wait until russh's task has yielded.
+const MAX_DEFERRED: usize = 4;
+/// How long the end of a channel waits for earlier replies. It passes only if the client does not read.
+const LAST_REPLIES_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// The sending side of one channel.
 pub(super) struct Outlet {
     channel: ChannelWriteHalf<Msg>,
     /// Held while a reply is sent: it must stay contiguous on the channel.
-    send_lock: Mutex<()>,
+    /// It guards the deferred replies, which precede all further output.
+    send_lock: Mutex<Vec<Bytes>>,
     /// Cancelled when the pending replies will never be read.
     reader_gone: CancellationToken,
     closed: AtomicBool,
@@ -56,6 +63,7 @@ impl Outlet {
 
     /// Sends an exit status and EOF, and closes the channel.
     pub(super) async fn end(&self, status: u32) {
+        self.send_last_replies().await;
         // Errors mean that the connection is gone.
         let _ = self.channel.exit_status(status).await;
         let _ = self.channel.eof().await;
@@ -64,8 +72,30 @@ impl Outlet {
 
     /// Closes the channel after all data sent so far.
     pub(super) async fn send_close(&self) {
+        self.send_last_replies().await;
         let _ = self.channel.close().await;
         self.closed.store(true, Ordering::Release);
+    }
+
+    async fn send_last_replies(&self) {
+        let _ = tokio::time::timeout(LAST_REPLIES_TIMEOUT, self.send(Bytes::new())).await;
+    }
+
+    /// Leaves a short reply to a task that runs on this thread once russh's task has yielded. Returns whether it did.
+    ///
+    /// russh's task wakes itself if it adds to its own queue. tokio then wakes another thread, which costs more than a
+    /// small request.
+    fn defer(self: &Arc<Self>, reply: &Bytes) -> bool {
+        let Ok(mut deferred) = self.send_lock.try_lock() else { return false };
+        if reply.len() > MAX_MESSAGE_BYTES || deferred.len() == MAX_DEFERRED {
+            return false;
+        }
+        deferred.push(reply.clone());
+        if deferred.len() == 1 {
+            let outlet = Arc::clone(self);
+            tokio::spawn(async move { outlet.send(Bytes::new()).await });
+        }
+        true
     }
 
     async fn write(&self, mut reply: Bytes) -> Result<(), ChannelClosed> {
@@ -86,7 +116,8 @@ impl Outlet {
 #[async_trait]
 impl ReplySink for Outlet {
     async fn send(&self, reply: Bytes) -> Result<(), ChannelClosed> {
-        let _turn = self.send_lock.lock().await;
+        let mut deferred = self.send_lock.lock().await;
+        self.write(std::mem::take(&mut *deferred).concat().into()).await?;
         self.write(reply).await
     }
 
@@ -96,8 +127,7 @@ impl ReplySink for Outlet {
     }
 }
 
-/// Sends the SFTP replies that are ready during russh's data callback. russh transmits them as soon as the callback
-/// returns.
+/// Sends the SFTP replies that are ready during russh's data callback.
 pub(super) struct InlineSender<'a> {
     pub(super) outlet: &'a Arc<Outlet>,
     /// Whether the SFTP engine may send ordinary replies through this sender. If `false`, the engine uses this sender
@@ -109,6 +139,9 @@ impl InlineSink for InlineSender<'_> {
     /// Sends a reply without waiting. If the window or queue is full, or another reply is being sent, a spawned task
     /// finishes the send. `window_open` returns `false` until then.
     fn reply(&mut self, reply: Bytes) {
+        if self.outlet.defer(&reply) {
+            return;
+        }
         let outlet = Arc::clone(self.outlet);
         let mut sent = Box::pin(tokio::task::unconstrained(async move { outlet.send(reply).await }));
         if (&mut sent).now_or_never().is_none() {

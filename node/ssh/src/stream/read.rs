@@ -6,7 +6,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, ReadBuf};
+use bytes::BufMut;
+use tokio::io::{AsyncRead, Interest, ReadBuf};
+use tokio::net::TcpStream;
 
 use super::{READ_BUFFER, SshStream};
 
@@ -57,8 +59,8 @@ impl SshStream {
             }
             self.buffer.reserve_exact(READ_BUFFER);
             let stream = std::sync::Arc::clone(&self.state);
-            let mut limited = bytes::BufMut::limit(&mut self.buffer, allowed);
-            match stream.tcp().try_read_buf(&mut limited) {
+            let mut limited = (&mut self.buffer).limit(allowed);
+            match try_read(stream.tcp(), &mut limited) {
                 Ok(read) => return Poll::Ready(self.count(read)),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Poll::Ready(Err(error)),
@@ -98,4 +100,14 @@ impl SshStream {
             }
         }
     }
+}
+/// Reads without blocking. A short read has emptied the socket, so it clears the readiness, as tokio's `poll_read`
+/// does. That saves a second system call for each request.
+fn try_read(tcp: &TcpStream, into: &mut impl BufMut) -> io::Result<usize> {
+    let mut read = Err(io::ErrorKind::WouldBlock.into());
+    let _ = tcp.try_io(Interest::READABLE, || {
+        read = tcp.try_read_buf(into);
+        if matches!(read, Ok(1..)) && into.has_remaining_mut() { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) }
+    });
+    read
 }

@@ -15,12 +15,13 @@ const ACL: &str = "system.posix_acl_access";
 const ACL_MAX: usize = 64 * 1024;
 
 /// Restores the mode bits that the process's umask removed from a new file.
-pub(super) fn fix_mode(file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<()> {
+/// Returns the file's metadata from before the change.
+pub(super) fn fix_mode(file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<rustix::fs::Statx> {
     let stat = stat_of(guard, file)?;
-    if u32::from(stat.stx_mode) & MODE_BITS == mode {
-        return Ok(());
+    if u32::from(stat.stx_mode) & MODE_BITS != mode {
+        guarded(guard, || rustix::fs::fchmod(file, mode_of(mode)))?;
     }
-    guarded(guard, || rustix::fs::fchmod(file, mode_of(mode)))
+    Ok(stat)
 }
 
 /// The attributes that the client set on the upload. They are not copied from the replaced file.

@@ -22,6 +22,9 @@ use super::system::{file_stat, guarded, vfs_error};
 /// The read-ahead to request from the kernel when a sequential reader misses the page cache.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
 
+/// How far a read reaches past a file's known size, to find out whether the file has grown.
+const PAST_END: usize = 4096;
+
 /// An open file that is read or written directly, without a temporary copy.
 pub(super) struct LocalFile {
     shared: Arc<Shared>,
@@ -74,7 +77,9 @@ impl File for LocalFile {
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let (file, guard) = (self.descriptor.clone(), guard.clone());
-        self.shared.io.run(move || Ok(file_stat(&fstat_fresh(&guard, &**file)?))).await
+        let stat = file_stat(&self.shared.io.run(move || fstat_fresh(&guard, &**file)).await?);
+        self.reader.size.store(stat.size, Ordering::Relaxed);
+        Ok(stat)
     }
 
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
@@ -147,6 +152,8 @@ pub(super) fn write_in_place(
 pub(super) struct Reader {
     /// The offset of the next sequential read.
     expected: AtomicU64,
+    /// The file's size at its last `stat`, or 0. It only sizes reads, and never decides where the file ends.
+    size: AtomicU64,
     /// The end of the read-ahead requested from the kernel.
     advised: Arc<AtomicU64>,
     /// Whether the file system lacks `RWF_NOWAIT`.
@@ -165,6 +172,11 @@ impl Reader {
         if fs_kind.is_remote() {
             return None;
         }
+        // The room must be zeroed first, and clients ask for 255 KiB of any file. So a read ends soon after the known
+        // size.
+        let known = self.size.load(Ordering::Relaxed);
+        let is_near_end = known > 0 && offset <= known && known - offset < len as u64;
+        let len = if is_near_end { len.min((known - offset) as usize + PAST_END) } else { len };
         let before = out.len();
         out.resize(before + len, 0);
         let read = self.read_cached(fs_kind, file, offset, &mut out[before..]);

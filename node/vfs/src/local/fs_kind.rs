@@ -45,9 +45,9 @@ impl FsKind {
     }
 
     /// Returns whether a file must be synced before it is published and when it is closed. A remote server reports
-    /// failed writes only at a sync.
+    /// failed writes only at a sync. On tmpfs a sync does nothing.
     pub fn needs_sync(self, durability: Durability) -> bool {
-        durability == Durability::Close || self.is_remote()
+        self.is_remote() || (self == FsKind::Disk && durability == Durability::Close)
     }
 
     /// Makes the kernel revalidate its cache entry for a name, including a negative entry.

@@ -17,7 +17,9 @@ use super::fs_kind::FsKind;
 /// A system call on an async worker thread that takes longer than this indicates a busy file system.
 const SLOW: Duration = Duration::from_millis(5);
 /// How long all of a storage's system calls go to the blocking pool after one was slow on an async worker thread.
-const COOLDOWN: Duration = Duration::from_secs(1);
+/// It is a multiple of that call's time, because on a busy machine most slow calls were merely preempted.
+const COOLDOWN_FACTOR: u32 = 20;
+const MAX_COOLDOWN: Duration = Duration::from_secs(1);
 
 /// The number of file system calls now running directly on async worker threads. It covers all storages, because they
 /// share those threads.
@@ -92,7 +94,8 @@ impl InlinePermit<'_> {
         let begun = Instant::now();
         let done = work();
         if begun.elapsed() > SLOW {
-            let until = self.0.now_ms() + u64::try_from(COOLDOWN.as_millis()).unwrap_or(u64::MAX);
+            let cooldown = (begun.elapsed() * COOLDOWN_FACTOR).min(MAX_COOLDOWN);
+            let until = self.0.now_ms() + u64::try_from(cooldown.as_millis()).unwrap_or(u64::MAX);
             self.0.cooldown_until.fetch_max(until, Ordering::Relaxed);
         }
         done
@@ -143,7 +146,7 @@ mod tests {
         let io = InlineIo::with_max_inline(1, Arc::default());
         let slow = || {
             let begun = Instant::now();
-            while begun.elapsed() <= SLOW {
+            while begun.elapsed() <= MAX_COOLDOWN / COOLDOWN_FACTOR {
                 std::hint::spin_loop();
             }
         };

@@ -57,25 +57,18 @@ impl StagedFile {
         Err(VfsError::Io(std::io::Error::other("the name changes as often as it is looked at")))
     }
 
-    /// Moves the upload to a destination that does not exist yet, without a sync. This is the fast path for durability
-    /// `none`. Returns `None` if [`Self::publish_now`] is needed, for example because the destination exists or the
-    /// upload is locked.
+    /// Moves an upload that needs no sync to a destination that does not exist yet. Returns `None` if
+    /// [`Self::publish_now`] is needed, for example because the destination exists or the upload is locked.
     pub(super) fn publish_without_waiting(&self, guard: &GuardRef) -> Option<VfsResult<()>> {
         let _turn = self.try_lock_publish()?;
         let shared = &self.root.shared;
-        if !shared.capability.no_replace || shared.fs_kind.is_remote() || self.stage() != Stage::Staged {
+        if !shared.capability.no_replace || self.stage() != Stage::Staged {
             return None;
         }
         if let Err(error) = self.descriptor() {
             return Some(Err(error));
         }
-        let target = self.target();
-        match self.stat_target(&target, guard) {
-            Ok(None) => {}
-            Ok(Some(_)) => return None,
-            Err(error) => return Some(Err(error)),
-        }
-        match self.take_free_name(&target, guard) {
+        match self.take_free_name(&self.target(), guard) {
             Ok(PublishOutcome::Done(None)) => Some(Ok(())),
             Ok(_) => None,
             Err(error) => Some(Err(error)),

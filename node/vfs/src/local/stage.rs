@@ -82,8 +82,7 @@ fn create(
             VfsError::NotFound => staging.missing_error(guard),
             other => other,
         })?;
-    let made = fix_mode(&file, mode, guard).and_then(|()| ownership.chown(&file, guard));
-    match made.and_then(|()| stat_of(guard, &file)) {
+    match fix_mode(&file, mode, guard).and_then(|stat| ownership.chown(&file, guard).map(|()| stat)) {
         Ok(stat) => Ok((file, stat)),
         Err(error) => {
             let _ = rustix::fs::unlinkat(&staging.folder, name, AtFlags::empty());

@@ -50,6 +50,8 @@ pub(super) struct StagedFile {
     reader: Reader,
     /// Held while the upload is published, retargeted or discarded.
     publish_lock: Mutex<()>,
+    /// Held during a write to a local file. The kernel runs one at a time anyway, and further threads would spin there.
+    write_lock: tokio::sync::Mutex<()>,
 }
 
 impl StagedFile {
@@ -71,6 +73,7 @@ impl StagedFile {
             state: Mutex::new(state),
             reader: Reader::default(),
             publish_lock: Mutex::new(()),
+            write_lock: Default::default(),
         }
     }
 
@@ -202,6 +205,7 @@ impl File for Upload {
     }
 
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let _turn = if self.0.staging.fs_kind.is_remote() { None } else { Some(self.0.write_lock.lock().await) };
         let (file, (staged, guard)) = (self.0.descriptor()?, self.0.owned_args(guard));
         let write = move || match staged.stage() {
             Stage::Published => write_in_place(staged.staging.fs_kind, &file, offset, &data, &guard),
@@ -258,7 +262,7 @@ impl StagedUpload for Upload {
     }
 
     async fn publish(&self, durability: Durability, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
-        if durability == Durability::None {
+        if !self.0.staging.fs_kind.needs_sync(durability) {
             let (staged, guard) = self.0.owned_args(guard);
             if let Some(published) = self.0.root.shared.io.run(move || staged.publish_without_waiting(&guard)).await {
                 return published.map(|()| None);

@@ -29,6 +29,19 @@ async fn what_is_cached_is_read_at_once() {
 }
 
 #[tokio::test]
+async fn a_file_that_grew_since_its_stat_is_read_to_its_new_end() {
+    let (fixture, guard) = (Fixture::new().await, flotilla_vfs::NoGuard::shared());
+    let data = pattern(100_000);
+    put(&*fixture.root, "f", &data[..10]).await.unwrap();
+    let file = open(&*fixture.root, "f", flotilla_vfs::OpenHow { write: true, ..READ }).await.unwrap();
+    assert_eq!(file.stat(&guard).await.unwrap().size, 10);
+    file.write(0, data.clone().into(), &guard).await.unwrap();
+    let mut out = Vec::new();
+    while file.read_now(out.len() as u64, 50_000, &mut out).unwrap().unwrap() > 0 {}
+    assert_eq!(out, data);
+}
+
+#[tokio::test]
 async fn a_file_system_in_memory_is_read_at_once() {
     let above = tempfile::tempdir().unwrap();
     let Some(_mount) = crate::full_disk::mount_tmpfs(above.path(), "8m") else { return };

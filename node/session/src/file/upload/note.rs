@@ -34,22 +34,23 @@ pub(super) enum NoteState {
 }
 
 impl Upload {
-    /// Spawns a task that records the upload in the Raft log as resumable once it has run for `after`, and then updates
-    /// its length periodically. Shorter uploads cost no log entry.
-    pub fn spawn_checkpoints(self: &Arc<Self>, mount: &Mount, after: Duration) {
+    /// Spawns a task that records the upload in the Raft log as resumable, and then updates its length periodically.
+    /// The first pause is twice the upload's `age`.
+    pub fn spawn_checkpoints(self: &Arc<Self>, mount: &Mount, age: Duration) {
         if !mount.session.log_supports_uploads() {
             return;
         }
         let (upload, mount) = (Arc::clone(self), mount.clone());
         tokio::spawn(async move {
-            let (mut pause, mut noted) = (after, 0);
-            while upload.unstaged.run_until_cancelled(sleep(pause)).await.is_some() {
+            let (mut pause, mut noted) = (age, 0);
+            while !upload.unstaged.is_cancelled() {
                 match upload.checkpoint(&mount, noted).await {
                     Ok(Some(length)) => noted = length,
                     Ok(None) => return upload.renew_note(&mount).await,
                     Err(_) => return,
                 }
                 pause = (pause * 2).clamp(Duration::from_millis(100), MAX_CHECKPOINT_INTERVAL);
+                upload.unstaged.run_until_cancelled(sleep(pause)).await;
             }
         });
     }
