@@ -25,7 +25,7 @@ pub enum Urgency {
 }
 
 impl Urgency {
-    /// Judges a command. Nothing waits because of a user at its session limit, whose next login needs the slot.
+    /// Judges a command. The close of a user at its session limit goes at once, because its next login needs the slot.
     pub fn of(command: &Command, state: &State, strict_history: bool) -> Self {
         let has_free_slots = |name: &Username, slots: u32| {
             state
@@ -103,6 +103,9 @@ impl<T> Inbox<T> {
 
 #[cfg(test)]
 mod tests {
+    use flotilla_cluster::{Cluster, LocalCluster};
+    use flotilla_model::command::{CloseSession, CreateUser, OpenSession};
+    use flotilla_model::{Amount, BatchId, Epoch, NodeId, Root, StorageName, UserSpec};
     use futures::FutureExt;
 
     use super::Urgency::{AtOnce, Later, Login};
@@ -117,6 +120,37 @@ mod tests {
     fn due(inbox: &mut Inbox<usize>) -> Vec<usize> {
         let first = inbox.first().now_or_never().flatten();
         first.map(|first| inbox.batch(first, |item| *item != 99)).unwrap_or_default()
+    }
+
+    #[test]
+    fn the_last_slot_is_freed_at_once() {
+        let (cluster, username) = (LocalCluster::start(), Username::parse("ann").expect("a name"));
+        let home = Root::new(StorageName::parse("files").expect("a name"), "ann").expect("a home");
+        let spec = UserSpec { max_sessions: 2, ..UserSpec::new(home) };
+        let created = cluster.apply(Command::CreateUser(CreateUser { username: username.clone(), spec })).index;
+        let open = Command::OpenSession(OpenSession {
+            username: username.clone(),
+            incarnation: created,
+            credential_revision: created,
+            remote: "192.0.2.1:1".into(),
+            protocol: "SFTP".into(),
+            method: "password".into(),
+            ahead: Amount::ZERO,
+        });
+        for (of_open, of_close) in [(Login, Later), (AtOnce, AtOnce)] {
+            assert_eq!(Urgency::of(&open, &cluster.state(), false), of_open);
+            cluster.apply_as(cluster.lease().expect("a lease").number(), "test", open.clone()).reply.expect("a slot");
+            let session = cluster.state().user_sessions(&username).next().expect("a session").id;
+            let close = CloseSession { session, reason: String::new(), bytes_uploaded: 0, bytes_downloaded: 0 };
+            assert_eq!(Urgency::of(&Command::CloseSession(close), &cluster.state(), false), of_close);
+        }
+    }
+
+    #[test]
+    fn a_strict_history_gets_its_events_at_once() {
+        let batch = BatchId { node: NodeId(1), epoch: Epoch(1), sequence: 0 };
+        let record = Command::Files(FilesCommand::Record { batch, reports: Vec::new() });
+        assert_eq!([false, true].map(|strict| Urgency::of(&record, &State::default(), strict)), [Later, AtOnce]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -140,5 +140,5 @@ async fn publishing_a_new_file_makes_no_needless_call() {
     let staged = stage(&*fixture.root, "g", NEW).await.unwrap();
     let guard = StopAfter::new(usize::MAX);
     staged.publish(Durability::None, &as_guard(&guard)).await.unwrap();
-    assert_eq!(guard.asked(), 2);
+    assert_eq!(guard.asked(), 1);
 }
