@@ -105,10 +105,10 @@ fn change(operation: &Operation, findings: &mut Findings) -> Change {
     }
 }
 
-/// Returns whether the event with this id must match a change in the history. This holds for folders and for users
-/// named `w1-*`, because the workloads record every change to them.
+/// Returns whether the event with this id must match a change in the history. This holds for all folders but W11's
+/// and for users named `w1-*`, because the workloads record every change to them.
 fn ours(id: &str) -> bool {
-    id.starts_with("folder_") || (id.starts_with("user_") && id.contains(":w1-"))
+    (id.starts_with("folder_") && !id.contains(":w11-")) || (id.starts_with("user_") && id.contains(":w1-"))
 }
 
 /// Returns the user creations, updates and deletions that the users workload (W1) requested.
