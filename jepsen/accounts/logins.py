@@ -67,14 +67,10 @@ class Console(requests.Session):
         return self.post(self.base + path, hidden | fields)
 
 
-class Steps(paramiko.Transport):
-    """A connection of paramiko. Each step returns the methods that must follow, or raises."""
+class Transport(paramiko.Transport):
+    """A transport of paramiko that can send several login requests."""
 
-    def __init__(self, user, node=0):
-        super().__init__(("127.0.0.1", user.cluster.ports[node]))
-        self.user, self.prompts, self.has_service = user, [], False
-        user.clients.append(self)
-        self.start_client()
+    has_service = False
 
     def _send_message(self, data):
         """Answers repeated service requests here, because russh ignores them.
@@ -86,6 +82,16 @@ class Steps(paramiko.Transport):
             return self.auth_handler._parse_service_accept(paramiko.Message(data.asbytes()[1:]))
         self.has_service |= is_request
         return super()._send_message(data)
+
+
+class Steps(Transport):
+    """A connection of paramiko. Each step returns the methods that must follow, or raises."""
+
+    def __init__(self, user, node=0):
+        super().__init__(("127.0.0.1", user.cluster.ports[node]))
+        self.user, self.prompts = user, []
+        user.clients.append(self)
+        self.start_client()
 
     def leave(self):
         self.close()

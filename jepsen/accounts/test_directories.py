@@ -16,7 +16,7 @@ from cluster import PROGRAM, Client
 from directories import DirectoryCluster, OpenLdap
 from ftp_clients import PASSWORD, Ftp
 from ftp_cluster import PASSWORD_HASH
-from logins import Console, new_admin
+from logins import Console, Transport, new_admin
 from processes import CommandFailed, run, soon
 from servers import ok, plain
 
@@ -254,7 +254,7 @@ def test_a_broken_directory_lets_nobody_in_and_bans_nobody(nodes, name):
     assert attempt(nodes, name, source=source) == ACCEPTED and nodes.directory("auth")["state"] == "ok"
     nodes.answer("auth", name, lambda asked: 403 if asked["password"] == "guess" else 500)
     line = socket.create_connection(("127.0.0.1", nodes.ports[0]), source_address=(source, 0))
-    with paramiko.ServiceRequestingTransport(line) as guesser:
+    with Transport(line) as guesser:
         guesser.connect()
         for password in ["guess", "breaks the hook"]:
             pytest.raises(paramiko.SSHException, guesser.auth_password, name, password)

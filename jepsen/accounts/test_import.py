@@ -15,6 +15,7 @@ from cryptography.hazmat.primitives.twofactor.totp import TOTP
 from databases import MariaDb, Postgres, Sqlite
 from ftp_clients import PASSWORD, refused
 from ftp_cluster import FtpCluster
+from logins import Transport
 from processes import CommandFailed, soon
 from servers import ok, plain
 from sftpgo_source import Sftpgo, mount, secretbox
@@ -211,7 +212,7 @@ def test_second_factors_come_along(cluster, old):
         bob: lambda line: line.auth_password(bob, PASSWORD),
     }
     for name, second_step in steps.items():
-        with paramiko.ServiceRequestingTransport(("127.0.0.1", cluster.ports[1])) as line:
+        with Transport(("127.0.0.1", cluster.ports[1])) as line:
             line.start_client()
             line.auth_publickey(name, paramiko.PKey.from_path(cluster.key))
             assert not line.is_authenticated()
