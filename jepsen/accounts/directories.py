@@ -3,6 +3,7 @@
 import email
 import email.policy
 import json
+import shlex
 import threading
 from collections import defaultdict
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -142,6 +143,13 @@ class DirectoryCluster(FtpCluster):
 
     def script(self, directory, name, text):
         (self.scripts / f"{directory}.{name}").write_text(text)
+
+    def says(self, directory, name, text):
+        """Makes a URL or a program answer with `text`."""
+        if directory.endswith("-program"):
+            self.script(directory, name, f"printf %s {shlex.quote(text)}")
+        else:
+            self.answer(directory, name, text.encode())
 
     def variables(self, directory, name):
         """Returns the SFTPGo variables of a program's last run for a user."""

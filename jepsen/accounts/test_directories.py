@@ -4,10 +4,13 @@ import base64
 import contextlib
 import hmac
 import json
+import re
 import socket
 import stat
 import threading
 import time
+from pathlib import Path
+from types import SimpleNamespace
 
 import bcrypt
 import paramiko
@@ -16,7 +19,7 @@ from cluster import PROGRAM, Client
 from directories import DirectoryCluster, OpenLdap
 from ftp_clients import PASSWORD, Ftp
 from ftp_cluster import PASSWORD_HASH
-from logins import Console, Transport, new_admin
+from logins import TWO_STEPS, Console, Transport, new_admin, openssh, putty
 from processes import CommandFailed, run, soon
 from servers import ok, plain
 
@@ -42,6 +45,12 @@ def nodes(tmp_path_factory, ldap, tahoe):
 @pytest.fixture
 def name(nodes):
     return nodes.record()["username"]
+
+
+@pytest.fixture
+def other_key(tmp_path):
+    run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "other")
+    return tmp_path / "other"
 
 
 def mount(folder, **more):
@@ -117,6 +126,58 @@ def test_a_program_vouches_for_a_key_but_an_offer_writes_nothing(nodes, name, tm
         nodes.script("auth-program", name, script)
         assert attempt(nodes, name, "$(a) 'b") == code, script
     assert nodes.variables("auth-program", name)["SFTPGO_AUTHD_PASSWORD"] == "$(a) 'b"
+
+
+@pytest.mark.parametrize("directory", ["auth", "auth-program"])
+@pytest.mark.parametrize("nothing", ["", " \n"])
+def test_an_empty_answer_leaves_a_key_to_the_stored_keys(nodes, name, other_key, directory, nothing):
+    user = SimpleNamespace(cluster=nodes, name=name)
+    nodes.says(directory, name, json.dumps(whole(name, public_keys=[nodes.public_key])))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.says(directory, name, nothing)
+    assert not openssh(user, "PasswordAuthentication=no", key=other_key) and not putty(user, key=other_key)
+    with Transport(("127.0.0.1", nodes.ports[0])) as unannounced:
+        unannounced.connect()
+        foreign = paramiko.PKey.from_path(other_key)
+        pytest.raises(paramiko.AuthenticationException, unannounced.auth_publickey, name, foreign)
+    assert openssh(user, "PasswordAuthentication=no") and putty(user) and nodes.client(name).listdir() == []
+    assert attempt(nodes, name, "checked by the hook") == ACCEPTED
+    nodes.says(directory, name, json.dumps(whole(name)))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.says(directory, name, nothing)
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name)
+
+
+def test_an_empty_answer_counts_only_for_the_users_own_name(nodes, name):
+    user = whole(name, public_keys=[nodes.public_key])
+    nodes.answer("auth", name, user)
+    assert attempt(nodes, name) == ACCEPTED
+    # The hook answers with nothing about the name in capitals, which it does not know.
+    nodes.answer("auth", name, lambda asked: b"" if asked["password"] == PASSWORD else 403)
+    assert [attempt(nodes, name.upper(), "wrong"), attempt(nodes, name.upper())] == [REFUSED, ACCEPTED]
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name.upper())
+    nodes.answer("auth", name.upper(), user)
+    assert attempt(nodes, name.upper(), "right for this spelling") == ACCEPTED
+
+
+def test_empty_answers_check_both_steps_of_a_login(nodes, name, other_key):
+    user = whole(name, public_keys=[nodes.public_key], filters={"denied_login_methods": TWO_STEPS})
+    partner, alias = (SimpleNamespace(cluster=nodes, name=typed) for typed in [name, "alias-" + name])
+    nodes.answer("auth", alias.name, lambda asked: user if asked["public_key"] else b"")
+    nodes.answer("auth", name, lambda asked: b"" if asked["password"] in ["", PASSWORD] else 403)
+    assert openssh(alias) and not openssh(alias, password="wrong")
+    assert openssh(partner) and not openssh(partner, key=other_key)
+
+
+def test_the_changelogs_search_finds_logins_by_a_key_that_is_not_stored(nodes, name, other_key):
+    nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key]))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.sftp(name, "ls")
+    assert openssh(SimpleNamespace(cluster=nodes, name=name), "BindAddress=127.0.0.78", key=other_key)
+    changelog = (Path(__file__).parents[2] / "CHANGELOG.md").read_text()
+    search = re.search("flotilla events export --kind session_opened .*", changelog)[0]
+    found = [json.loads(line)["details"] for line in run("bash", "-c", f". {nodes.folder}/env; {search}").splitlines()]
+    assert [one["remote_address"].split(":")[0] for one in found if one["username"] == name] == ["127.0.0.78"]
 
 
 def test_the_node_checks_credentials_against_a_pre_login_answer(nodes, name):
@@ -267,6 +328,15 @@ def test_a_cached_answer_covers_only_the_accepted_password(nodes, name):
     assert attempt(nodes, name) == ACCEPTED
     nodes.answer("auth", name, 500)
     assert [attempt(nodes, name), attempt(nodes, name, "other")] == [ACCEPTED, UNAVAILABLE]
+
+
+def test_a_cached_empty_answer_covers_only_a_key_that_is_still_stored(nodes, name, other_key):
+    nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key], filters={"external_auth_cache_time": 600}))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.answer("auth", name, b"")
+    assert [nodes.client(name).listdir() for _ in range(2)] == [[], []] and len(nodes.hooks.asked["auth", name]) == 2
+    nodes.cli("user", "update", name, "--key-file", other_key.with_suffix(".pub"))
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name)
 
 
 def test_a_second_factor_holds_under_any_login_name(nodes, name):

@@ -140,7 +140,7 @@ impl Configured {
         };
         let verdict = service.accept_answer(&self.bounds, question, &answer).await;
         let verdict = verdict.map_err(|error| anyhow!("the answer was not stored: {}", error.message))?;
-        if let (DirectoryVerdict::Accepted(user), true) = (&verdict, answer.is_vouched) {
+        if let (DirectoryVerdict::Accepted(user), true) = (&verdict, self.source.may_cache(&answer)) {
             self.accepted.insert(question, user);
         }
         Ok(verdict)

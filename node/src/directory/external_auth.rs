@@ -1,8 +1,9 @@
-//! SFTPGo's `external_auth_hook`. It gets the credential, and answers with the whole user.
+//! SFTPGo's `external_auth_hook`. It gets the credential, and answers with the whole user or with nothing.
 
 use anyhow::Result;
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use flotilla_api::service::directories::Answer;
 use flotilla_session::directory::Question;
 use serde_json::{Map, Value, json};
 
@@ -26,11 +27,20 @@ impl Source for ExternalAuth {
             || (public_key(question).is_some() && self.scope != Some(Scope::Password))
     }
 
+    fn may_cache(&self, _: &Answer) -> bool {
+        true
+    }
+
     async fn ask(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Reply> {
-        let Some(body) = self.call(question, stored).await? else { return Ok(REFUSED) };
+        let Some(body) = self.call(question, stored.as_ref()).await? else { return Ok(REFUSED) };
         match (parse(&body)?, question.user) {
             (None, None) => Ok(UNKNOWN),
-            (None, Some(user)) => Reply::of_hook(user.username.as_str(), json!({}), false, true),
+            // A hook may answer with nothing because it does not know this spelling or alias.
+            (None, Some(user)) if user.username.as_str() != question.username => {
+                self.ask(&Question { username: user.username.as_str(), ..*question }, stored).await
+            }
+            // An empty answer accepts a password. It leaves a key to be compared with the stored keys.
+            (None, Some(_)) => Reply::of_hook(question.username, json!({}), false, is_password(question)),
             (Some(user), _) => match user["username"].as_str().unwrap_or_default() {
                 "" => Ok(REFUSED),
                 name => Reply::of_hook(name, user.clone(), true, true),
@@ -40,7 +50,7 @@ impl Source for ExternalAuth {
 }
 
 impl ExternalAuth {
-    async fn call(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Output> {
+    async fn call(&self, question: &Question<'_>, stored: Option<&Value>) -> Result<Output> {
         // SFTPGo sends a line of `authorized_keys` with its newline.
         let key =
             public_key(question).map(|key| format!("{} {}\n", key.kind().name(), BASE64_STANDARD.encode(key.blob())));
@@ -56,12 +66,12 @@ impl ExternalAuth {
         ];
         match &self.hook {
             Hook::Program(program) => {
-                let user = stored.as_ref().map(Value::to_string).unwrap_or_default();
+                let user = stored.map(Value::to_string).unwrap_or_default();
                 program.run("SFTPGO_AUTHD", &[&facts[..], &[("user", user.as_str())]].concat()).await
             }
             Hook::Url(url) => {
                 let mut body = Map::from_iter(facts.map(|(name, value)| (name.to_owned(), json!(value))));
-                body.extend(stored.map(|user| ("user".to_owned(), user)));
+                body.extend(stored.map(|user| ("user".to_owned(), user.clone())));
                 url.post(None, "application/json", Value::Object(body).to_string()).await
             }
         }

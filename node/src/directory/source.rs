@@ -19,6 +19,10 @@ pub trait Source: Send + Sync {
     fn kind(&self) -> &'static str;
     /// Returns whether the source has a say in this login.
     fn takes(&self, question: &Question<'_>) -> bool;
+    /// Returns whether `external_auth_cache_time` covers a password or key that was accepted with this answer.
+    fn may_cache(&self, answer: &Answer) -> bool {
+        answer.is_vouched
+    }
     /// Asks about a login. `stored` is the user's record as REST shows it. An error decides nothing.
     async fn ask(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Reply>;
 }
