@@ -84,7 +84,7 @@ impl Round<'_> {
         given.rules.extend([Rule::CheckedBy(checked_by)]);
         let merged = self.user.map_or_else(|| given.clone(), |user| self.state.merge_answer(user, given.clone()).spec);
         if !self.answer.is_vouched && !self.has_credential(&merged).await? {
-            return Ok(self.refused("has another credential for this user"));
+            return Ok(self.refused("knows the user, but the credential is none of the user's"));
         }
         let (before, sealed) = (self.user.map(|user| user.spec()), sealed.filter(|_| merged.home == given.home));
         self.bounds.check(self.service, before.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
