@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 10;
+pub const FEATURE_LEVEL: u32 = 11;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
