@@ -45,6 +45,15 @@ def test_a_prompt_is_no_way_around_a_denied_password(user_with, denied):
     assert not openssh(user_with(filters={"denied_login_methods": [denied]}), PROMPTS)
 
 
+def test_a_further_denied_method_opens_nothing(user_with, create):
+    group = create("groups", user_settings={"filters": {"denied_login_methods": ["publickey+keyboard-interactive"]}})
+    locked = user_with(filters={"denied_login_methods": ["publickey", "password"]}, groups=[{"name": group, "type": 2}])
+    assert not openssh(locked)
+    two_steps = user_with(filters={"denied_login_methods": ["publickey", "password", "publickey+password"]})
+    assert not openssh(two_steps, PROMPTS)
+    assert openssh(two_steps)
+
+
 def test_a_right_first_step_extends_the_grace_time(cluster, user):
     app, line = enrol(user), Steps(user, 1)
     line.key()

@@ -85,11 +85,14 @@ impl Logins for GrpcAdapter {
 
     async fn put_ban(&self, request: Request<v1::PutBanRequest>) -> Result<Response<v1::PutBanResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::PutBanRequest { ban, request_id: request } = request.into_inner();
+        let v1::PutBanRequest { ban, request_id: request, add } = request.into_inner();
         let v1::Ban { address, safe, protocols, description, .. } = ban.unwrap_or_default();
         let spec = BanSpec { mode: if safe { BanMode::Safe } else { BanMode::Block }, protocols, description };
         let range = parse_range("address", &address)?;
-        let changed = self.service.put_ban(&caller, request_id(&request)?, range, None, spec).await?;
+        let changed = match add {
+            true => self.service.add_ban(&caller, request_id(&request)?, range, spec).await?,
+            false => self.service.put_ban(&caller, request_id(&request)?, range, None, spec).await?,
+        };
         Ok(answer(changed.index, v1::PutBanResponse { result: Some(result(&changed)) }))
     }
 

@@ -2,7 +2,8 @@
 
 use flotilla_auth::{PublicKey, name};
 use flotilla_model::command::LoginCommand;
-use flotilla_model::{Command, KeyFingerprint, LogIndex, Name, RequestId, Revocation, SshAuthority};
+use flotilla_model::level::REVOKES_AUTHORITIES;
+use flotilla_model::{Command, KeyFingerprint, LogIndex, Name, RequestId, Revocation, SshAuthority, State};
 use flotilla_proto::admin::v1;
 
 use super::{AppliedChange, Caller, Service};
@@ -51,10 +52,30 @@ impl Service {
         certificates: &[String],
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::RevokeCertificates)?;
-        let certificates = certificates.iter().map(|text| revocation(text)).collect::<Result<_, _>>()?;
-        let revoke = LoginCommand::Revoke { authority: parse_name(authority)?, certificates };
-        self.change(caller, id, Command::Login(revoke)).await
+        let certificates: Vec<_> = certificates.iter().map(|text| revocation(text)).collect::<Result<_, _>>()?;
+        let authority = parse_name(authority)?;
+        check_authority_keys(&*self.state(false).await?, &authority, &certificates)?;
+        self.change(caller, id, Command::Login(LoginCommand::Revoke { authority, certificates })).await
     }
+}
+
+/// Refuses to revoke an authority's key where that would leave its certificates working.
+fn check_authority_keys(state: &State, name: &Name, revocations: &[Revocation]) -> Result<(), ApiError> {
+    let is_named = |row: &SshAuthority| {
+        KeyFingerprint::of(&row.public_key).is_some_and(|key| revocations.contains(&Revocation::Key(key)))
+    };
+    for row in state.ssh_authorities().filter(|row| is_named(row)) {
+        let remedy = match row.name == *name {
+            true if state.feature_level() >= REVOKES_AUTHORITIES => continue,
+            true => "remove that authority, because not all nodes are upgraded",
+            false => "revoke it there, or remove that authority",
+        };
+        return Err(ApiError::field(
+            "certificates",
+            format_args!("one is the key of authority {}: {remedy}", row.name),
+        ));
+    }
+    Ok(())
 }
 
 fn parse_name(text: &str) -> Result<Name, ApiError> {

@@ -34,6 +34,27 @@ impl Service {
         self.change_bans(caller, id, BanCommand::Put { range, expected, spec }).await
     }
 
+    /// Adds a range to a list. It lifts no block of a protocol that `spec` does not name.
+    pub async fn add_ban(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        range: Cidr,
+        spec: BanSpec,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::PutBan)?;
+        let state = self.state(false).await?;
+        let result = spec.added_to(&state, range)?;
+        if result.protocols != spec.protocols {
+            super::request_context::warn(format!("the entry for {range} keeps its other protocol"));
+        }
+        let command = match state.feature_level() >= flotilla_model::level::EXTENDS_BANS {
+            true => BanCommand::Add { range, spec },
+            false => BanCommand::Put { range, expected: None, spec: result },
+        };
+        self.change_bans(caller, id, command).await
+    }
+
     pub async fn delete_ban(
         &self,
         caller: &Caller,

@@ -8,24 +8,24 @@ use super::checks;
 use crate::error::ApiError;
 
 const FIELD: &str = "filters.denied_login_methods";
-const OTHER_SSH_METHODS: [&str; 3] = ["keyboard-interactive", "publickey+password", "publickey+keyboard-interactive"];
 const SSH_PASSWORD: &str = "password-over-SSH";
 /// SFTPGo's methods that this server does not offer.
 const TLS_METHODS: [&str; 2] = ["TLSCertificate", "TLSCertificate+password"];
 
 /// Returns the list to store at this feature level.
 pub(crate) fn normalize(mut denied: Vec<String>, feature_level: u32) -> Result<Vec<String>, ApiError> {
-    let known = [&LoginMethods::BASIC[..], &[SSH_PASSWORD], &OTHER_SSH_METHODS, &TLS_METHODS].concat();
+    let other_ssh_methods = &LoginMethods::ALL[LoginMethods::BASIC.len()..];
+    let known = [&LoginMethods::BASIC[..], &[SSH_PASSWORD], other_ssh_methods, &TLS_METHODS].concat();
     checks::one_of(FIELD, &denied, &known)?;
     if feature_level >= ACCOUNTS {
         return Ok(denied);
     }
     // Older nodes would ignore the narrower name.
     denied.iter_mut().filter(|name| *name == SSH_PASSWORD).for_each(|name| *name = "password".into());
-    let is_closed = has_all(&denied, &LoginMethods::BASIC) && has_all(&denied, &OTHER_SSH_METHODS);
+    let is_closed = LoginMethods::denies_all(&denied);
     denied.retain(|name| LoginMethods::BASIC.contains(&name.as_str()));
     if is_closed {
-        denied.extend(OTHER_SSH_METHODS.map(String::from));
+        denied.extend(other_ssh_methods.iter().map(ToString::to_string));
     }
     Ok(denied)
 }
@@ -36,7 +36,9 @@ pub(super) fn warn_if_locked(state: &State, username: &Username, filters: &Filte
         return;
     }
     let remedy = match state.feature_level() >= ACCOUNTS {
-        true => "To demand a key and then a password, deny keyboard-interactive too",
+        true => {
+            "This list is short for all methods. To demand a key and then a password, deny keyboard-interactive too"
+        }
         false => "Logins in two steps need all nodes upgraded",
     };
     super::request_context::warn(format!("{FIELD}: {username} cannot log in. {remedy}"));
@@ -64,10 +66,7 @@ pub(super) fn later_steps(
 }
 
 fn is_ambiguous(filters: &Filters) -> bool {
-    let denied = &filters.denied_login_methods;
-    has_all(denied, &LoginMethods::BASIC)
-        && denied.iter().all(|name| LoginMethods::BASIC.contains(&name.as_str()))
-        && !has_all(&filters.denied_protocols, &["SSH"])
+    LoginMethods::is_short_for_all(&filters.denied_login_methods) && !has_all(&filters.denied_protocols, &["SSH"])
 }
 
 fn has_all(list: &[String], names: &[&str]) -> bool {

@@ -26,6 +26,8 @@ pub enum CertificateRefused {
     NotAllowed,
     #[error("the certificate's authority {0} is unknown")]
     UnknownAuthority(KeyFingerprint),
+    #[error("the certificate's authority {0} is revoked")]
+    RevokedAuthority(KeyFingerprint),
     #[error("the certificate with the serial {0} is revoked")]
     Revoked(u64),
     #[error("the certificate is signed with SHA-1")]
@@ -55,6 +57,7 @@ impl Certificate {
         let [key, signer] = [&self.key, &self.authority].map(|key| KeyFingerprint::of_blob(key.blob()));
         let authority = state.ssh_authorities().find(|row| KeyFingerprint::of(&row.public_key) == Some(signer));
         let authority = authority.ok_or(UnknownAuthority(signer))?;
+        require(!authority.is_revoked(), RevokedAuthority(signer))?;
         require(!authority.revokes(self.serial, key), Revoked(self.serial))?;
         require(!self.is_signed_with_sha1, Sha1)?;
         require(self.valid.contains(&unix_seconds), Dates)?;

@@ -17,12 +17,12 @@ pub enum BanCommand {
     /// Open sessions continue.
     #[command(after_help = "Examples:\n  flotilla ban add 203.0.113.0/24\n  flotilla ban add 203.0.113.7 --safe")]
     Add {
-        /// An address or a range (ADDRESS/BITS). Its former entry is replaced.
+        /// An address or a range (ADDRESS/BITS). It has one entry, on one of the two lists.
         address: String,
         /// Puts it on the safe list. It is then never banned, and a wider block does not apply.
         #[arg(long)]
         safe: bool,
-        /// Applies the entry to this protocol only.
+        /// Adds only this protocol. An entry on the same list keeps its other one.
         #[arg(long, ignore_case = true, value_parser = BanSpec::PROTOCOLS)]
         protocol: Option<String>,
         /// Why the entry exists.
@@ -58,7 +58,7 @@ pub(super) async fn run(client: &Client, command: BanCommand) -> Result<Output, 
                 description: description.unwrap_or_default(),
                 ..Default::default()
             };
-            let response = client.logins().put_ban(v1::PutBanRequest { ban: Some(ban), request_id }).await;
+            let response = client.logins().put_ban(v1::PutBanRequest { ban: Some(ban), request_id, add: true }).await;
             Ok(changed_on_nodes(&done, client.changed(response)?.result, UNCONFIRMED))
         }
         BanCommand::List { stale } => list(client, stale).await,

@@ -9541,6 +9541,9 @@ pub struct PutBanRequest {
     pub ban: ::core::option::Option<Ban>,
     #[prost(string, tag = "2")]
     pub request_id: ::prost::alloc::string::String,
+    /// Keeps the other protocol of the range's entry, and refuses to lift its block.
+    #[prost(bool, tag = "3")]
+    pub add: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PutBanResponse {

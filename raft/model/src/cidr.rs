@@ -48,6 +48,17 @@ impl Cidr {
         Cidr { address, ..self }
     }
 
+    /// Returns the address under which a client's failures are counted. One client controls a whole IPv6 /64. A NAT64
+    /// gateway's clients share a prefix (RFC 6052), so each counts as its IPv4 address.
+    pub fn source_of(address: IpAddr) -> IpAddr {
+        match address {
+            IpAddr::V6(six) if six.segments()[..6] == [0x64, 0xff9b, 0, 0, 0, 0] => {
+                std::net::Ipv4Addr::from_bits(six.to_bits() as u32).into()
+            }
+            _ => Cidr::of_client(address).address(),
+        }
+    }
+
     /// Returns the range that counts as one client: an IPv4 address, or the /64 of an IPv6 address.
     pub fn of_client(address: IpAddr) -> Cidr {
         Cidr::around(address, if address.to_canonical().is_ipv4() { 32 } else { 64 })

@@ -54,3 +54,10 @@ pub const NOTES_MARKERS: u32 = 8;
 pub const FULL_HISTORY: u32 = 9;
 /// Groups, virtual folders and the rules of users have effect. The log holds bans, one-time codes and SSH authorities.
 pub const ACCOUNTS: u32 = 10;
+
+/// From this level on, a group's denied login methods never unlock a member, and a denied password closes its prompt.
+pub const DENIALS_ONLY_CLOSE: u32 = 11;
+/// Revoking an SSH authority's own key revokes all of its certificates.
+pub const REVOKES_AUTHORITIES: u32 = 11;
+/// Apply can add a protocol to an entry of the block and safe lists.
+pub const EXTENDS_BANS: u32 = 11;

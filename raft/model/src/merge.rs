@@ -58,6 +58,15 @@ impl State {
     ) -> impl Iterator<Item = (&'a MemberOf, &'a GroupSpec)> {
         in_order(memberships, |name| self.group_spec(name))
     }
+
+    /// Makes the merged list of denied login methods deny what the user's own list and each group's list deny.
+    pub(crate) fn correct_denied_methods(&self, own: &UserSpec, merged: &mut UserSpec) {
+        if self.feature_level() >= crate::level::DENIALS_ONLY_CLOSE {
+            let filters = self.active_groups(&own.groups).map(|(_, group)| &group.settings.filters);
+            let lists = filters.chain([&own.filters]).map(|filters| &filters.denied_login_methods[..]);
+            crate::LoginMethods::correct_join(&mut merged.filters.denied_login_methods, lists);
+        }
+    }
 }
 
 struct Member<'a> {

@@ -142,7 +142,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         }
         PutBan => {
             let ban = Some(v1::Ban { address: "203.0.113.0/24".into(), safe: true, ..Default::default() });
-            let request = v1::PutBanRequest { ban, request_id: once.into() };
+            let request = v1::PutBanRequest { ban, request_id: once.into(), add: false };
             server.logins().put_ban(request).await.map(|answer| done(answer.into_inner().result))
         }
         DeleteBan => {

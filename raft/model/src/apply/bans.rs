@@ -16,6 +16,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &BanCommand) -> Reply {
     bounds(command)?;
     match command {
         BanCommand::Put { range, expected, spec } => put(scope, range.network(), *expected, spec),
+        BanCommand::Add { range, spec } => {
+            let spec = spec.added_to(scope.state, range.network())?;
+            put(scope, range.network(), None, &spec)
+        }
         BanCommand::Delete { range, expected_revision } => {
             delete(scope, range.network(), WriteCondition::of(*expected_revision))
         }
@@ -30,7 +34,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &BanCommand) -> Reply {
 
 pub(super) fn bounds(command: &BanCommand) -> Result<(), Refusal> {
     match command {
-        BanCommand::Put { spec, .. } => {
+        BanCommand::Put { spec, .. } | BanCommand::Add { spec, .. } => {
             let known = BanSpec::PROTOCOLS.iter().filter(|name| spec.protocols.iter().any(|one| one == *name));
             if known.count() != spec.protocols.len() {
                 return Err(invalid("protocols", "only SSH and FTP are served, and each may stand once"));

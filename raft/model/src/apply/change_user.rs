@@ -34,8 +34,9 @@ pub(super) fn in_force(
 ) -> Result<UserSpec, Refusal> {
     validate::user(spec)?;
     validate::references(state, spec)?;
-    let merged =
+    let mut merged =
         merge::merge(username, before.map_or(now.0, |user| user.created_at), spec, |name| state.group_spec(name))?;
+    state.correct_denied_methods(spec, &mut merged);
     validate::merged(state, username, spec, &merged)?;
     if state.move_of(username).is_some_and(|row| row.is_open() && row.is_before_switch()) {
         validate::movable(state, &spec.groups)?;

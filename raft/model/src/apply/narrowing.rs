@@ -61,7 +61,7 @@ pub(super) fn reason(before: &User, after: &User, wall: WallTime, feature_level:
     let owner = |user: &User| (user.uid, user.gid);
     let is_another_owner = feature_level >= PRECISE_CUTS && owner(before) != owner(after);
     // A shorter list of denied methods can close a login in two steps.
-    let methods = |user: &User| LoginMethods::over_ssh(&user.filters);
+    let methods = |user: &User| LoginMethods::at_level(&user.filters, feature_level);
     let loses_method = feature_level >= ACCOUNTS && !methods(after).covers(methods(before));
     // A folder's path may contain `%role%`.
     let moves_mounts = before.role != after.role && !before.rules.mounts.is_empty();

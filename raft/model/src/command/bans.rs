@@ -27,6 +27,11 @@ pub enum BanCommand {
     },
     /// Removes up to [`BanCommand::MAX_LIFTED`] automatic bans in a range. The reply is `Nothing` if none is left.
     Lift(Cidr),
+    /// Creates a list entry, or extends it by [`BanSpec::added_to`].
+    Add {
+        range: Cidr,
+        spec: BanSpec,
+    },
 }
 
 /// A client that a node has banned.
@@ -47,7 +52,7 @@ impl BanCommand {
     /// Returns an upper bound on the rows that the command touches. Each ban has one index row.
     pub(super) fn max_rows(&self) -> u64 {
         let bans = match self {
-            BanCommand::Put { .. } | BanCommand::Delete { .. } => 1,
+            BanCommand::Put { .. } | BanCommand::Add { .. } | BanCommand::Delete { .. } => 1,
             BanCommand::Share { .. } => 2 * Self::MAX_SHARED,
             BanCommand::Lift(_) => Self::MAX_LIFTED,
         };

@@ -25,6 +25,7 @@ impl Command {
             Command::Files(super::FilesCommand::Resend(_) | super::FilesCommand::Dismiss(_)) => {
                 Some((FULL_HISTORY, "the list of given-up actions"))
             }
+            Command::Ban(super::BanCommand::Add { .. }) => Some((crate::level::EXTENDS_BANS, "adding to a list entry")),
             Command::Ban(_) => Some((crate::level::ACCOUNTS, "a block or safe list")),
             Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),

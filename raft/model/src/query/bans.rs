@@ -37,7 +37,7 @@ impl State {
 
     /// Returns whether a client has an automatic ban that has not ended.
     pub fn is_banned(&self, address: IpAddr) -> bool {
-        self.bans.get(&BanKey::Automatic(Cidr::of_client(address).address())).is_some_and(|ban| self.is_running(ban))
+        self.bans.get(&BanKey::Automatic(Cidr::source_of(address))).is_some_and(|ban| self.is_running(ban))
     }
 
     /// Returns the automatic bans that have not ended.

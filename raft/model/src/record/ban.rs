@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::change::{Fields, JsonText};
-use crate::{Cidr, LogIndex, LogTime, NodeId};
+use crate::{Cidr, LogIndex, LogTime, NodeId, Refusal, State};
 
 /// The list that an entry is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +78,23 @@ impl BanSpec {
     pub fn to_sftpgo(&self) -> (i64, i64) {
         let named = Self::PROTOCOLS.into_iter().zip([1, 2]).filter(|(name, _)| self.names(name));
         (if self.mode == BanMode::Safe { 1 } else { 2 }, named.map(|(_, bit)| bit).sum())
+    }
+
+    /// Returns the entry that results from adding this one to the lists. A range has one entry, so an entry on the same
+    /// list keeps its other protocols. An entry on the other list is replaced, unless that would lift the block of a
+    /// protocol that this one does not name.
+    pub fn added_to(&self, state: &State, range: Cidr) -> Result<BanSpec, Refusal> {
+        let Some(stored) = state.bans.get(&BanKey::Listed(range)).map(|row| &row.spec) else { return Ok(self.clone()) };
+        let Some(other) = Self::PROTOCOLS.into_iter().find(|name| stored.covers(name) && !self.covers(name)) else {
+            return Ok(self.clone());
+        };
+        match (stored.mode, self.mode) {
+            (BanMode::Block, BanMode::Safe) => Err(Refusal::Invalid(format!(
+                "protocols: {range} is blocked for {other}, and a range has only one entry: remove that entry first"
+            ))),
+            (BanMode::Safe, BanMode::Block) => Ok(self.clone()),
+            _ => Ok(BanSpec { protocols: Vec::new(), ..self.clone() }),
+        }
     }
 
     pub(crate) fn covers(&self, protocol: &str) -> bool {

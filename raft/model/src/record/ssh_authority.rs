@@ -42,6 +42,12 @@ impl SshAuthority {
     pub fn revokes(&self, serial: u64, key: KeyFingerprint) -> bool {
         [Revocation::Serial(serial), Revocation::Key(key)].iter().any(|one| self.revoked.contains(one))
     }
+
+    /// Returns whether the authority's own key is revoked. As in OpenSSH, that revokes all of its certificates.
+    pub fn is_revoked(&self) -> bool {
+        let has_keys = matches!(self.revoked.last(), Some(Revocation::Key(_)));
+        has_keys && KeyFingerprint::of(&self.public_key).is_some_and(|own| self.revoked.contains(&Revocation::Key(own)))
+    }
 }
 
 /// Identifies the certificate of a session. Its text follows the colon in `Session::method`.
@@ -76,7 +82,10 @@ impl State {
     /// Returns whether a session's `method` names a certificate that is revoked, or whose authority is removed.
     pub(crate) fn is_certificate_revoked(&self, method: &str) -> bool {
         CertificateId::in_method(method).is_some_and(|id| {
-            self.ssh_authorities.get(&id.authority).is_none_or(|authority| authority.revokes(id.serial, id.key))
+            self.ssh_authorities.get(&id.authority).is_none_or(|authority| {
+                authority.revokes(id.serial, id.key)
+                    || self.feature_level() >= crate::level::REVOKES_AUTHORITIES && authority.is_revoked()
+            })
         })
     }
 }

@@ -34,6 +34,48 @@ fn a_list_that_an_older_version_stored_opens_nothing_new() {
     assert!(!left(&all[..2]).covers(left(&all[..3])));
 }
 
+/// Returns the credentials that let a user in: a key, a password over SSH, a prompt, both steps, a password over FTP.
+fn ways_in(world: &World) -> [bool; 5] {
+    let filters = &world.state.user(&name("ann")).expect("the user").filters;
+    let ssh = LoginMethods::over_ssh(filters);
+    let over_ftp = !filters.denied_login_methods.iter().any(|name| name == "password");
+    [ssh.key, ssh.password, ssh.prompt, ssh.key || ssh.password || ssh.has_two_steps(), over_ftp]
+}
+
+#[test]
+fn denying_one_more_method_never_opens_a_way_in() {
+    let names = [&LoginMethods::ALL[..], &["password-over-SSH", "TLSCertificate"]].concat();
+    let (count, short_for_all, all) = (1_usize << names.len(), 0b11, 0b1_1111);
+    let filters = |set: usize| {
+        let chosen = names.iter().enumerate().filter(|(bit, _)| set >> bit & 1 == 1);
+        Filters { denied_login_methods: chosen.map(|(_, name)| name.to_string()).collect(), ..Filters::default() }
+    };
+    let mut world = World::current(1);
+    for set in 0..count {
+        let mut spec = GroupSpec { is_active: true, ..group_spec(&[]) };
+        spec.settings.filters = filters(set);
+        let name = kept(&format!("g{set}"));
+        world.run(Command::PutGroup(Put { name, expected: WriteCondition::Absent, spec })).unwrap();
+    }
+    world.create("ann", spec("ann"));
+    let mut ways = BTreeMap::new();
+    for (own, group) in (0..count).flat_map(|own| (0..count).map(move |group| (own, group))) {
+        let groups = vec![MemberOf { group: kept(&format!("g{group}")), membership: Membership::Secondary }];
+        let patch = UserPatch { filters: Some(filters(own)), groups: Some(groups), ..UserPatch::default() };
+        world.run(Command::UpdateUser(UpdateUser { username: name("ann"), expected_revision: None, patch })).unwrap();
+        ways.insert((own, group), ways_in(&world));
+    }
+    let with = |set: usize, bit: usize| (if set == short_for_all { all } else { set }) | 1 << bit;
+    for (&(own, group), before) in &ways {
+        for more in (0..names.len()).flat_map(|bit| [(with(own, bit), group), (own, with(group, bit))]) {
+            let opens = before.iter().zip(ways[&more]).any(|(before, after)| after && !before);
+            assert!(!opens, "{:?} opens more than {:?}", [more.0, more.1].map(filters), [own, group].map(filters));
+        }
+    }
+    assert_eq!(ways[&(short_for_all, 0)], [false; 5]);
+    assert_eq!(ways[&(0b111, 0)], [false, false, false, true, false]);
+}
+
 #[test]
 fn a_code_is_good_once_and_only_for_its_enrolment() {
     let (mut world, owner) = (World::current(1), TotpOwner::User(name("ann")));
@@ -114,4 +156,18 @@ fn a_revocation_cuts_and_refuses_only_its_certificates_and_for_good() {
     world.run(Command::Login(LoginCommand::RemoveAuthority { name: kept("office") })).unwrap();
     add_authority(&mut world, "office").unwrap();
     assert_eq!(sessions.map(|session| world.cut(session).is_some()), [true; 3]);
+}
+
+#[test]
+fn revoking_the_authoritys_own_key_cuts_all_its_certificates() {
+    let mut world = World::current(1);
+    world.create("ann", spec("ann"));
+    add_authority(&mut world, "office").unwrap();
+    let row = world.state.ssh_authorities().next().unwrap().clone();
+    let id = CertificateId { authority: row.id, serial: 1, key: KeyFingerprint::of_blob(&[1]) };
+    let session = open_with(&mut world, id).unwrap();
+    let certificates = vec![Revocation::Key(KeyFingerprint::of(&row.public_key).unwrap())];
+    world.run(Command::Login(LoginCommand::Revoke { authority: kept("office"), certificates })).unwrap();
+    assert!(world.cut(session).is_some());
+    assert_eq!(open_with(&mut world, id), None);
 }

@@ -98,7 +98,7 @@ async fn try_add(cx: &Context) -> Outcome {
     let mode = if cx.form.get("mode") == "safe" { BanMode::Safe } else { BanMode::Block };
     let protocols = Vec::from_iter(cx.form.has("protocols").then(|| cx.form.get("protocols").to_owned()));
     let spec = BanSpec { mode, protocols, description: cx.form.get("description").to_owned() };
-    let change = cx.service.put_ban(&cx.caller, cx.request_id(), range, None, spec).await?;
+    let change = cx.service.add_ban(&cx.caller, cx.request_id(), range, spec).await?;
     Ok(report(cx, &change, format!("{range} is on the {} list.", mode.word())))
 }
 
