@@ -12,8 +12,5 @@ pub struct CertificateName(pub String);
 
 /// Maps an IPv6 address to its /64, because one client usually controls all of it. IPv4 addresses are unchanged.
 pub(crate) fn network(ip: IpAddr) -> IpAddr {
-    match ip.to_canonical() {
-        IpAddr::V6(ip) => IpAddr::V6((u128::from(ip) >> 64 << 64).into()),
-        v4 => v4,
-    }
+    flotilla_model::Cidr::source_of(ip)
 }

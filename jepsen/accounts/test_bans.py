@@ -8,6 +8,7 @@ import paramiko
 import pytest
 from ftp_clients import PASSWORD, Ftp
 from ftp_cluster import FtpCluster
+from logins import Transport, enrol
 from processes import CommandFailed, soon
 from servers import ok
 
@@ -93,6 +94,44 @@ def test_safe_addresses_and_proxies_are_spared_but_not_the_clients_behind_a_prox
         assert is_greeted(cluster.listeners[1]["proxied"].port, PROXY, header) == expected
     cluster.cli("ban", "add", "127.0.3.2", "--safe")
     assert admitted(cluster, "127.0.3.2") == EVERYWHERE
+
+
+def test_a_ban_of_a_shared_address_stops_only_the_guessed_name(cluster, user_with):
+    balancer, (guessed, other) = "127.0.8.1", [user_with(), user_with()]
+    for user in [guessed, other]:
+        sftp(user, balancer)
+    for _ in range(3):
+        guess_over_ssh(guessed, balancer)
+    soon(lambda: balancer in cluster.cli("login", "held"))
+    other.curl("", "--interface", balancer, via="off")
+    sftp(guessed, balancer)
+    pytest.raises(CommandFailed, guessed.curl, "", "--interface", balancer, via="off").match("530")
+    assert "held_off" in guessed.refusals()
+    guessed.curl("", via="off")
+
+
+def test_a_spent_code_is_no_guess(cluster, user):
+    source, code = "127.0.9.1", enrol(user).code()
+    user.curl("", "--interface", source, "-u", f"{user.name}:{PASSWORD}{code}", via="off")
+    with pytest.raises(CommandFailed, match="530"):
+        user.curl("", "--interface", source, "-u", f"{user.name}:{PASSWORD}{code}", via="off")
+    with Transport(connect(cluster.ports[0], source)) as transport:
+        transport.start_client()
+        transport.auth_password(user.name, PASSWORD, fallback=False)
+        pytest.raises(paramiko.AuthenticationException, transport.auth_interactive, user.name, lambda *_: [code])
+    # This later ban shows that the node has shared what it held against the first address.
+    guess_over_ssh(user, "127.0.9.2")
+    soon(lambda: not admitted(cluster, "127.0.9.2"))
+    assert admitted(cluster, source) == EVERYWHERE
+
+
+def test_adding_one_protocol_lifts_no_block_of_the_other(cluster):
+    for protocol in ["FTP", "SSH"]:
+        cluster.cli("ban", "add", "127.0.10.0/24", "--protocol", protocol)
+    assert not admitted(cluster, "127.0.10.1")
+    with pytest.raises(CommandFailed, match="blocked for FTP"):
+        cluster.cli("ban", "add", "127.0.10.0/24", "--safe", "--protocol", "SSH")
+    assert not admitted(cluster, "127.0.10.1")
 
 
 def test_a_block_stops_new_logins_and_the_narrowest_entry_decides(cluster, user):

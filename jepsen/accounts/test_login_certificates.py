@@ -56,7 +56,7 @@ def test_a_certificate_must_meet_all_its_terms(user_with, authority, tmp_path):
         (signed(authority, *own, "-t", "ssh-rsa"), "SHA-1"),
         (signed(authority, *own, "-O", "source-address=192.0.2.0/24"), "source-address"),
         (signed(authority, *own, "-O", "force-command=true"), "force-command"),
-        (signed(authority, *own, "-V", "-2d:-1d"), ""),
+        (signed(authority, *own, "-V", "-2d:-1d"), "expired or not yet valid"),
         (signed(authority, *own, "-V", "+1d:+2d"), ""),
         (signed(authority, *own, "-h"), ""),
     ]:
@@ -79,6 +79,19 @@ def test_revocations_end_their_sessions_on_every_node_before_the_answer(cluster,
         pytest.raises(CUT, client.listdir)
         assert not openssh(user, KEYS_ONLY, key=key)
     by_own_key.listdir()
+
+
+def test_revoking_the_authoritys_own_key_revokes_all_its_certificates(cluster, user_with, authority, tmp_path):
+    user, other = user_with(filters=ALLOWED), new_key(tmp_path)
+    key, fingerprint = signed(authority, "-n", user.name), run("ssh-keygen", "-lf", f"{authority}.pub").split()[1]
+    (line := Steps(user, 1)).key(key)
+    client = line.open_sftp_client()
+    cluster.cli("authority", "add", other.name, "--key-file", f"{other}.pub")
+    pytest.raises(CommandFailed, cluster.cli, "authority", "revoke", other.name, fingerprint).match(authority.name)
+    cluster.cli("authority", "revoke", authority.name, fingerprint)
+    pytest.raises(CUT, client.listdir)
+    assert not openssh(user, KEYS_ONLY, key=key)
+    assert f"{fingerprint} is revoked" in reasons(user)
 
 
 def test_the_console_manages_authorities(cluster, tmp_path):

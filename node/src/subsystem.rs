@@ -4,6 +4,7 @@
 
 pub mod command;
 pub mod listener;
+mod refusal;
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -41,7 +41,7 @@ async fn hosts(service: &Service, caller: &Caller, stale: bool) -> Result<Vec<De
 fn ip_of(id: &str) -> Result<String, ApiError> {
     let address = hex::decode(id).ok().and_then(|text| String::from_utf8(text).ok()?.parse::<IpAddr>().ok());
     let address = address.ok_or_else(|| ApiError::field("id", "it is not the text of an address in hexadecimal"))?;
-    Ok(Cidr::of_client(address).address().to_string())
+    Ok(Cidr::source_of(address).to_string())
 }
 
 pub(super) async fn list(

@@ -199,21 +199,25 @@ impl OpenConnection {
             ProxyHeader::Local => self.is_proxy = proxy == ProxyProtocol::Required,
         }
         // A trusted proxy's own address is never banned, because all of its clients connect through it.
-        if !self.is_proxy {
-            self.check_bans()?;
-        }
+        let is_banned = !self.is_proxy && self.check_bans()?;
         permit.set_source(self.remote.ip(), rand::random_range(0..100))?;
         let connection = Connection::with_protocol(self.remote, local, self.protocol);
+        if is_banned {
+            connection.login.note_ban();
+        }
         Ok(Arrival { connection, first, permit, login_deadline })
     }
 
-    fn check_bans(&self) -> Result<(), DropReason> {
+    /// Returns whether the client is admitted despite a ban, because several users share its address.
+    fn check_bans(&self) -> Result<bool, DropReason> {
         let (address, state, penalties) = (self.remote.ip(), self.admission.cluster.state(), &self.admission.penalties);
         let is_banned_elsewhere = || self.shares_bans && !penalties.is_exempt(address) && state.is_banned(address);
         match state.list_entry_for(address, self.protocol.filter_name()) {
             Some(entry) if entry.spec.mode == BanMode::Block => Err(DropReason::Blocked(entry.range)),
-            None if penalties.is_banned(address) || is_banned_elsewhere() => Err(DropReason::Penalised),
-            _ => Ok(()),
+            None if penalties.is_banned(address) || is_banned_elsewhere() => {
+                self.admission.monitor.is_shared(address).then_some(true).ok_or(DropReason::Penalised)
+            }
+            _ => Ok(false),
         }
     }
 

@@ -15,8 +15,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::startups::source_of;
-
 /// The ban time that each kind of failed connection adds to its source address. These penalties add up, and the total
 /// counts down as time passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -133,9 +131,15 @@ impl Penalties {
 
     /// Returns whether this source is banned now.
     pub fn is_banned(&self, address: IpAddr) -> bool {
+        if self.is_exempt(address) {
+            return false;
+        }
         let now = Instant::now();
         let table = self.table.lock();
-        table.by_source.get(&source_of(address)).is_some_and(|penalty| penalty.enforced && now < penalty.expires_at)
+        table
+            .by_source
+            .get(&Cidr::source_of(address))
+            .is_some_and(|penalty| penalty.enforced && now < penalty.expires_at)
     }
 
     /// Adds a penalty. If that begins a ban, returns the banned source and the ban's length.
@@ -149,7 +153,7 @@ impl Penalties {
         if cost.is_zero() || self.rules.sources == 0 || self.is_exempt(address) {
             return None;
         }
-        let (now, source) = (Instant::now(), source_of(address));
+        let (now, source) = (Instant::now(), Cidr::source_of(address));
         let mut table = self.table.lock();
         let known = table.by_source.get(&source).copied().filter(|penalty| now < penalty.expires_at);
         let mut penalty = known.unwrap_or(Penalty { expires_at: now, offences: [0; 4], enforced: false });
@@ -170,7 +174,7 @@ impl Penalties {
 
     /// Queues the source's ban for the other nodes, if it has one.
     pub(crate) fn share(&self, address: IpAddr) {
-        let (source, mut table) = (source_of(address), self.table.lock());
+        let (source, mut table) = (Cidr::source_of(address), self.table.lock());
         if table.by_source.get(&source).is_some_and(|penalty| penalty.enforced) {
             table.unshared.insert(source);
             self.has_unshared.notify_one();
@@ -330,6 +334,16 @@ mod tests {
         }
         penalties.note(address("2001:db8::1"), Offence::Crashed);
         assert!(penalties.is_banned(address("2001:db8::2")) && !penalties.is_banned(address("2001:db8:0:1::2")));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_ban_spares_exempt_neighbours_and_the_other_clients_of_a_nat64_gateway() {
+        let penalties = penalties(|rules| rules.exempt.push("2001:db8::7".parse().expect("a range")));
+        for bad in ["2001:db8::1", "64:ff9b::192.0.2.1"] {
+            penalties.note(address(bad), Offence::Crashed);
+        }
+        let clients = ["2001:db8::2", "2001:db8::7", "64:ff9b::192.0.2.1", "192.0.2.1", "64:ff9b::192.0.2.2"];
+        assert_eq!(clients.map(|client| penalties.is_banned(address(client))), [true, false, true, true, false]);
     }
 
     #[tokio::test(start_paused = true)]

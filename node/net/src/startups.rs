@@ -5,9 +5,10 @@
 //! dropped at random.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use flotilla_model::Cidr;
 use parking_lot::Mutex;
 
 /// The number of unfinished logins that a source may have before random drops apply to it.
@@ -64,15 +65,6 @@ pub enum DropReason {
     Blocked(flotilla_model::Cidr),
 }
 
-/// Returns the key under which an address is counted for per-source limits. For IPv6 that is the /64 prefix, because a
-/// single client controls a whole /64.
-pub(crate) fn source_of(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(six) => Ipv6Addr::from_bits(six.to_bits() & !u128::from(u64::MAX)).into(),
-        four => four,
-    }
-}
-
 impl Startups {
     pub fn new(limits: &StartupLimits) -> Arc<Self> {
         Arc::new(Startups {
@@ -116,7 +108,7 @@ impl Startups {
 impl StartupPermit {
     /// Applies the per-source limits once the client's address is known. `dice` is a random number below 100.
     pub fn set_source(&mut self, address: IpAddr, dice: u32) -> Result<(), DropReason> {
-        let source = source_of(address);
+        let source = Cidr::source_of(address);
         let mut counts = self.startups.counts.lock();
         let held = counts.by_source.get(&source).copied().unwrap_or(0);
         if held >= self.startups.per_source {

@@ -25,6 +25,8 @@ pub enum LoginForbidden {
     Address(IpAddr),
     #[error("user may not use {0}")]
     Method(&'static str),
+    #[error("user may log in only behind sshd")]
+    SshdOnly,
     #[error("user may not use {}", .0.filter_name())]
     Protocol(Protocol),
     #[error("user may use FTP only with TLS")]
@@ -40,7 +42,7 @@ impl LoginForbidden {
             LoginForbidden::Expired(_) => RefusalCause::Expired,
             LoginForbidden::AccessTime(_) => RefusalCause::AccessTime,
             LoginForbidden::Address(_) => RefusalCause::Address,
-            LoginForbidden::Method(_) => RefusalCause::Method,
+            LoginForbidden::Method(_) | LoginForbidden::SshdOnly => RefusalCause::Method,
             LoginForbidden::Protocol(_) => RefusalCause::Protocol,
             LoginForbidden::Tls => RefusalCause::Tls,
             LoginForbidden::CodeBehindSshd => RefusalCause::Code,
@@ -74,7 +76,8 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
         return Err(LoginForbidden::Address(attempt.address.to_canonical()));
     }
     if !method_allowed(&user.filters, attempt) {
-        return Err(LoginForbidden::Method(attempt.method));
+        let denies_all = LoginMethods::denies_all(&user.filters.denied_login_methods);
+        return Err(if denies_all { LoginForbidden::SshdOnly } else { LoginForbidden::Method(attempt.method) });
     }
     if user.filters.denied_protocols.iter().any(|denied| denied == attempt.protocol.filter_name()) {
         return Err(LoginForbidden::Protocol(attempt.protocol));

@@ -4,10 +4,12 @@ mod admit;
 mod authenticate;
 mod codes;
 mod external;
+mod guesses;
 mod offers;
 pub(crate) mod owner;
 mod progress;
 mod steps;
+mod system;
 mod upgrade;
 mod verify;
 
@@ -58,6 +60,8 @@ pub enum AuthOutcome {
     /// A key or certificate is rejected, but it was no guess: the server had asked for that signature, or no directory
     /// could check the offer.
     Declined,
+    /// The one-time code was right, but another connection has used it. That is no guess either.
+    SpentCode,
     /// The credential is valid, but no session can be opened. The text gives the reason, in at most 400 bytes.
     ///
     /// Send it as a disconnect after an authentication success. After a failure, clients show "Permission denied"

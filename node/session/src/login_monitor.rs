@@ -3,6 +3,7 @@
 mod cause;
 mod history;
 mod offers;
+mod shared;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,6 +16,8 @@ use parking_lot::Mutex;
 pub use self::cause::{RefusalCause, RefusalReason};
 use self::history::RefusalHistory;
 pub(crate) use self::offers::{KeyOffer, KeyOffers};
+pub(crate) use self::shared::GuessedName;
+use self::shared::SharedAddresses;
 
 /// Longer usernames are truncated to this many characters in logs and lists.
 const MAX_NAME_CHARS: usize = 255;
@@ -26,6 +29,7 @@ const MAX_REASON_CHARS: usize = 1_000;
 #[derive(Default)]
 pub struct LoginMonitor {
     refused: RefusalHistory,
+    pub(crate) shared: SharedAddresses,
     ban_lists: Mutex<Vec<Arc<dyn BanList>>>,
 }
 
@@ -46,6 +50,11 @@ impl LoginMonitor {
     /// Registers a ban list, so that operators can list and lift its bans.
     pub fn add_ban_list(&self, holds: Arc<dyn BanList>) {
         self.ban_lists().push(holds);
+    }
+
+    /// Returns whether several users log in from an address. See [`crate::login::LoginProgress::note_ban`].
+    pub fn is_shared(&self, address: IpAddr) -> bool {
+        self.shared.is_shared(address)
     }
 
     /// Records a connection that was refused before any login attempt. The first refusal is logged at once. Repeats are

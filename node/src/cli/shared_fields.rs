@@ -56,6 +56,9 @@ struct FilterFields {
     /// Login method to deny: password or publickey. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_login_method: Vec<String>,
+    /// Allows only logins behind sshd, by denying all login methods. --denied-login-method "" ends that.
+    #[arg(long, conflicts_with = "denied_login_method")]
+    sshd_only: bool,
     /// Protocol to deny: SSH, FTP or HTTP. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_protocol: Vec<String>,
@@ -106,7 +109,7 @@ impl FieldSetter<'_> {
 impl FilterFields {
     fn is_given(&self) -> bool {
         let lists = [&self.allowed_ip, &self.denied_ip, &self.denied_login_method, &self.denied_protocol];
-        lists.iter().any(|list| !list.is_empty()) || self.max_upload_file_size.is_some()
+        lists.iter().any(|list| !list.is_empty()) || self.max_upload_file_size.is_some() || self.sshd_only
     }
 
     /// Copies options such as `--allowed-ip` into the user's `filters`. A filter whose option was not given keeps its
@@ -122,6 +125,9 @@ impl FilterFields {
             if !given.is_empty() {
                 *list = given.into_iter().filter(|text| !text.is_empty()).collect();
             }
+        }
+        if self.sshd_only {
+            filters.denied_login_methods = flotilla_model::LoginMethods::ALL.map(String::from).into();
         }
         if let Some(bytes) = self.max_upload_file_size {
             filters.max_upload_file_size = bytes;

@@ -9,7 +9,7 @@ use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 
 use super::Hello;
 use crate::config::SubsystemSection;
@@ -18,6 +18,18 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the client's first byte when the requested SSH command does not show whether the client speaks
 /// SFTP.
 const INIT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The names in a folder from which SFTPGo takes its configuration.
+const SFTPGO_FILES: [&str; 9] = [
+    "sftpgo.json",
+    "sftpgo.yaml",
+    "sftpgo.yml",
+    "sftpgo.toml",
+    "sftpgo.hcl",
+    "sftpgo.ini",
+    "sftpgo.properties",
+    "sftpgo.env",
+    "env.d",
+];
 
 #[derive(clap::Args)]
 pub struct SubsystemArgs {
@@ -41,7 +53,14 @@ pub struct SubsystemArgs {
 }
 
 pub fn run(arguments: &SubsystemArgs) -> Result<()> {
-    relay(arguments).inspect_err(|error| arguments.journal(3, &format!("{error:#}")))
+    let journal = |error: &anyhow::Error| arguments.journal(3, &format!("{error:#}"));
+    if !client_wants_sftp() {
+        return Err(anyhow!("this service allows SFTP only")).inspect_err(journal);
+    }
+    // The journal comes first, because sshd may end this process once the client has its answer.
+    let logged_in = log_in(arguments).inspect_err(journal);
+    let (socket, answers) = logged_in.inspect_err(|error| super::refusal::tell(format!("{error:#}")))?;
+    relay(arguments, socket, answers).inspect_err(journal)
 }
 
 /// Returns whether the client requested SFTP. Under `ForceCommand`, sshd also starts this program for shells and other
@@ -63,8 +82,9 @@ fn client_wants_sftp() -> bool {
     }
 }
 
-fn relay(arguments: &SubsystemArgs) -> Result<()> {
-    ensure!(client_wants_sftp(), "this service allows SFTP only");
+/// Asks the node for a session. Returns the socket, and a reader for the node's side of it.
+fn log_in(arguments: &SubsystemArgs) -> Result<(UnixStream, BufReader<UnixStream>)> {
+    arguments.refuse_sftpgo_files()?;
     let path = arguments.socket().unwrap_or_else(|| SubsystemSection::default().socket);
     let connected = UnixStream::connect(&path);
     let mut socket = connected.with_context(|| format!("no node with a [subsystem] section at {}", path.display()))?;
@@ -76,6 +96,10 @@ fn relay(arguments: &SubsystemArgs) -> Result<()> {
     answers.read_line(&mut refusal).context("the node does not answer")?;
     ensure!(refusal == "\n", "the node has refused: {}", refusal.trim_end());
     socket.set_read_timeout(None)?;
+    Ok((socket, answers))
+}
+
+fn relay(arguments: &SubsystemArgs, socket: UnixStream, answers: impl Read) -> Result<()> {
     arguments.verbose("the session begins");
     std::thread::spawn(move || {
         let _ = copy_stream(io::stdin(), &socket);
@@ -105,6 +129,18 @@ fn client() -> Option<SocketAddr> {
 }
 
 impl SubsystemArgs {
+    /// Fails if `-c` names SFTPGo's folder. Its files hold restrictions that the node does not know.
+    fn refuse_sftpgo_files(&self) -> Result<()> {
+        let has = |name: &str| self.config_dir.join(name).exists();
+        match SFTPGO_FILES.into_iter().find(|name| has(name)) {
+            Some(name) if !has("flotilla.toml") => bail!(
+                "{} is SFTPGo's, and Flotilla does not read it: import its users, then use -c /etc/flotilla",
+                self.config_dir.join(name).display()
+            ),
+            _ => Ok(()),
+        }
+    }
+
     fn socket(&self) -> Option<PathBuf> {
         let file: toml::Table = std::fs::read_to_string(self.config_dir.join("flotilla.toml")).ok()?.parse().ok()?;
         Some(file.get("subsystem")?.get("socket")?.as_str()?.into())

@@ -71,12 +71,15 @@ impl Listener {
         let (uid, mut line) = (stream.peer_cred()?.uid(), String::new());
         timeout(HELLO_TIMEOUT, BufReader::new(stream.take(MAX_HELLO)).read_line(&mut line)).await??;
         let hello: Hello = serde_json::from_str(&line)?;
-        ensure!(uid >= self.section.min_uid, "uid {uid} is below subsystem.min_uid");
         let user = timeout(LOGIN_TIMEOUT, tokio::task::spawn_blocking(move || User::from_uid(uid.into()))).await???;
         let user = user.with_context(|| format!("the system has no user with uid {uid}"))?;
-        self.ensure_record(&user, &hello).await.with_context(|| user.name.clone())?;
         let unknown = SocketAddr::from(([0, 0, 0, 0], 0));
         let connection = self.core.connection(hello.remote.unwrap_or(unknown), unknown);
+        if let Err(error) = self.ensure_record(&user, &hello).await {
+            self.core.refuse_system_user(&connection, &user.name, format!("{error:#}"));
+            return Err(error.context(user.name));
+        }
+        connection.login.note_system_user(user.uid.into(), user.gid.into());
         // Always answer liveness checks. The socket closes with the process, and sshd detects dead clients.
         let weak = Arc::downgrade(&connection);
         connection.set_probe(Box::new(move || weak.upgrade().iter().for_each(|connection| connection.note_answer())));
@@ -84,15 +87,14 @@ impl Listener {
         {
             AuthOutcome::Accepted(admitted) => Ok(admitted),
             AuthOutcome::AcceptedButRefused(why) | AuthOutcome::Unavailable(why) => bail!(why),
-            AuthOutcome::Rejected | AuthOutcome::More | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
-                bail!("{} may not log in", user.name)
-            }
+            _ => bail!("{} may not log in", user.name),
         }
     }
 
     /// Creates a Flotilla user for the system user `user`, if none exists. An existing Flotilla user must have the same
     /// home that a new user would get, unless `hello.preserve_home` is set.
     async fn ensure_record(&self, user: &User, hello: &Hello) -> Result<()> {
+        ensure!(user.uid.as_raw() >= self.section.min_uid, "uid {} is below subsystem.min_uid", user.uid);
         let username = Username::parse(&user.name)?;
         self.cluster.barrier(LOGIN_TIMEOUT).await?;
         if let Some(known) = self.cluster.state().user(&username) {

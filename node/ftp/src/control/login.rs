@@ -142,6 +142,10 @@ impl Control<'_> {
                 login.is_blameless = true;
                 Err(Reply::new(421, why))
             }
+            AuthOutcome::SpentCode => {
+                login.is_blameless = true;
+                Err(Reply::new(530, "Login incorrect"))
+            }
             AuthOutcome::Rejected | AuthOutcome::More | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
                 login.rejected.push(user);
                 Err(Reply { is_last: login.rejected.len() >= MAX_PASSWORDS, ..Reply::new(530, "Login incorrect") })

@@ -169,6 +169,7 @@ async fn finish(login: &Login<'_>, user: &User, proof: &Proof, open: GrantedSlot
     if let Some(range) = login.core.services.cluster.state().blocking_range(address, protocol) {
         return Admission::Rejected(RefusalReason::blocked(range));
     }
+    let current = login.connection.login.as_owner(&current);
     match Session::enter(&login.core.services, login.connection, &pending.lifecycle, lease, id, &current).await {
         Ok(session) => {
             pending.kept = true;

@@ -9,7 +9,7 @@ use super::steps;
 use super::verify::{Login, LoginVerdict};
 use crate::connection::{Connection, Protocol};
 use crate::core::Core;
-use crate::login::{AdmittedSession, AuthOutcome, Credential};
+use crate::login::{AdmittedSession, AuthOutcome, CodeError, Credential};
 use crate::login_monitor::{RefusalCause, RefusalReason, RefusedClient};
 use crate::text::bounded_text;
 
@@ -28,6 +28,7 @@ pub(super) enum Decision {
     More,
     KeyAcceptable,
     Rejected(RefusalReason),
+    SpentCode,
     AcceptedButRefused(RefusalReason),
     Unavailable(String),
 }
@@ -39,6 +40,7 @@ impl From<Decision> for AuthOutcome {
             Decision::KeyAcceptable => AuthOutcome::KeyAcceptable,
             Decision::More => AuthOutcome::More,
             Decision::Rejected(_) => AuthOutcome::Rejected,
+            Decision::SpentCode => AuthOutcome::SpentCode,
             Decision::AcceptedButRefused(why) => AuthOutcome::AcceptedButRefused(bounded_text(why.text.into_owned())),
             Decision::Unavailable(why) => AuthOutcome::Unavailable(bounded_text(why)),
         }
@@ -69,7 +71,12 @@ impl Core {
         let decision = tokio::time::timeout_at(deadline, decide_with_ftp_code(&login)).await;
         let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
         record(&login, &decision);
+        login.count_guess(&decision);
         match decision {
+            // sshd has authenticated this client, so it may learn the reason.
+            Decision::Rejected(why) if matches!(credential, Credential::System) => {
+                Decision::AcceptedButRefused(why).into()
+            }
             Decision::Rejected(why) if is_invited(&login) || why.cause == RefusalCause::Unavailable => {
                 AuthOutcome::Declined
             }
@@ -107,6 +114,9 @@ async fn decide_with_ftp_code(login: &Login<'_>) -> Decision {
 async fn decide(login: &Login<'_>) -> Decision {
     if login.core.is_draining() {
         return Decision::Unavailable("this node is shutting down".into());
+    }
+    if let Err(why) = login.check_guesses() {
+        return Decision::Rejected(why);
     }
     let mut verdict = login.verify_fresh().await;
     for _ in 0..MAX_ROUNDS {
@@ -171,6 +181,10 @@ fn record(login: &Login<'_>, decision: &Decision) {
             refused(login, why);
             "rejected"
         }
+        Decision::SpentCode => {
+            refused_client(login, &RefusalCause::Code.because(CodeError::Used.to_string()), true);
+            "rejected"
+        }
         Decision::Unavailable(why) => {
             refused(login, &RefusalCause::Unavailable.because(why.clone()));
             "unavailable"
@@ -181,6 +195,10 @@ fn record(login: &Login<'_>, decision: &Decision) {
 }
 
 fn refused(login: &Login<'_>, why: &RefusalReason) {
+    refused_client(login, why, is_invited(login));
+}
+
+fn refused_client(login: &Login<'_>, why: &RefusalReason, guessed_nothing: bool) {
     let connection = login.connection;
     let visitor = RefusedClient {
         address: connection.remote().ip(),
@@ -188,7 +206,7 @@ fn refused(login: &Login<'_>, why: &RefusalReason) {
         username: login.username,
         method: login.method,
         is_user: login.record().is_some(),
-        guessed_nothing: is_invited(login),
+        guessed_nothing,
     };
     login.core.services.login_monitor.refused(&visitor, connection.protocol().name(), why);
 }

@@ -5,14 +5,20 @@
 
 use flotilla_auth::name;
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Protocol};
 use crate::core::Core;
 use crate::login_monitor::{KeyOffer, RefusalCause, RefusedClient};
 
 impl Core {
     /// Records that the client has sent a username but no credential yet.
     pub fn begin_login(&self, connection: &Connection, username: &str) {
-        let why = RefusalCause::NothingTried.because("the client tried neither a password nor a key");
+        let user = name::find_login_user(&self.services.cluster.state(), username).cloned();
+        let why = RefusalCause::NothingTried.because(match user {
+            Some(user) if user.rules.allow_certificates && connection.protocol() == Protocol::Ssh => {
+                "the client tried neither a password nor a key, or only a certificate that is expired or not yet valid"
+            }
+            _ => "the client tried neither a password nor a key",
+        });
         let offer = KeyOffer { username: username.to_owned(), is_user: is_user(self, username), why, times: 0 };
         connection.offers.slot().get_or_insert(offer);
     }

@@ -1,5 +1,7 @@
 //! What a connection has proved so far, and what it may present next.
 
+use std::borrow::Cow;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_model::{LogIndex, User, Username};
@@ -54,12 +56,32 @@ pub struct LoginProgress {
     pub(super) partial: Mutex<Option<(Proof, NextStep)>>,
     pub(super) has_tls: AtomicBool,
     pub(super) requires_tls: AtomicBool,
+    pub(super) is_banned: AtomicBool,
+    /// The uid and gid of a system user behind sshd.
+    system_ids: OnceLock<(u32, u32)>,
 }
 
 impl LoginProgress {
     /// Returns `None` before the first right credential, and if the login has to start again.
     pub fn next_step(&self) -> Option<NextStep> {
         self.partial.lock().as_ref().map(|(_, next)| *next)
+    }
+
+    /// Records that the client's shared address is banned. Each name then gets only a few wrong passwords.
+    pub fn note_ban(&self) {
+        self.is_banned.store(true, Ordering::Relaxed);
+    }
+
+    /// Records the system user behind sshd.
+    pub fn note_system_user(&self, uid: u32, gid: u32) {
+        let _ = self.system_ids.set((uid, gid));
+    }
+
+    /// Returns `user` with the owner of this connection's files. A system user fills in the ids that the record lacks.
+    pub(crate) fn as_owner<'a>(&self, user: &'a User) -> Cow<'a, User> {
+        let Some(&(uid, gid)) = self.system_ids.get() else { return Cow::Borrowed(user) };
+        let or = |own: u32, system: u32| if own == 0 { system } else { own };
+        Cow::Owned(User { uid: or(user.uid, uid), gid: or(user.gid, gid), ..user.clone() })
     }
 
     /// Records that an FTP control connection uses TLS.

@@ -113,6 +113,7 @@ impl Login<'_> {
         };
         spent.map_err(|error| match error {
             CodeError::Unavailable(why) => Decision::Unavailable(why),
+            CodeError::Used => Decision::SpentCode,
             refused => Decision::Rejected(RefusalCause::Code.because(refused.to_string())),
         })
     }

@@ -139,6 +139,10 @@ impl Login<'_> {
         match self.credential {
             Credential::Password(_) if !has(|user| user.password_hash.is_some()) => "user has no password",
             Credential::Password(_) => "credential is wrong",
+            // russh drops such a certificate without a callback. The client then tries its bare key.
+            _ if has(|user| user.rules.allow_certificates) => {
+                "the key is none of the user's, and no valid certificate came: it may be expired or not yet valid"
+            }
             _ if !has(|user| !user.public_keys.is_empty()) => "user has no public key",
             _ => "credential is wrong: the key is none of the user's",
         }

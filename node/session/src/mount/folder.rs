@@ -74,7 +74,8 @@ impl Session {
     }
 
     async fn open_folder(&self, user: &User, target: &MountTarget, lazy: &LazyMount) -> VfsResult<Arc<MountState>> {
-        let ((storage, root), mount) = (open_folder_root(&self.services, user, target).await?, &lazy.mount);
+        let owner = self.connection.login.as_owner(user);
+        let ((storage, root), mount) = (open_folder_root(&self.services, &owner, target).await?, &lazy.mount);
         Ok(Arc::new(MountState {
             at: VPath::from_storage(mount.virtual_path.trim_start_matches('/').into()),
             read_only: lazy.read_only,

@@ -365,6 +365,7 @@ async fn a_user_who_needs_a_code_is_refused_behind_sshd() {
     house.cluster.apply(flotilla_model::Command::RaiseFeatureLevel(flotilla_model::level::ACCOUNTS)).reply.unwrap();
     house.create("demo", |user| user.rules.two_factor_protocols = vec!["SSH".into()]);
     assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::More));
-    assert!(matches!(present(&house, Credential::System).await, AuthOutcome::Rejected));
+    let outcome = present(&house, Credential::System).await;
+    assert!(matches!(outcome, AuthOutcome::AcceptedButRefused(why) if why.contains("one-time code")));
     assert_eq!(house.slots("demo"), 0);
 }

@@ -107,7 +107,7 @@ impl Handler {
         };
         match self.authenticate(user, Credential::PublicKeyOffer(key)).await? {
             AuthOutcome::KeyAcceptable => Ok(Auth::Accept),
-            AuthOutcome::Rejected | AuthOutcome::Declined => Ok(self.rejection()),
+            AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
             AuthOutcome::Unavailable(reason) => Err(HandlerError::Unavailable(reason)),
             AuthOutcome::Accepted(_) | AuthOutcome::AcceptedButRefused(_) | AuthOutcome::More => {
                 Err(HandlerError::Unavailable("an offered key was taken for a signature".into()))
@@ -150,7 +150,7 @@ impl Handler {
                 self.login.refused = Some(text);
                 Ok(Auth::Accept)
             }
-            AuthOutcome::Rejected | AuthOutcome::Declined => Ok(self.rejection()),
+            AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
             AuthOutcome::Unavailable(reason) => Err(HandlerError::Unavailable(reason)),
             AuthOutcome::More => {
                 self.peer.stream.note_first_step();
@@ -178,10 +178,11 @@ impl Handler {
             // This is no offence, because clients offer their keys in turn until one is acceptable.
             AuthOutcome::Rejected if is_offer => {}
             // A guesser must not clear its record by making a directory fail.
-            AuthOutcome::Declined | AuthOutcome::Unavailable(_) if peer.tried() == AttemptOutcome::WrongCredential => {}
+            AuthOutcome::Declined | AuthOutcome::SpentCode | AuthOutcome::Unavailable(_)
+                if peer.tried() == AttemptOutcome::WrongCredential => {}
             AuthOutcome::Declined if is_offer => peer.note_tried(AttemptOutcome::Blameless),
             AuthOutcome::Rejected => peer.note_tried(AttemptOutcome::WrongCredential),
-            AuthOutcome::AcceptedButRefused(_) | AuthOutcome::Unavailable(_) => {
+            AuthOutcome::AcceptedButRefused(_) | AuthOutcome::SpentCode | AuthOutcome::Unavailable(_) => {
                 peer.note_tried(AttemptOutcome::Blameless)
             }
             AuthOutcome::KeyAcceptable | AuthOutcome::Accepted(_) | AuthOutcome::More | AuthOutcome::Declined => {}

@@ -68,8 +68,10 @@ async fn create(cx: &Context) -> Result<CreatedUser, ApiError> {
     let settings = Settings::of_form(&cx.form, &Settings::default())?;
     let mut input = input::parse(&settings, cx.form.get("password"), original.as_ref())?;
     // A group may allow certificates.
-    let has_other_way =
-        input.rules.allow_certificates || !input.rules.checked_by.is_empty() || !input.groups.is_empty();
+    let has_other_way = input.rules.allow_certificates
+        || !input.rules.checked_by.is_empty()
+        || !input.groups.is_empty()
+        || flotilla_model::LoginMethods::denies_all(&input.filters.denied_login_methods);
     if input.password.is_none() && input.public_keys.is_empty() && !has_other_way {
         return Err(ApiError::field("public_keys", "a user needs a public key or a password to log in"));
     }

@@ -8,11 +8,12 @@ use super::view::{SettingsForm, section, stored_value};
 use super::{grid, lists};
 use crate::ui;
 
-const METHODS: [(&str, &str); 4] = [
+const METHODS: [(&str, &str); 5] = [
     ("", "Key or password"),
     ("password", "Key only"),
     ("publickey", "Password only"),
     ("publickey,password,keyboard-interactive", "Key, then password"),
+    ("password,publickey,keyboard-interactive,publickey+password,publickey+keyboard-interactive", "Only behind sshd"),
 ];
 
 impl SettingsForm<'_> {

@@ -1,0 +1,98 @@
+"""System users behind sshd: who owns their files, which ways in they have, and what a refusal tells them."""
+
+import json
+import os
+import pwd
+import re
+import subprocess
+import tempfile
+from pathlib import Path
+
+import paramiko
+import pytest
+from cluster import PROGRAM
+from ftp_clients import PASSWORD
+from ftp_cluster import FtpCluster, FtpUser
+from logins import ftp, openssh, reasons
+from servers import ok
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another system user")
+MANUAL = Path(__file__).parents[2] / "docs/subsystem.md"
+
+
+@pytest.fixture(scope="module")
+def etc():
+    """Returns a folder that every system user can read."""
+    with tempfile.TemporaryDirectory() as folder:
+        os.chmod(folder, 0o755)
+        Path(folder, "flotilla.toml").write_text(f"[subsystem]\nsocket = '{folder}/socket'\nmin_uid = 2\n")
+        yield Path(folder)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory, etc):
+    yield from FtpCluster(tmp_path_factory.mktemp("sshd")).serve(per_node={0: (etc / "flotilla.toml").read_text()})
+
+
+def subsystem(account, etc):
+    """Returns the command that sshd would start. The account cannot reach the program by its path."""
+    ids = pwd.getpwnam(account)
+    switch = f"setpriv --reuid {ids.pw_uid} --regid {ids.pw_gid} --clear-groups"
+    return f"sh -c 'exec {switch} /proc/self/fd/3 startsubsys -p -c {etc} 3<{PROGRAM} 2>/dev/null'"
+
+
+def sftp(account, etc, script):
+    line = ["sftp", "-b", "-", "-D", subsystem(account, etc)]
+    return subprocess.run(line, input=script, capture_output=True, text=True, check=False)
+
+
+def test_the_manuals_recipe_leaves_a_system_user_its_files_and_no_other_way_in(cluster, etc, tmp_path):
+    home, ids = cluster.files.folder / "tutorial", pwd.getpwnam("nobody")
+    record = {"id": 1, "status": 1, "username": "nobody", "password": PASSWORD, "home_dir": str(home), "uid": 0}
+    dump = tmp_path / "backup.json"
+    dump.write_text(json.dumps({"users": [record | {"permissions": {"/": ["*"]}}]}))
+    recipe = re.search(r"## From SFTPGo.*?```sh\n(.*?)```", MANUAL.read_text(), re.DOTALL)[1]
+    for line in recipe.replace("NAME", "nobody").replace("backup.json", f"{dump} --plan {tmp_path}/plan").splitlines():
+        cluster.cli(*line.split()[1:])
+
+    assert sftp("nobody", etc, f"mkdir sub\nput {dump} sub/file\n").returncode == 0
+    made = [home, home / "sub", home / "sub/file"]
+    assert {(path.stat().st_uid, path.stat().st_gid) for path in made} == {(ids.pw_uid, ids.pw_gid)}
+    user = FtpUser(cluster, cluster.files)
+    user.name = "nobody"
+    ok(cluster.rest("PUT", "users/nobody", cluster.get("users/nobody") | {"password": PASSWORD}))
+    assert not openssh(user)
+    assert not ftp(user)
+    assert "only behind sshd" in reasons(user)
+
+
+def test_a_system_user_owns_its_uploads_in_a_virtual_folder(cluster, etc, create):
+    place = cluster.files.folder / "exchange"
+    mounts = [{"name": create("folders", mapped_path=str(place)), "virtual_path": "/exchange"}]
+    FtpUser(cluster, cluster.files, username="sys", virtual_folders=mounts)
+    assert sftp("sys", etc, f"put {MANUAL} exchange/file\n").returncode == 0
+    assert (place / "file").stat().st_uid == pwd.getpwnam("sys").pw_uid
+
+
+def test_a_refusal_reaches_the_client_and_the_list_of_refused_logins(cluster, etc):
+    FtpUser(cluster, cluster.files, username="games", status=0)
+    for account, reason in [("bin", "is in no [[storage]]"), ("daemon", "min_uid"), ("games", "user is disabled")]:
+        done = sftp(account, etc, "ls\n")
+        assert (done.returncode != 0, reason in done.stderr) == (True, True), done.stderr
+        refused = ok(cluster.rest("GET", "logins/refused")).json()["logins"]
+        assert any(one["username"] == account and reason in one["reason"] for one in refused)
+
+    class Pipe(paramiko.ProxyCommand):
+        def get_name(self):
+            return "pipe"
+
+    with Pipe(subsystem("games", etc)) as pipe:
+        pytest.raises(PermissionError, paramiko.SFTPClient(pipe).listdir).match("user is disabled")
+
+
+@pytest.mark.parametrize("name", ["sftpgo.json", "sftpgo.yaml"])
+def test_a_folder_with_sftpgos_configuration_is_refused_by_name(cluster, etc, name):
+    (folder := etc / name.replace(".", "-")).mkdir()
+    (folder / name).write_text("{}")
+    done = sftp("nobody", folder, "ls\n")
+    assert (done.returncode != 0, f"{name} is SFTPGo's" in done.stderr) == (True, True), done.stderr
