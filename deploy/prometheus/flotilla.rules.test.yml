@@ -630,6 +630,19 @@ tests:
       - {series: 'flotilla_actions_owed{instance="n2",job="flotilla"}', values: '0x9 40x79 0x30'}
       - {series: 'flotilla_actions_given_up{instance="n1",job="flotilla"}', values: '0x89 40x9 0x20'}
       - {series: 'flotilla_actions_given_up{instance="n2",job="flotilla"}', values: '0x89 40x9 0x20'}
+  - name: an import fails once, and later for good (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 11m, alertname: FlotillaImportFailing, exp_alerts: []}
+      - eval_time: 30m
+        alertname: FlotillaImportFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: The imports from 2 sources fail
+              description: Changes at the source may not arrive, and that includes revocations. `flotilla import list` says why.
+    input_series:
+      - {series: 'flotilla_imports_failing{instance="n1",job="flotilla"}', values: '0x9 1x1 0x8 2x20'}
   - name: a busy hook keeps up, and fails once (written series)
     interval: 1m
     alert_rule_test:

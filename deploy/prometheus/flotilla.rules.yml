@@ -154,6 +154,16 @@ groups:
           summary: "{{ $value }} hook calls were given up"
           description: See `flotilla action list --given-up`, then resend or dismiss them.
 
+  - name: flotilla-imports
+    rules:
+      - alert: FlotillaImportFailing
+        expr: max by (job) (flotilla_imports_failing{job="flotilla"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The imports from {{ $value }} sources fail"
+          description: Changes at the source may not arrive, and that includes revocations. `flotilla import list` says why.
+
   - name: flotilla-certificates
     rules:
       - alert: FlotillaCertificateExpires

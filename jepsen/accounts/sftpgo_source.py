@@ -19,6 +19,9 @@ TABLES = {
     "ip_lists": "type int, ipornet text, mode int, protocols int, deleted_at bigint",
     "users": "username text, status int, password text, public_keys text, home_dir text, permissions text, "
     "quota_size bigint, total_data_transfer int, filters text, filesystem text, created_at bigint, role_id int",
+    "events_rules": 'name text, status int, "trigger" int, conditions text',
+    "events_actions": "name text, type int, options text",
+    "rules_actions_mapping": 'rule_id int, action_id int, "order" int, options text',
     "users_groups_mapping": "user_id int, group_id int, group_type int, sort_order int",
     "users_folders_mapping": f"user_id int, {MOUNT}",
     "groups_folders_mapping": f"group_id int, {MOUNT}",
@@ -42,7 +45,7 @@ class Sftpgo:
     def __init__(self, cluster, folder):
         self.cluster, self.work, self.name = cluster, folder, "s" + uuid.uuid4().hex[:8]
         self.files, self.plan_file = cluster.files.folder / self.name, folder / "old.plan"
-        self.dump = {"users": [], "groups": [], "folders": [], "roles": [], "ip_lists": []}
+        self.dump = {"users": [], "groups": [], "folders": [], "roles": [], "ip_lists": [], "event_rules": []}
         self.database = None
 
     def add(self, section, name, **fields):
@@ -62,12 +65,20 @@ class Sftpgo:
         self.dump["users"].append(self.cluster.record(**own | fields))
         return own["username"]
 
+    def event_rule(self, name, trigger, conditions, *actions):
+        named = [{"name": f"{name}-{at}", "order": at + 1} | action for at, action in enumerate(actions)]
+        return self.add("event_rules", name, status=1, trigger=trigger, conditions=conditions, actions=named)
+
     def rows(self):
         ids = {one["name"]: at for listed in self.dump.values() for at, one in enumerate(listed) if "name" in one}
         for table, records in self.dump.items():
             for at, record in enumerate(records):
+                for action in record.get("actions", []):
+                    own = {"id": 10 * at + action["order"], "rule_id": at, "action_id": 10 * at + action["order"]}
+                    yield "events_actions", action | own
+                    yield "rules_actions_mapping", action | own | {"options": action.get("relation_options", {})}
                 yield (
-                    table,
+                    table.replace("event_", "events_"),
                     record | {"id": at, "path": record.get("mapped_path"), "role_id": ids.get(record.get("role"))},
                 )
                 for field, kind in [("groups", "group"), ("virtual_folders", "folder")]:
@@ -83,7 +94,7 @@ class Sftpgo:
             return ["sftpgo", file]
         script = [f"DROP TABLE IF EXISTS x_{name}; CREATE TABLE x_{name} (id int, {TABLES[name]});" for name in TABLES]
         for table, row in self.rows():
-            columns = ["id"] + [column.split()[0] for column in TABLES[table].split(",")]
+            columns = ["id"] + [column.split()[0].strip('"') for column in TABLES[table].split(",")]
             script.append(insert(f"x_{table}", {name: row.get(name) for name in columns}))
         self.database.sql("".join(script))
         return ["sql", "--url-file", file, "--preset", "sftpgo", "--table", "x_users"]

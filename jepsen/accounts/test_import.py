@@ -47,8 +47,8 @@ def test_members_have_their_rights_and_an_undo_leaves_only_files(cluster, old, d
     patterns = {"file_patterns": [{"path": "/", "denied_patterns": ["*.exe"]}]}
     staff = old.group("staff", mount(shared, "/shared", 100), home_dir="/old/%role%/%username%", filters=patterns)
     writers, readers = old.group("a", permissions={"/shared": ["*"]}), old.group("b", permissions={"/shared": READ})
-    ann = old.user("ann", staff, writers, readers, role=role, quota_size=1000, total_data_transfer=5)
-    bob = old.user("bob", staff, readers, writers, role=role)
+    ann = old.user("ann", staff, writers, role=role, quota_size=1000, total_data_transfer=5)
+    bob = old.user("bob", staff, readers, role=role)
     inbox = old.folder("inbox", f"/old/{role}/{ann}/out")
     office = old.user("office", virtual_folders=[mount(inbox, "/ann", -1), mount(shared, "/part", 100, subpath="/p")])
     trial = old.user("trial", old.group("trial", expires_in=2), created_at=1_000)
@@ -79,6 +79,34 @@ def test_members_have_their_rights_and_an_undo_leaves_only_files(cluster, old, d
     assert (old.files / "folders/shared/p/a").exists()
 
 
+def test_event_rules_are_taken_over_or_hold_back_new_users(cluster, old, database):
+    old.database = database
+    early, gone = old.user("early"), old.user("gone")
+    old.move_in()
+    late = old.user("late", old.group("metered", total_data_transfer=5))
+    old.dump["users"][1]["status"] = 0
+    first = {"schedules": [{"hour": "2", "day_of_week": "*", "day_of_month": "1", "month": "*"}]}
+    purge = {"type": 8, "options": {"retention_config": {"folders": [{"path": "/in", "retention": 720}]}}}
+    call = {"type": 1, "options": {"http_config": {"endpoint": "http://127.0.0.1:1/?key=hush"}}}
+    old.event_rule("monthly", 3, first, purge, {"type": 7}, call)
+    scan = old.event_rule("scan", 1, {"fs_events": ["upload"]}, call | {"relation_options": {"execute_sync": True}})
+    with pytest.raises(CommandFailed, match=f"(?s)monthly: retention is taken over.*new users wait.*{scan['name']}"):
+        old.plan("--apply")
+    assert "hush" not in old.plan_file.read_text()
+    assert cluster.get(f"users/{gone}")["status"] == 0
+    assert not cluster.rest("GET", f"users/{late}").ok
+
+    accepted = ["--ignore-event-rule", scan["name"]]
+    old.move_in(*accepted)
+    filters = cluster.get(f"users/{late}")["filters"]
+    assert (filters["retention"], filters["data_transfer_monthly"]) == ([{"path": "/in", "retention": 720}], True)
+    assert "retention" not in cluster.get(f"users/{early}")["filters"]
+    old.move_in(*accepted, "--event-rules-for-existing")
+    assert old.plan(*accepted) == {}
+    assert cluster.get(f"users/{early}")["filters"]["retention"] == filters["retention"]
+    old.undo("--all")
+
+
 def test_rights_that_cannot_be_kept_are_refused_by_name(old):
     one, two, split = (old.folder(name) for name in ["one", "two", "split"])
     mounts = {
@@ -98,19 +126,18 @@ def test_rights_that_cannot_be_kept_are_refused_by_name(old):
     for reason, group in groups.items():
         old.user(reason, group)
     limited = old.group("limited", home_dir="/old/limited/%username%", quota_size=9)
-    old.user("quota of -1", limited, virtual_folders=[mount(one, "/a", -1)])
     old.user("contains the home", home_dir="/old/limited")
     old.user("blank-keys", filesystem={"provider": 1, "s3config": {"bucket": "b", "endpoint": "http://127.0.0.1:1"}})
     taken = [old.user("free"), old.user("member", limited)]
     old.dump["ip_lists"].append({"type": 1, "ipornet": "192.0.2.0/24", "mode": 1})
 
     plan = old.plan("--apply")
-    for reason in [*mounts, *groups, "quota of -1", "contains the home", "blank-keys"]:
+    for reason in [*mounts, *groups, "contains the home", "blank-keys"]:
         assert reason in plan[reason].partition("refused: ")[2].replace(f"{old.name}-{reason}", ""), plan[reason]
     assert "allow list" in plan["ip_list_entry:192.0.2.0/24 (type 1)"]
     assert [path for path in old.stored() if path.startswith("users")] == [f"users/{name}" for name in taken]
     plan = old.plan("--without", "folder_quotas,filters.tls_username", "--blank-keys", "anonymous")
-    assert {plan[name] for name in ["different quotas", "quota of -1", "tls_username", "blank-keys"]} == {"create: "}
+    assert {plan[name] for name in ["different quotas", "tls_username", "blank-keys"]} == {"create: "}
 
 
 def test_a_group_follows_the_source_until_an_admin_edits_it(cluster, old):

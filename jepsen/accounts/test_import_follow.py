@@ -86,11 +86,15 @@ def test_users_follow_a_view_and_outlast_its_faults(database, node):
 
     database.halt()
     node.await_line("no connection to the database")
+    assert json.loads(node.cli("import", "list"))[0]["phase"] == "failed"
+    soon(lambda: node.metric("flotilla_imports_failing") == 1, 30)
     node.listeners[0]["required"].log_in("idle").leave()
     refused("^4", node.listeners[0]["required"].log_in, "stranger")
     database.resume()
     database.sql("UPDATE people SET enabled = false WHERE login = 'bob'")
     soon(lambda: not bob.sock.transport.is_active(), 30)
+
+    soon(lambda: node.metric("flotilla_imports_failing") == 0, 30)
 
     database.sql("DELETE FROM people")
     node.await_line("are missing from it")

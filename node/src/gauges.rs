@@ -77,6 +77,7 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_raft_last_log_index").set(status.last_log_index as f64);
     gauge!("flotilla_raft_is_leader").set(f64::from(u8::from(status.leader == Some(status.node))));
     let state = cluster.state();
+    gauge!("flotilla_imports_failing").set(state.import_failures().count() as f64);
     gauge!("flotilla_users").set(state.user_count() as f64);
     let owed = state.pending_actions().len() as u64 + state.action_count(ActionSet::Backlog);
     gauge!("flotilla_actions_owed").set(owed as f64);

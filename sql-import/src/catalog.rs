@@ -1,7 +1,7 @@
 //! SFTPGo's roles, folders, groups and address list entries. They are few beside the users, so all are in memory.
 
 mod convert;
-mod member;
+mod fit;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -77,19 +77,27 @@ pub struct Record {
     pub place: Option<String>,
     /// The number of path components between a folder and the imported home around it.
     pub depth_in_home: u32,
-    /// The bytes and files that a folder's mounts allow, and the owner of the first mount.
-    quota: Option<([u64; 2], String)>,
+    /// What the operator should know about the record.
+    pub note: Option<String>,
+    /// Its id at the source.
+    id: Option<u64>,
 }
 
 impl Record {
     pub(crate) fn has_quota(&self) -> bool {
-        member::quota(&self.json) != [0, 0]
+        ["quota_size", "quota_files"].iter().any(|field| self.json[*field].as_u64().is_some_and(|limit| limit > 0))
     }
 }
 
 #[derive(Default)]
 pub struct Catalog {
     pub records: BTreeMap<Key, Record>,
+    pub(crate) event_rules: Vec<Value>,
+    pub(crate) event_actions: Vec<Value>,
+    /// Whether the source is a dump that Flotilla wrote.
+    pub(crate) is_own: bool,
+    /// Whether only users were read. Their groups and folders must be in the cluster.
+    pub(crate) has_only_users: bool,
 }
 
 impl fmt::Debug for Catalog {
@@ -115,7 +123,7 @@ impl Catalog {
             false => convert::record(kind, &given, mapping),
         };
         let refused = |error| Record { refusal: Some(format!("{error:#}")), ..Record::default() };
-        self.records.insert(key, record.unwrap_or_else(refused));
+        self.records.insert(key, Record { id: given["id"].as_u64(), ..record.unwrap_or_else(refused) });
         Ok(())
     }
 }

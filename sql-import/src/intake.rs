@@ -27,6 +27,17 @@ pub struct Layout {
     pub notes: Vec<String>,
     /// The source's other records, if it is SFTPGo.
     pub catalog: Option<Catalog>,
+    /// Why no user may be created, although existing ones may change.
+    pub hold: Option<String>,
+}
+
+/// What the cluster says before a plan is made.
+#[derive(Debug, Default)]
+pub struct ClusterFacts {
+    /// Its directories that run a login hook of SFTPGo.
+    pub login_hooks: Vec<String>,
+    /// Whether all its nodes can settle a user from SFTPGo.
+    pub settles: bool,
 }
 
 /// The error returned if no column is recognized as the user name. It holds the names of all columns.
@@ -93,12 +104,21 @@ impl<'a> Intake<'a> {
     /// Converts a row to a user and passes the result to the callback. `cells` has one entry per column, which is empty
     /// for NULL.
     pub fn row(&mut self, number: u64, cells: &[impl AsRef<[u8]>]) -> Result<()> {
+        self.row_with_notes(number, cells, Vec::new())
+    }
+
+    /// Like [`Self::row`], with notes that the plan shows beside the user.
+    pub fn row_with_notes(&mut self, number: u64, cells: &[impl AsRef<[u8]>], notes: Vec<String>) -> Result<()> {
         let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
-        self.unused.iter_mut().for_each(|column| column.note(cells[column.at]));
+        let mut row = self.mapper.row(&self.layout.mapping, number, &cells);
+        self.unused.iter_mut().for_each(|column| column.note(cells[column.at], &row.username));
         if self.mapper.quota_without_unit(&cells).is_some_and(number::is_doubtful_size) {
             self.layout.doubtful_quota.get_or_insert(number);
         }
-        (self.take)(self.mapper.row(&self.layout.mapping, number, &cells))
+        if let Outcome::User(user) = &mut row.outcome {
+            user.notes.extend(notes);
+        }
+        (self.take)(row)
     }
 
     pub fn finish(self) -> Layout {

@@ -18,4 +18,4 @@ pub mod survey;
 mod unused;
 mod value;
 
-pub use intake::Layout;
+pub use intake::{ClusterFacts, Layout};

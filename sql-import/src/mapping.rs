@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 use clap::ValueEnum;
+pub use flotilla_sftpgo::GroupOrder;
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// Selects the rows to read, assigns columns to fields, and defines how their values are interpreted.
@@ -26,6 +27,14 @@ pub struct Mapping {
     pub blank_keys: Option<BlankKeys>,
     /// The URL of the Tahoe-LAFS gateway on which an account file's root capabilities are opened.
     pub gateway: Option<String>,
+    /// The order in which SFTPGo's database returns a member's groups.
+    pub group_order: Option<GroupOrder>,
+    /// The event rules of SFTPGo whose loss the operator accepts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub ignore_event_rules: Vec<String>,
+    /// Whether users who are here already get retention and monthly resets from SFTPGo's event rules.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub event_rules_for_existing: bool,
     /// The source columns that hold settings which Flotilla does not support. A row is refused if it uses such a
     /// setting.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -115,6 +124,9 @@ impl Mapping {
             keys: self.keys.or(defaults.keys),
             blank_keys: self.blank_keys.or(defaults.blank_keys),
             gateway: self.gateway.or(defaults.gateway),
+            group_order: self.group_order.or(defaults.group_order),
+            ignore_event_rules: [defaults.ignore_event_rules, self.ignore_event_rules].concat(),
+            event_rules_for_existing: self.event_rules_for_existing || defaults.event_rules_for_existing,
             password_formats: [defaults.password_formats, self.password_formats].concat(),
             no_password_for_unknown: self.no_password_for_unknown || defaults.no_password_for_unknown,
             unserved: [defaults.unserved, self.unserved].concat(),

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::ValueEnum;
+use flotilla_model::command::LostCredentials;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
@@ -18,9 +19,9 @@ use crate::catalog::Kind;
 use crate::summary::Summary;
 
 /// The first line of every plan file. It holds the format version.
-const MAGIC_LINE: &str = "{\"flotilla_plan\":2}\n";
-/// The first line of a plan from before the entries had kinds. Such a plan is still valid.
-const USERS_ONLY_LINE: &str = "{\"flotilla_plan\":1}\n";
+const MAGIC_LINE: &str = "{\"flotilla_plan\":3}\n";
+/// The first lines of plans from before the entries had kinds, and before they had merges. Such plans are still valid.
+const OLDER_LINES: [&str; 2] = ["{\"flotilla_plan\":1}\n", "{\"flotilla_plan\":2}\n"];
 /// The prefix that identifies a line of the plan file as an [`Entry`].
 const ENTRY_PREFIX: &str = "{\"row\":";
 
@@ -39,7 +40,7 @@ pub struct PlanHeader {
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
     Refused,
-    /// Created, edited or deleted by hand, or imported from another source; left unchanged
+    /// Created or deleted by hand, changed on both sides, or imported from another source; left unchanged
     Conflict,
     /// No longer at the source
     Disable,
@@ -69,6 +70,12 @@ pub struct Entry {
     pub password_mark: Vec<u8>,
     /// The record to write. Its secrets are sealed with the cluster key.
     pub user: Option<Box<RawValue>>,
+    /// Whether the change keeps the fields that admins have edited.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub merges: bool,
+    /// The credentials that a user loses although its row is not imported.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revocation: Option<LostCredentials>,
 }
 
 impl Entry {
@@ -83,6 +90,8 @@ impl Entry {
             revision: 0,
             password_mark: Vec::new(),
             user: None,
+            merges: false,
+            revocation: None,
         }
     }
 }
@@ -188,7 +197,8 @@ impl Plan {
 fn open_after_magic(path: &Path) -> Result<File> {
     let (mut file, mut mark) = (File::open(path)?, [0; MAGIC_LINE.len()]);
     ensure!(
-        file.read_exact(&mut mark).is_ok() && [MAGIC_LINE, USERS_ONLY_LINE].iter().any(|line| mark == line.as_bytes()),
+        file.read_exact(&mut mark).is_ok()
+            && OLDER_LINES.iter().chain([&MAGIC_LINE]).any(|line| mark == line.as_bytes()),
         "it is not a plan of this version of `flotilla import`"
     );
     Ok(file)

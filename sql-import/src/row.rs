@@ -2,6 +2,7 @@
 
 mod access;
 mod builder;
+mod credentials;
 
 use anyhow::{Context, Result, ensure};
 use flotilla_auth::name;
@@ -16,6 +17,7 @@ use crate::mapping::{Mapping, Rule};
 use crate::value::{self, number};
 
 pub use self::access::Access;
+pub use self::credentials::Credentials;
 
 /// The maximum size of one cell, and of one user's JSON record. It is small enough for several users to fit into one
 /// request to a node.
@@ -29,6 +31,9 @@ pub struct Row {
     pub username: String,
     pub outcome: Outcome,
     pub access: Access,
+    /// What a refused row says about its user's credentials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<Credentials>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -96,6 +101,10 @@ impl User {
         self.store.as_deref().or(self.home.as_deref())
     }
 
+    pub fn is_disabled(&self) -> bool {
+        self.is_disabled
+    }
+
     /// Replaces all fields but the password with those of a JSON object.
     pub fn set_json(&mut self, text: &str) -> Result<()> {
         let mut fields = value::sftpgo::object(text)?;
@@ -117,7 +126,14 @@ impl Row {
     pub(crate) fn new(number: u64, name: &[u8], outcome: Outcome) -> Row {
         let typed = String::from_utf8_lossy(name);
         let username = name::username(typed.trim()).map_or_else(|_| typed.chars().take(64).collect(), String::from);
-        Row { number, username, outcome, access: Access::Open }
+        Row { number, username, outcome, access: Access::Open, credentials: None }
+    }
+
+    /// Refuses the row, and keeps its credentials for their revocations.
+    pub fn refuse(&mut self, why: String) {
+        if let Outcome::User(user) = std::mem::replace(&mut self.outcome, Outcome::Refused(why)) {
+            self.credentials = Some(Credentials::of(&user));
+        }
     }
 }
 
@@ -150,7 +166,10 @@ impl Mapper {
     pub fn row(&self, mapping: &Mapping, number: u64, cells: &[&[u8]]) -> Row {
         let outcome =
             self.outcome(mapping, cells).unwrap_or_else(|error| Outcome::Refused(shortened(format!("{error:#}"))));
-        Row { access: self.access(mapping, cells), ..Row::new(number, self.fields[0].cell(cells), outcome) }
+        let row = Row::new(number, self.fields[0].cell(cells), outcome);
+        let is_refused = matches!(row.outcome, Outcome::Refused(_));
+        let credentials = is_refused.then(|| self.credentials(mapping, &row.username, cells));
+        Row { access: self.access(mapping, cells), credentials, ..row }
     }
 
     /// Returns the text of the row's size quota, if the mapping defines no unit for the quota column.

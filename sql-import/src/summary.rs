@@ -57,6 +57,9 @@ pub struct Summary {
     pub fields: BTreeMap<String, String>,
     pub unused_columns: Vec<String>,
     pub notes: Vec<String>,
+    /// Why the plan leaves new users out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held: Option<String>,
     /// The defaults that apply where the source has no value.
     #[serde(default)]
     pub assumed: Vec<String>,

@@ -17,10 +17,10 @@ use anyhow::{Result, ensure};
 use flotilla_auth::name;
 
 use self::spool::Spool;
-use crate::Layout;
-use crate::catalog::{Catalog, Kind};
+use crate::catalog::Kind;
 use crate::row::{Outcome, Row, User};
 use crate::value::number::UNIT_HINT;
+use crate::{ClusterFacts, Layout};
 
 /// The maximum number of rows in an import source. A node could not hold this many users in memory anyway.
 const MAX_ROWS: u64 = 20_000_000;
@@ -30,7 +30,7 @@ const MAX_ROWS: u64 = 20_000_000;
 pub struct Survey {
     spool: Spool,
     folder: PathBuf,
-    /// Whether a row refers to a group or a folder.
+    /// Whether a row refers to a group, a folder or a login hook.
     has_references: bool,
     default_parent: String,
     index: RowIndex,
@@ -92,6 +92,7 @@ impl Survey {
         ensure!(row.number <= MAX_ROWS, "more than {MAX_ROWS} rows");
         if let Outcome::User(user) = &mut row.outcome {
             self.has_references |= user.needs.iter().any(|key| key.kind != Kind::Role);
+            self.has_references |= user.json.contains(flotilla_sftpgo::CACHE_TIME);
             if user.place().is_none() {
                 user.home = Some(format!("{}/{}", self.default_parent, row.username));
             }
@@ -103,11 +104,12 @@ impl Survey {
 
     /// Ends the collection of rows. Returns the index of their user names and homes, and the rows themselves in their
     /// original order. The folders in the layout's catalog get their quotas and places.
-    pub fn finish(self, layout: &mut Layout) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
-        let Survey { spool, mut index, .. } = match &mut layout.catalog {
-            Some(catalog) => self.resolved(catalog)?,
-            None => self,
-        };
+    pub fn finish(
+        self,
+        layout: &mut Layout,
+        cluster: &ClusterFacts,
+    ) -> Result<(RowIndex, impl Iterator<Item = Result<Row>> + use<>)> {
+        let Survey { spool, mut index, .. } = self.resolved(layout, cluster)?;
         index.names.sort_unstable();
         index.homes.sort_unstable();
         index.doubtful_quota = layout.doubtful_quota;
@@ -117,18 +119,24 @@ impl Survey {
     }
 
     /// Surveys the rows again with the homes that their groups give them. A dump has its groups after its users.
-    fn resolved(self, catalog: &mut Catalog) -> Result<Survey> {
-        catalog.resolve_groups();
-        if !self.has_references {
-            return Ok(self);
+    fn resolved(mut self, layout: &mut Layout, cluster: &ClusterFacts) -> Result<Survey> {
+        let Some(catalog) = &mut layout.catalog else { return Ok(self) };
+        let mut installation = catalog.fit_groups(&layout.mapping, cluster);
+        if self.has_references || installation.concerns_every_user() {
+            let again = Survey::new(&self.folder, self.default_parent.clone())?;
+            for row in std::mem::replace(&mut self, again).spool.into_rows()? {
+                let mut row = row?;
+                catalog.fit_row(&mut installation, &mut row, cluster);
+                self.take(row)?;
+            }
         }
-        let mut again = Survey::new(&self.folder, self.default_parent)?;
-        for row in self.spool.into_rows()? {
-            let mut row = row?;
-            catalog.resolve(&mut row);
-            again.take(row)?;
+        catalog.fit_folders(&installation);
+        if !catalog.is_own && !layout.mapping.fields.contains_key("checked_by") {
+            layout.notes.push("no login hook is asked about these users: if SFTPGo has one, say --checked-by".into());
         }
-        Ok(again)
+        layout.notes.extend_from_slice(installation.event_rule_notes());
+        layout.hold = installation.hold();
+        Ok(self)
     }
 }
 
@@ -220,6 +228,7 @@ impl RowIndex {
             }
             _ => return row,
         };
-        Row { outcome: Outcome::Refused(why), ..row }
+        row.refuse(why);
+        row
     }
 }

@@ -1,6 +1,8 @@
 //! Detects source columns that the import would ignore although their names or values suggest a restriction on users,
 //! such as a status, an expiry or a limit.
 
+use flotilla_sftpgo::quoted;
+
 use crate::fields::normalize;
 use crate::value::{self, date, number};
 
@@ -8,6 +10,7 @@ use crate::value::{self, date, number};
 enum RestrictionKind {
     Shell,
     Ageing,
+    SecondFactor,
     Expiry,
     Limit,
     Addresses,
@@ -17,9 +20,10 @@ enum RestrictionKind {
 
 /// The fragments of a column name that suggest each kind of user restriction. A fragment of up to three letters must
 /// match a whole word of the name, and a fragment of four or five the start of a word. Longer fragments match anywhere.
-const NAMES: [(RestrictionKind, &str); 7] = [
+const NAMES: [(RestrictionKind, &str); 8] = [
     (RestrictionKind::Shell, "shell loginshell"),
     (RestrictionKind::Ageing, "passwordexpir"),
+    (RestrictionKind::SecondFactor, "twofactor totp otp 2fa mfa"),
     (
         RestrictionKind::Expiry,
         "expir expire expiry exp valid until end ends enddate deadline bis ablauf gueltig gültig caduc",
@@ -54,6 +58,8 @@ pub(crate) struct UnusedColumn {
     by_name: Option<RestrictionKind>,
     by_value: Option<RestrictionKind>,
     first: Option<String>,
+    /// A user whose cell makes the column look like a restriction.
+    example: String,
     varies: bool,
     has_other_than_flags: bool,
     has_login_shell: bool,
@@ -81,10 +87,14 @@ impl UnusedColumn {
         (!is_record).then(|| UnusedColumn { at, name: name.into(), by_name, ..UnusedColumn::default() })
     }
 
-    pub fn note(&mut self, cell: &[u8]) {
+    pub fn note(&mut self, cell: &[u8], username: &str) {
         let cell = cell.trim_ascii();
         let text = &*String::from_utf8_lossy(&cell[..cell.len().min(MAX_VALUE_BYTES)]).to_lowercase();
-        self.varies |= self.first.get_or_insert_with(|| text.into()) != text;
+        let differs = self.first.get_or_insert_with(|| text.into()) != text;
+        if differs && !self.varies && self.by_value.is_none() {
+            self.example = username.into();
+        }
+        self.varies |= differs;
         self.has_login_shell |= self.by_name == Some(RestrictionKind::Shell) && value::is_login_shell(text, &[]);
         if text.is_empty() || self.by_value.is_some() {
             return;
@@ -102,27 +112,37 @@ impl UnusedColumn {
             None if is_size(text) => Some(RestrictionKind::Limit),
             None => None,
         };
+        if self.by_value.is_some() {
+            self.example = username.into();
+        }
     }
 
     /// Returns a message that asks the operator to map or exclude this column, if the column seems to restrict users.
     pub fn question(&self) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
-        let (what, fields) = match self.by_value.or(is_flag.then_some(RestrictionKind::Status))? {
+        let (what, fields, effect) = match self.by_value.or(is_flag.then_some(RestrictionKind::Status))? {
             // If no user has a real shell, the old server does not require one.
             RestrictionKind::Shell if !self.has_login_shell => return None,
-            RestrictionKind::Shell => ("shells that may close accounts", "shell"),
-            RestrictionKind::Ageing => ("password ageing", "password_expires"),
-            RestrictionKind::Expiry => ("an expiry", "expiration_date"),
-            RestrictionKind::Limit => {
-                ("a limit", "quota_size, quota_files, max_sessions, upload_bandwidth or download_bandwidth")
+            RestrictionKind::Shell => {
+                ("shells that may close accounts", "shell", "disables every user with nologin or false")
             }
-            RestrictionKind::Addresses => ("a list of addresses", "allowed_ip or denied_ip"),
-            RestrictionKind::Permission => ("a permission", "permissions, writable or read_only"),
-            RestrictionKind::Status => ("a status", "status, disabled or deleted"),
+            RestrictionKind::Ageing => ("password ageing", "password_expires", "ends each account on that day"),
+            RestrictionKind::SecondFactor => ("a second factor", "", ""),
+            RestrictionKind::Expiry => ("an expiry", "expiration_date", "ends each account on that day"),
+            RestrictionKind::Limit => {
+                ("a limit", "quota_size quota_files max_sessions upload_bandwidth download_bandwidth", "enforces it")
+            }
+            RestrictionKind::Addresses => ("a list of addresses", "allowed_ip denied_ip", "enforces it"),
+            RestrictionKind::Permission => ("a permission", "permissions writable read_only", "enforces it"),
+            RestrictionKind::Status => ("a status", "status disabled deleted", "closes accounts by it"),
         };
+        let column = quoted(&self.name);
+        let options = Vec::from_iter(fields.split_whitespace().map(|field| format!("`--field {field}={column}`")));
+        let mapped =
+            if options.is_empty() { String::new() } else { format!("{} {effect}, and ", options.join(" or ")) };
         Some(format!(
-            "column {0:?} looks like {what}: say --field FIELD={0:?} with {fields}, or --without {0:?}",
-            self.name
+            "column {:?} looks like {what}, as for user {}: {mapped}`--without {column}` lets the users in without it",
+            self.name, self.example
         ))
     }
 }

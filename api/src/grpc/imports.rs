@@ -5,8 +5,8 @@ mod verdicts;
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::command::{ImportedUser, RunStep, UserSecrets};
-use flotilla_model::level::ACCOUNTS;
+use flotilla_model::command::{ImportedUser, LostCredentials, RunStep, UserSecrets};
+use flotilla_model::level::{ACCOUNTS, MERGES_IMPORTS};
 use flotilla_model::{Name, Origin, Phase, Source, State, User, check_plain_name};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
@@ -45,10 +45,16 @@ impl Imports for GrpcAdapter {
         let state = self.service.import_state(&caller(&request)?)?;
         let PlanBase { cluster_id, source, follows, sealed_key } =
             self.service.plan_base(&state, source(&request.get_ref().source)?)?;
+        // A directory with the source's name looks up its new rows.
+        let login_hooks = Vec::from_iter(self.service.login_hooks().into_iter().filter(|name| name != source.as_str()));
+        let merges = state.feature_level() >= MERGES_IMPORTS;
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
         let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
-        Ok(answer(log_index, v1::PreparePlanResponse { base, default_parent, takes_records, log_index }))
+        Ok(answer(
+            log_index,
+            v1::PreparePlanResponse { base, default_parent, takes_records, log_index, merges, login_hooks },
+        ))
     }
 
     async fn judge_rows(
@@ -126,6 +132,9 @@ impl Imports for GrpcAdapter {
                     .import_records(&caller, &source, request.run, &bounded("records", request.records)?)
                     .await?
             }
+            Step::Report => {
+                self.service.report_round(&caller, &source, &request.failure).await.map(|()| StepsOutcome::default())?
+            }
             _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
         };
         Ok(self.run(&source, advanced))
@@ -141,7 +150,7 @@ impl GrpcAdapter {
                 self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?)
             }
             Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
-            Step::Records => Vec::new(),
+            Step::Records | Step::Report => Vec::new(),
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
@@ -150,10 +159,15 @@ impl GrpcAdapter {
 
     async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
         let revision = row.revision;
+        if let Some(v1::ImportRevocation { public_keys: keys, password, .. }) = row.revocation.clone() {
+            let (username, revoked) = (name::username(&row.username)?, LostCredentials { keys, password });
+            return Ok(RunStep::Revoke { username, revision, revoked });
+        }
         if row.user_json.is_empty() {
             return Ok(RunStep::Disable { username: name::username(&row.username)?, revision });
         }
         Ok(match self.planned_user(row).await? {
+            (user, secrets) if row.merges => RunStep::Merge { user: user.into(), revision, secrets },
             (user, secrets) if secrets == *UserSecrets::NONE => RunStep::Change { user: user.into(), revision },
             (user, secrets) => RunStep::ChangeWith { user: user.into(), revision, secrets },
         })
@@ -194,7 +208,10 @@ fn source_message(state: &State, source: &Source) -> v1::ImportSource {
         Phase::Undoing { .. } | Phase::UndoingRecords { .. } => Shown::Undoing,
         Phase::Undone => Shown::Undone,
     };
+    let failure = state.import_failure(&source.name);
     v1::ImportSource {
+        failure: failure.map(|failure| failure.reason.clone()).unwrap_or_default(),
+        failing_since: failure.map_or(0, |failure| failure.since),
         name: source.name.to_string(),
         users: state.imported_count(&source.name).into(),
         records: state.imported_record_count(&source.name) as u64,

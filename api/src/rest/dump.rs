@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use flotilla_sftpgo::GroupOrder;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -15,7 +16,9 @@ use super::reply::{self, JsonResponse, Message};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::{ApiError, Code};
 use crate::service::download::Download;
-use crate::service::dumps::{DumpInput, DumpShown, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad};
+use crate::service::dumps::{
+    DumpInput, DumpShown, LoadMode, LoadOptions, MAX_RECORDS_WITH_ID, ScanAfterLoad, SftpgoOptions,
+};
 use crate::service::{Caller, Service};
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -70,6 +73,14 @@ pub(super) struct LoadQuery {
     scan_quota: u8,
     /// `FROM=TO` rewrites homes at or below the folder FROM to the same place below TO. No file is moved.
     home: String,
+    /// The order in which SFTPGo's database returns groups: `name` for SQLite, `listed` for bolt, or `id`.
+    group_order: String,
+    /// The event rules whose loss is accepted, separated by commas.
+    ignore_event_rule: String,
+    /// 1 gives retention and monthly resets to users who are here already too.
+    event_rules_for_existing: u8,
+    /// The directory that checks the users' logins. An empty value says that no login hook checked them.
+    checked_by: Option<String>,
 }
 
 pub(super) async fn load(
@@ -99,7 +110,14 @@ pub(super) async fn load(
         );
         return Err(ApiError::invalid(text).into());
     }
-    let options = LoadOptions { mode, scan, home: query.home };
+    let group_order = (!query.group_order.is_empty()).then(|| query.group_order.parse::<GroupOrder>()).transpose();
+    let sftpgo = SftpgoOptions {
+        group_order: group_order.map_err(|why| ApiError::field("group-order", why))?,
+        ignored_event_rules: query.ignore_event_rule.split_terminator(',').map(String::from).collect(),
+        event_rules_for_existing: query.event_rules_for_existing == 1,
+        checked_by: query.checked_by,
+    };
+    let options = LoadOptions { mode, scan, home: query.home, sftpgo };
     let loaded = service.load_dump(&caller, id_header.request_id, body, options).await?;
-    Ok(reply::loaded(&loaded.changed, "Data restored", loaded.without_effect))
+    Ok(reply::loaded(&loaded.changed, "Data restored", loaded.without_effect, loaded.notes))
 }

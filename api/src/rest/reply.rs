@@ -84,6 +84,9 @@ pub(crate) struct Message {
     /// The settings of a dump that were stored but have no effect in this version, by record.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     without_effect: Vec<String>,
+    /// After a load: what became of SFTPGo's event rules, and the records that do not work as they did there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    notes: Vec<String>,
     /// Problems that did not prevent the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
@@ -95,15 +98,21 @@ impl Message {
             message: message.into(),
             unconfirmed_nodes: Vec::new(),
             without_effect: Vec::new(),
+            notes: Vec::new(),
             warnings: request_context::warnings(),
         }
     }
 }
 
 /// Builds the response to `/loaddata`. It lists the settings that were stored but have no effect in this version.
-pub(crate) fn loaded(changed: &AppliedChange, message: &str, without_effect: Vec<String>) -> JsonResponse<Message> {
+pub(crate) fn loaded(
+    changed: &AppliedChange,
+    message: &str,
+    without_effect: Vec<String>,
+    notes: Vec<String>,
+) -> JsonResponse<Message> {
     let mut answer = done(changed, message);
-    answer.body.without_effect = without_effect;
+    (answer.body.without_effect, answer.body.notes) = (without_effect, notes);
     answer
 }
 

@@ -6,6 +6,8 @@ mod plan;
 mod records;
 mod run;
 mod secrets;
+mod settle;
+mod symlinks;
 
 use std::sync::Arc;
 
@@ -13,7 +15,7 @@ use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::level::{ACCOUNTS, IMPORTS};
 use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
-pub(crate) use self::plan::{Verdict, is_adopted, verdict};
+pub(crate) use self::plan::{Verdict, is_adopted, merge_verdict, verdict};
 pub(crate) use self::run::{StepsOutcome, stale};
 use super::checks::PasswordKind;
 use super::input::UserInput;

@@ -8,6 +8,7 @@ mod kills;
 mod logins;
 mod presets;
 mod restrictions;
+mod revocations;
 mod servers;
 
 use std::process::Stdio;

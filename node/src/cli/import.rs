@@ -1,7 +1,6 @@
 //! `flotilla import …`: plans, applies and undoes imports of users.
 
 mod apply;
-mod closed;
 mod follow;
 mod link;
 mod lookup;
@@ -10,6 +9,8 @@ mod options;
 mod plan;
 mod records;
 mod report;
+mod revocations;
+mod round;
 mod secrets;
 mod spot_checks;
 mod undo;
@@ -25,7 +26,7 @@ use flotilla_sql_import::suggest;
 
 use self::link::RetryingClient;
 use self::options::{FileSourceArgs, LookupArgs, PlanOptions, SqlSourceArgs};
-use self::plan::Job;
+use self::plan::{Job, Scope};
 use super::Globals;
 use super::failure::CliError;
 use super::output::Output;
@@ -99,7 +100,10 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
             return Ok(report::all_rows(&Plan::open(&plan)?, &verdict, globals.output)?);
         }
         ImportCommand::Apply { plan, skip_refused } => {
-            return apply::run(&Plan::open(&plan)?, &mut RetryingClient::connect(globals).await?, skip_refused).await;
+            let (plan, mut link) = (Plan::open(&plan)?, RetryingClient::connect(globals).await?);
+            let done = apply::check_held(&plan, apply::run(&plan, &mut link, skip_refused).await?)?;
+            link.report_round(&plan.head.source, None).await;
+            return Ok(done);
         }
         ImportCommand::Undo { source, all } => {
             return undo::run(&mut RetryingClient::connect(globals).await?, &source, all).await;
@@ -147,16 +151,15 @@ async fn from_source(
         follow::run(&job, pause, globals).await;
     }
     let mut link = RetryingClient::connect(globals).await?;
+    let show = |plan: &Plan| report::summary(plan, &job.path).map(|summary| _ = summary.print(globals.output));
     if options.apply {
-        apply::finish_open_run(&mut link, &job.name, &job.path).await?;
+        return Ok(Output::from_notes(round::run(&job, &mut link, show).await?));
     }
-    let plan = job.plan(&mut link).await?;
-    report::summary(&plan, &job.path)?.print(globals.output);
-    if options.apply {
-        return Ok(Output::from_notes(apply::run(&plan, &mut link, false).await?.notes));
-    }
+    let plan = job.plan(&mut link, Scope::Everything).await?;
+    show(&plan)?;
     apply::check_refused(&plan, false)?;
-    Ok(Output::done(format!("nothing is changed yet; next: flotilla import apply {}", job.path.display())))
+    let next = format!("nothing is changed yet; next: flotilla import apply {}", job.path.display());
+    apply::check_held(&plan, Output::done(next))
 }
 
 /// Derives a source name from a file name.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 20] = [
+const ORDER: [&str; 21] = [
     "flotilla-model",
     "flotilla-quota",
     "flotilla-proto",
@@ -19,6 +19,7 @@ const ORDER: [&str; 20] = [
     "flotilla-sftp",
     "flotilla-ssh",
     "flotilla-ftp",
+    "flotilla-sftpgo",
     "flotilla-api",
     "flotilla-console",
     "flotilla-sql-import",

@@ -8241,6 +8241,12 @@ pub struct ImportSource {
     /// them too.
     #[prost(uint64, tag = "12")]
     pub records: u64,
+    /// Why the source's last round has failed. Empty if it has not.
+    #[prost(string, tag = "13")]
+    pub failure: ::prost::alloc::string::String,
+    /// The time of the first of the failed rounds, in milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "14")]
+    pub failing_since: u64,
 }
 /// Nested message and enum types in `ImportSource`.
 pub mod import_source {
@@ -8332,6 +8338,12 @@ pub struct PreparePlanResponse {
     /// The log index of the state that was read.
     #[prost(uint64, tag = "4")]
     pub log_index: u64,
+    /// Whether the cluster merges rows into edited users, and takes the revocations of rows that it cannot import.
+    #[prost(bool, tag = "5")]
+    pub merges: bool,
+    /// The node's directories that are SFTPGo's login hooks, except one with the source's name.
+    #[prost(string, repeated, tag = "6")]
+    pub login_hooks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A role, folder, group or address list entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -8362,6 +8374,12 @@ pub struct JudgeRowsRequest {
     /// At most 1000. They are judged in order, and the rows are judged as if these records were stored.
     #[prost(message, repeated, tag = "3")]
     pub records: ::prost::alloc::vec::Vec<ImportRecord>,
+    /// Merges rows into edited users. Without it such a row is a conflict.
+    #[prost(bool, tag = "4")]
+    pub merges: bool,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "5")]
+    pub credentials: ::prost::alloc::vec::Vec<judge_rows_request::Credentials>,
 }
 /// Nested message and enum types in `JudgeRowsRequest`.
 pub mod judge_rows_request {
@@ -8377,12 +8395,40 @@ pub mod judge_rows_request {
         #[prost(bool, tag = "3")]
         pub overwrite: bool,
     }
+    /// What a row that cannot be imported says about its user's credentials.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+    pub struct Credentials {
+        #[prost(string, tag = "1")]
+        pub username: ::prost::alloc::string::String,
+        /// Whether the source has a column for keys.
+        #[prost(bool, tag = "2")]
+        pub tells_keys: bool,
+        #[prost(string, repeated, tag = "3")]
+        pub public_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        #[prost(bool, tag = "4")]
+        pub tells_password: bool,
+        /// A digest as in Row for each way to read the password. Empty if there is no password.
+        #[prost(bytes = "vec", repeated, tag = "5")]
+        pub password_digests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    }
+}
+/// The credentials that an imported user has here, and no longer at the source.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportRevocation {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub revision: u64,
+    #[prost(string, repeated, tag = "3")]
+    pub public_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(bool, tag = "4")]
+    pub password: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RowVerdict {
     #[prost(enumeration = "row_verdict::Kind", tag = "1")]
     pub kind: i32,
-    /// The reason for a conflict or a refusal.
+    /// The reason for a conflict or a refusal, or notes on another verdict.
     #[prost(string, tag = "2")]
     pub reason: ::prost::alloc::string::String,
     /// For a change: the fields that differ, whether the change ends sessions, and the user's revision.
@@ -8394,12 +8440,15 @@ pub struct RowVerdict {
     pub revision: u64,
     #[prost(bytes = "vec", tag = "6")]
     pub password_mark: ::prost::alloc::vec::Vec<u8>,
-    /// The JSON to plan with, if the row has a store or one-time codes. Only nodes can unseal their settings.
+    /// The JSON to plan with, if it is not the row's own. Only nodes can unseal its stores and one-time codes.
     #[prost(string, tag = "7")]
     pub sealed_json: ::prost::alloc::string::String,
     /// The stored password hash of a user that the source's directory has added.
     #[prost(string, tag = "8")]
     pub adopted_hash: ::prost::alloc::string::String,
+    /// Whether the change keeps the fields that admins have edited.
+    #[prost(bool, tag = "9")]
+    pub merges: bool,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -8458,6 +8507,9 @@ pub struct JudgeRowsResponse {
     pub verdicts: ::prost::alloc::vec::Vec<RowVerdict>,
     #[prost(message, repeated, tag = "2")]
     pub record_verdicts: ::prost::alloc::vec::Vec<RowVerdict>,
+    /// One for each user of `credentials` who loses something.
+    #[prost(message, repeated, tag = "3")]
+    pub revocations: ::prost::alloc::vec::Vec<ImportRevocation>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImportedRequest {
@@ -8538,6 +8590,12 @@ pub struct PlannedRow {
     pub password_mark: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "4")]
     pub revision: u64,
+    /// As in the row's verdict.
+    #[prost(bool, tag = "5")]
+    pub merges: bool,
+    /// If it is set, the user loses these credentials, and nothing else changes.
+    #[prost(message, optional, tag = "6")]
+    pub revocation: ::core::option::Option<ImportRevocation>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AdvanceRunRequest {
@@ -8553,6 +8611,9 @@ pub struct AdvanceRunRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "5")]
     pub records: ::prost::alloc::vec::Vec<ImportRecord>,
+    /// For STEP_REPORT: why the round has failed. Empty if it has succeeded.
+    #[prost(string, tag = "6")]
+    pub failure: ::prost::alloc::string::String,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -8585,6 +8646,8 @@ pub mod advance_run_request {
         UndoAll = 7,
         /// Stores the records in order, and stops at the first that does not fit. It precedes STEP_STAGE.
         Records = 8,
+        /// Records the outcome of a round. It belongs to no run.
+        Report = 9,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -8602,6 +8665,7 @@ pub mod advance_run_request {
                 Self::Undo => "STEP_UNDO",
                 Self::UndoAll => "STEP_UNDO_ALL",
                 Self::Records => "STEP_RECORDS",
+                Self::Report => "STEP_REPORT",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -8616,6 +8680,7 @@ pub mod advance_run_request {
                 "STEP_UNDO" => Some(Self::Undo),
                 "STEP_UNDO_ALL" => Some(Self::UndoAll),
                 "STEP_RECORDS" => Some(Self::Records),
+                "STEP_REPORT" => Some(Self::Report),
                 _ => None,
             }
         }

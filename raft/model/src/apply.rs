@@ -55,7 +55,7 @@ mod validate;
 
 pub(crate) use account::MAX_ENDED;
 pub(crate) use admit_node::MAX_NODES;
-pub use import::Difference;
+pub use import::{Difference, MergePreview};
 pub(crate) use once::{MAX_ANSWERED, NUMBER_WINDOW};
 pub(crate) use reseal_secrets::MAX_RESEALED as MAX_SECRETS;
 use scope::Scope;

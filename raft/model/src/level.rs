@@ -61,3 +61,6 @@ pub const DENIALS_ONLY_CLOSE: u32 = 11;
 pub const REVOKES_AUTHORITIES: u32 = 11;
 /// Apply can add a protocol to an entry of the block and safe lists.
 pub const EXTENDS_BANS: u32 = 11;
+/// From this level on, an imported user whom an admin has edited follows its source field by field, a row that cannot
+/// be imported still revokes credentials, and a source's failed round is recorded.
+pub const MERGES_IMPORTS: u32 = 11;

@@ -69,6 +69,8 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::DirectoryUser>(),
     section::<crate::TransferUsage>(),
     section::<crate::RetentionRun>(),
+    section::<crate::ImportedValues>(),
+    section::<crate::ImportFailure>(),
 ];
 
 /// An error in reading a snapshot.

@@ -31,6 +31,8 @@ pub struct State {
     pub(crate) roles: Table<Role>,
     pub(crate) sources: Table<Source>,
     pub(crate) origins: Table<Origin>,
+    pub(crate) imported_values: Table<ImportedValues>,
+    pub(crate) import_failures: Table<ImportFailure>,
     pub(crate) uploads: Table<Uploads>,
     pub(crate) pending_actions: Table<PendingAction>,
     pub(crate) moves: Table<Move>,

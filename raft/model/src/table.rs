@@ -185,6 +185,8 @@ row!(DeadEpoch, 10, dead_epochs, Epoch, |row| row.epoch);
 row!(crate::Uploads, 11, uploads, AccountId, |row| row.account);
 row!(Source, 13, sources, Name, |row| row.name.clone());
 row!(Origin, 14, origins, Username, |row| row.username.clone(), indexed by Indices::origin, 1, compact::origin);
+row!(crate::ImportedValues, 44, imported_values, Username, |row| row.username.clone());
+row!(crate::ImportFailure, 45, import_failures, Name, |row| row.source.clone());
 row!(crate::PendingAction, 15, pending_actions, u64, |row| row.number);
 row!(MarkedRequest, 16, marked_requests, RequestId, |row| row.id);
 row!(crate::Move, 24, moves, Username, |row| row.username.clone());

@@ -38,6 +38,10 @@ impl<'a> UserBuilder<'a> {
             CellType::Password => self.password(cell)?,
             CellType::Keys => self.keys = keys::split_cell(text()?)?,
             CellType::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
+            CellType::Shell if bound.disables(text()?)? => {
+                self.user.notes.push(format!("disabled: its shell is {}", text()?));
+                self.disable_if(true);
+            }
             CellType::Enabled | CellType::Disabled | CellType::Shell => self.disable_if(bound.disables(text()?)?),
             CellType::Date => self.expire_by(date::read(text()?, unit, self.mapping.date_order)?),
             CellType::Count => self.set(field, number::count(text()?)?),
@@ -127,7 +131,7 @@ impl<'a> UserBuilder<'a> {
         let keys = keys::usable(&keys, &mut user.notes);
         if !keys.is_empty() {
             record["public_keys"] = keys.into();
-        } else if user.password.is_none() && record["filters"]["checked_by"].is_null() {
+        } else if user.password.is_none() && record["filters"]["checked_by"].as_str().is_none_or(str::is_empty) {
             user.notes.push("cannot log in: neither password nor key".into());
         }
         user.store = store::place(&record["filesystem"]);

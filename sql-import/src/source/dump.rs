@@ -59,7 +59,10 @@ impl<R: Read> Read for BoundedReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.inner.read(buffer)?;
         self.remaining.set(
-            self.remaining.get().checked_sub(count).ok_or_else(|| io::Error::other("a user is longer than 16 MiB"))?,
+            self.remaining
+                .get()
+                .checked_sub(count)
+                .ok_or_else(|| io::Error::other("a record is longer than 16 MiB"))?,
         );
         Ok(count)
     }
@@ -111,7 +114,14 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
             self.section = Kind::ALL.into_iter().find(|kind| kind.table() == section);
             if section == "users" || self.section.is_some() {
                 sections.next_value_seed(&mut *self)?;
+            } else if section == "event_rules" || section == "event_actions" {
+                self.remaining.set(MAX_USER_BYTES);
+                let rows = sections.next_value::<Option<Vec<Value>>>()?.unwrap_or_default();
+                self.remaining.set(usize::MAX);
+                let catalog = &mut self.catalog;
+                if section == "event_rules" { catalog.event_rules = rows } else { catalog.event_actions = rows }
             } else if section != "admins" {
+                self.catalog.is_own |= section == "left_out";
                 sections.next_value::<IgnoredAny>()?;
             } else if sections.next_value::<Option<Vec<IgnoredAny>>>()?.is_some_and(|rows| !rows.is_empty()) {
                 self.intake

@@ -11,9 +11,10 @@ use super::file;
 use crate::intake::Intake;
 use crate::mapping::Mapping;
 use crate::row::Outcome;
+use crate::value::{self, date};
 
 const PASSWD_COLUMNS: &str = "username password uid gid gecos home shell";
-const SHADOW_COLUMNS: [&str; 2] = ["expires", "password_expires"];
+const SHADOW_COLUMNS: [&str; 3] = ["expires", "password_expires", "disabled"];
 const PURE_FTPD_COLUMNS: &str = "username password uid gid gecos home upload_bandwidth download_bandwidth upload_ratio download_ratio \
     max_sessions quota_files quota_bytes allowed_local_ip denied_local_ip allowed_ip denied_ip hours";
 const DEFAULT_MAPPING: &str = r#"
@@ -39,10 +40,14 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
     let mut entries = file::entries(path, mapping)?.peekable();
     let is_pure_ftpd = matches!(entries.peek(), Some(Ok((_, line))) if line.split(':').count() == 18);
     let columns: Vec<&str> = if is_pure_ftpd { PURE_FTPD_COLUMNS } else { PASSWD_COLUMNS }.split(' ').collect();
-    intake.begin(
-        &[&columns[..], if is_pure_ftpd { &[] } else { &SHADOW_COLUMNS }].concat(),
-        Mapping::built_in(DEFAULT_MAPPING),
-    )?;
+    let mut known = Mapping::built_in(DEFAULT_MAPPING);
+    // No shell keeps a user out of OpenSSH's `internal-sftp`. ProFTPD, whose file holds the hashes, may require one.
+    let is_of_sshd =
+        !shadow.is_empty() || matches!(entries.peek(), Some(Ok((_, line))) if line.split(':').nth(1) == Some("x"));
+    known.harmless.extend(["password_expires"].into_iter().chain(is_of_sshd.then_some("shell")).map(String::from));
+    intake.begin(&[&columns[..], if is_pure_ftpd { &[] } else { &SHADOW_COLUMNS }].concat(), known)?;
+    let is_open = |field: &str| !intake.layout.mapping.covers(field);
+    let (names_shells, follows_ageing) = (is_of_sshd && is_open("shell"), is_open("password_expires"));
     for entry in entries {
         let (number, line) = entry?;
         let mut cells: Vec<&str> = line.split(':').collect();
@@ -51,17 +56,30 @@ pub(super) fn read(path: &Path, shadow: Option<&Path>, min_uid: u32, intake: &mu
             intake.exclude_row(number, &cells, outcome)?;
             continue;
         }
+        let mut notes = Vec::new();
         if !is_pure_ftpd {
             let [hash, dates @ ..] =
                 shadow.get(cells[0]).map_or([cells[1], "", ""], |line| line.each_ref().map(String::as_str));
             cells[1] = hash;
             cells.extend(dates);
+            let (shell, last_day) = (cells[6], dates[1]);
+            // sshd serves no files to a user whose password has expired, not even after a login by key.
+            let is_aged = follows_ageing && date::read(last_day, None, None).is_ok_and(date::has_passed);
+            cells.push(if is_aged { "1" } else { "" });
+            if is_aged {
+                notes.push("disabled: its password has aged out, or must be changed".to_owned());
+            } else if follows_ageing && !last_day.is_empty() {
+                notes.push(format!("its password ages out on {last_day}, which only a later run enforces"));
+            }
+            if names_shells && !value::is_login_shell(shell, &[]) {
+                notes.push(format!("its shell {shell} does not close it: `--field shell=shell` would"));
+            }
         }
         if is_unusable_hash(cells[1]) && stored::read(cells[1]) != PasswordForm::Lock {
             cells[1] = "";
         }
         cells[4] = cells[4].trim_end_matches(',');
-        intake.row(number, &cells)?;
+        intake.row_with_notes(number, &cells, notes)?;
     }
     Ok(())
 }

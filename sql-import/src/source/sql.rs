@@ -10,7 +10,9 @@ use futures::TryStreamExt;
 
 use self::database::{Database, with_timeout};
 pub use self::preset::Preset;
+use crate::catalog::Catalog;
 use crate::intake::Intake;
+use crate::mapping::GroupOrder;
 
 /// Reads all users, or `only` the rows with one name.
 pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, intake: &mut Intake<'_>) -> Result<()> {
@@ -19,6 +21,7 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, 
     let mut tables = None;
     if preset == Some(Preset::Sftpgo) && mapping.query.is_none() && only.is_none() {
         tables = Some(sftpgo::Tables::find(&mut database, mapping).await?);
+        mapping.group_order = mapping.group_order.or(url.starts_with("sqlite:").then_some(GroupOrder::Name));
     }
     let query = match (mapping.query.take(), mapping.table.take(), preset) {
         (Some(query), ..) => query,
@@ -39,6 +42,11 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, 
     database.begin_snapshot().await?;
     let mut links = match tables {
         Some(tables) => Some(tables.read(&mut database, &mut intake.layout).await?),
+        None if preset == Some(Preset::Sftpgo) => {
+            intake.layout.catalog = Some(Catalog { has_only_users: true, ..Catalog::default() });
+            intake.layout.notes.push("event rules are not read with a query".into());
+            None
+        }
         None => None,
     };
     let mut rows = match only {

@@ -40,7 +40,9 @@ impl Spool {
 }
 
 fn secrets(row: &mut Row) -> [Option<&mut String>; 2] {
-    let Outcome::User(user) = &mut row.outcome else { return [None, None] };
+    let Outcome::User(user) = &mut row.outcome else {
+        return [row.credentials.as_mut().map(|credentials| &mut credentials.digests), None];
+    };
     let password = if let Some(Password::Clear(text)) = &mut user.password { Some(text) } else { None };
     [password, user.has_secrets.then_some(&mut user.json)]
 }

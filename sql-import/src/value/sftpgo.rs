@@ -59,8 +59,7 @@ pub(crate) fn mounts(text: &str, mapping: &Mapping) -> Result<Value> {
     let fields = ["quota_size", "quota_files", "name", "virtual_path", "subpath", "read_only"];
     let fields = if mapping.excludes("folder_quotas") { &fields[2..] } else { &fields[..] };
     let mount = |given: &Value| {
-        let hides = super::is_set(&cell(&given["exposed_subpaths"]));
-        ensure!(!hides, "exposed_subpaths is not served: mount each subpath by itself");
+        flotilla_sftpgo::check_mount(given)?;
         ensure!(given["name"].is_string(), "a folder has no name: upgrade SFTPGo to version 2 first");
         Ok(pick(given, fields))
     };

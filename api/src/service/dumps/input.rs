@@ -33,9 +33,9 @@ pub struct DumpInput {
     pub(super) api_keys: Option<Vec<Value>>,
     /// Not supported. Must be empty.
     pub(super) shares: Option<Vec<Value>>,
-    /// Not supported. Must be empty.
+    /// The actions of the event rules.
     pub(super) event_actions: Option<Vec<Value>>,
-    /// Not supported. Must be empty.
+    /// Retention and monthly resets are taken over. The answer's `notes` name every rule.
     pub(super) event_rules: Option<Vec<Value>>,
     #[schemars(with = "Option<Vec<crate::rest::ip_lists::IpListEntryInput>>")]
     pub(super) ip_lists: Option<Vec<Value>>,

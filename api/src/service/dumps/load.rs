@@ -7,9 +7,9 @@ use flotilla_model::command::AccountCommand;
 use flotilla_model::{AccountId, Command, FolderSpec, Name, RecordKind, RequestId, Username};
 use parking_lot::Mutex;
 
-use super::DumpInput;
 use super::validate::ListRow;
 use super::validate::{Row, UserRow, ValidatedDump};
+use super::{DumpInput, SftpgoOptions};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::rest::shape::{JsonRecord, replace};
@@ -43,6 +43,7 @@ pub struct LoadOptions {
     pub scan: ScanAfterLoad,
     /// `FROM=TO` rewrites homes at or below the folder FROM to the same place below TO. Empty rewrites none.
     pub home: String,
+    pub sftpgo: SftpgoOptions,
 }
 
 /// The result of a complete load.
@@ -52,6 +53,8 @@ pub struct LoadOutcome {
     pub sections: Option<Vec<SectionCounts>>,
     /// The first 100 records with settings that were stored but are not enforced.
     pub without_effect: Vec<String>,
+    /// What became of the event rules, and the records that do not work as in SFTPGo.
+    pub notes: Vec<String>,
 }
 
 /// What became of the records of one kind.
@@ -83,11 +86,12 @@ impl Service {
         let numbered = id.is_some() && dump.rows() <= MAX_RECORDS_WITH_ID;
         let (id, records) = (id.unwrap_or_else(new_request_id), dump.rows() as u64);
         if let Some(changed) = self.loaded_before(id).await? {
-            return Ok(LoadOutcome { changed, sections: None, without_effect: Vec::new() });
+            return Ok(LoadOutcome { changed, sections: None, without_effect: Vec::new(), notes: Vec::new() });
         }
         let loading = &self.loads.begin(id, records);
-        let dump = ValidatedDump::read(self, loading, dump).await;
-        let dump = dump.map_err(|error| ApiError { request_id: Some(id), ..error })?;
+        let with_id = |error: ApiError| ApiError { request_id: Some(id), ..error };
+        let notes = dump.fit(self, caller, &options).await.map_err(with_id)?;
+        let dump = ValidatedDump::read(self, loading, dump).await.map_err(with_id)?;
         let (without_effect, caller) = (dump.without_effect(self), &caller.clone().in_bulk());
         let writer = Writer { service: self, caller, loading, options, numbered, sections: Mutex::default() };
         // Part of the dump may be written. Report the load's id, not the failed record's.
@@ -95,7 +99,7 @@ impl Service {
         let written = writer.write(dump).await.map_err(unsure)?;
         let noted = self.note_load(caller, id, records).await.map_err(unsure)?;
         let changed = written.into_iter().fold(noted, AppliedChange::merge);
-        Ok(LoadOutcome { changed, sections: Some(writer.sections.into_inner()), without_effect })
+        Ok(LoadOutcome { changed, sections: Some(writer.sections.into_inner()), without_effect, notes })
     }
 }
 

@@ -128,7 +128,7 @@ impl ValidatedDump {
     }
 }
 
-fn in_row(section: &str, at: usize, error: ApiError) -> ApiError {
+pub(super) fn in_row(section: &str, at: usize, error: ApiError) -> ApiError {
     ApiError { message: format!("{section}[{at}]: {}", error.message), ..error }
 }
 

@@ -13,7 +13,7 @@ use rustix::fs::{Access, AtFlags, CWD};
 use crate::service::Service;
 
 /// The timeout for checking one batch of folders.
-const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Default)]
 pub(crate) struct FolderStatus {

@@ -3,7 +3,8 @@
 use flotilla_auth::name;
 use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::{
-    Difference, GroupSpec, ImportRefusal, ImportState, LogIndex, Name, Refusal, Source, State, Username, WallTime,
+    Difference, GroupSpec, ImportRefusal, ImportState, LogIndex, MergePreview, Name, Refusal, Source, State, Username,
+    WallTime,
 };
 
 use super::{PlanBase, cluster_id, stale_plan_error};
@@ -78,6 +79,36 @@ pub(crate) fn verdict(
         Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },
     })
+}
+
+/// Decides what merging `user` into the user whom an admin has edited would do. Also returns a note on the edits.
+pub(crate) fn merge_verdict(
+    state: &State,
+    source: &Name,
+    (user, secrets): &(ImportedUser, UserSecrets),
+) -> Result<(Verdict, Option<String>), ApiError> {
+    let MergePreview { mut difference, is_due, moves_home, mut kept, overruled } =
+        state.preview_merge(user, WallTime(wall_ms()))?;
+    let follows_home = difference.fields.iter().any(|field| ["home_dir", "groups", "role"].contains(&field.as_str()));
+    if let Some(why) = tenant_conflict(state, source, user).filter(|_| follows_home) {
+        return Ok((Verdict::Conflict(why), None));
+    }
+    if moves_home && (secrets.filesystem.is_some() || state.filesystem(&user.username).is_some()) {
+        difference.fields.retain(|field| field != "home_dir");
+        difference.fields.push("filesystem".into());
+    } else if secrets.filesystem.is_some() {
+        kept.push("filesystem");
+    }
+    if secrets.totp.is_some() {
+        difference.fields.push("totp_config".into());
+        difference.cuts = true;
+    }
+    let verdict = match state.user(&user.username) {
+        Some(here) if is_due || secrets.totp.is_some() => Verdict::Change { difference, revision: here.revision },
+        _ if overruled.is_empty() => Verdict::Unchanged,
+        _ => Verdict::Conflict(format!("{}: edited here, and changed at the source", overruled.join(", "))),
+    };
+    Ok((verdict, (!kept.is_empty()).then(|| format!("keeps what was edited here: {}", kept.join(", ")))))
 }
 
 /// Returns a conflict message if a member of a group would move into the home of another tenant's user. Homes that the

@@ -4,8 +4,8 @@ use flotilla_auth::name;
 use flotilla_model::command::{AdvanceRun, RunStep};
 use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{
-    BanSpec, Cidr, Command, CommandOutput, FolderSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId, Phase,
-    RecordKey, Refusal, RoleSpec, State, WallTime,
+    BanSpec, Cidr, Command, CommandOutput, FolderSpec, GroupSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId,
+    Phase, RecordKey, Refusal, RoleSpec, Rule, State, WallTime,
 };
 use flotilla_proto::admin::v1::ImportRecord;
 use serde_json::Value;
@@ -30,8 +30,13 @@ impl Service {
             }
             "group" => {
                 let (name, input) = crate::group_of_json(&json.to_string())?;
-                let spec = self.group_spec(state, &name, input)?;
-
+                let mut spec = self.group_spec(state, &name, input)?;
+                // SFTPGo's groups have no retention, so an admin's stays, as it does in a load.
+                if json["user_settings"]["filters"]["retention"].is_null()
+                    && let Some(stored) = state.record::<GroupSpec>(&name)
+                {
+                    spec.rules.extend([Rule::Retention(stored.spec.rules.retention.clone())]);
+                }
                 ImportedRecord::Group(name, spec.into())
             }
             "ip_list_entry" => {

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::SubmitOutcome;
 use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep, UserSecrets};
+use flotilla_model::level::MERGES_IMPORTS;
 use flotilla_model::{
-    Command, CommandId, CommandOutput, LogIndex, Name, NodeId, Refusal, Source, State, Username, WallTime,
+    Command, CommandId, CommandOutput, ImportFailure, LogIndex, Name, NodeId, Refusal, Source, State, Username,
+    WallTime,
 };
 use futures::{StreamExt, TryStreamExt};
 
@@ -77,6 +79,9 @@ impl Service {
         run: LogIndex,
         steps: Vec<RunStep>,
     ) -> Result<StepsOutcome, ApiError> {
+        if steps.iter().any(|step| matches!(step, RunStep::Merge { .. } | RunStep::Revoke { .. })) {
+            self.require_feature_level(MERGES_IMPORTS, "a merge or a revocation")?;
+        }
         let misfits = case_conflicts(&self.local_state(), source, &steps);
         if !misfits.is_empty() {
             return Ok(StepsOutcome { misfits, ..StepsOutcome::default() });
@@ -105,6 +110,19 @@ impl Service {
         let mut unconfirmed = self.unconfirmed_by(&Vec::from_iter(nodes), self.applied_index()).await;
         unconfirmed.extend(self.await_restored_group(source).await?);
         Ok(StepsOutcome { misfits, unconfirmed })
+    }
+
+    /// Records the outcome of a source's round, if that differs from the last one. A source without a run has none.
+    pub(crate) async fn report_round(&self, caller: &Caller, source: &Name, failure: &str) -> Result<(), ApiError> {
+        let (state, failure) =
+            (self.local_state(), &failure[..failure.floor_char_boundary(ImportFailure::MAX_REASON_BYTES)]);
+        let is_known = state.import_failure(source).map_or("", |known| known.reason.as_str()) == failure;
+        if is_known || state.source(source).is_none() || state.feature_level() < MERGES_IMPORTS {
+            return Ok(());
+        }
+        let step = RunStep::Report { failure: (!failure.is_empty()).then(|| failure.to_owned()) };
+        self.propose(caller, Command::AdvanceRun(AdvanceRun { source: source.clone(), run: 0, step })).await?.reply?;
+        Ok(())
     }
 
     pub(super) async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
@@ -138,10 +156,12 @@ fn case_conflicts(state: &State, source: &Name, steps: &[RunStep]) -> BTreeMap<S
 
 fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
     match step {
-        RunStep::Change { user, revision } | RunStep::ChangeWith { user, revision, .. } => {
-            Some((&user.username, *revision))
+        RunStep::Change { user, revision }
+        | RunStep::ChangeWith { user, revision, .. }
+        | RunStep::Merge { user, revision, .. } => Some((&user.username, *revision)),
+        RunStep::Disable { username, revision } | RunStep::Revoke { username, revision, .. } => {
+            Some((username, *revision))
         }
-        RunStep::Disable { username, revision } => Some((username, *revision)),
         _ => None,
     }
 }
@@ -155,6 +175,7 @@ pub(crate) fn stale(state: &State, step: &RunStep) -> Option<(String, String)> {
         RunStep::Change { user, .. } | RunStep::ChangeWith { user, .. } => {
             state.preview_import(user, WallTime(wall_ms())).err()?.to_string()
         }
+        RunStep::Merge { user, .. } => state.preview_merge(user, WallTime(wall_ms())).err()?.to_string(),
         _ => return None,
     };
     Some((username.to_string(), why))

@@ -46,14 +46,14 @@ async fn the_same_command_again_changes_what_changed_and_cuts_nobody_for_nothing
     operator.run(0, "user update dan --max-sessions 3").await;
     operator.run(0, "user remove eve").await;
     let before = operator.settings().await;
-    operator.source_has("ann,#,new bob,first-secret,new cid,second-secret, dan,#,new eve,#, gus,#, demo,#,");
+    operator.source_has("ann,#,new bob,first-secret,new cid,second-secret, dan,#, eve,#, gus,#, demo,#,");
     let plan = sync("").await;
     let verdicts = ["change", "conflict", "disable", "create"].map(|verdict| with_verdict(&plan, verdict).join(" "));
-    assert_eq!(verdicts, ["ann bob cid", "dan demo eve", "fay", "gus"]);
+    assert_eq!(verdicts, ["ann bob cid", "demo eve", "fay", "gus"]);
     assert!(cid.raw.stat("/").await.is_err(), "broken promise P3: its password was taken away");
     operator.login(3, "cid", "second-secret").await.leave().await;
     assert_eq!(operator.get("users/fay").await["status"], 0, "broken promise P3");
-    assert_eq!(sync("").await["counts"]["unchanged"], 4);
+    assert_eq!(sync("").await["counts"]["unchanged"], 5);
     operator.hears(0, "import undo old", "5 users deleted or put back").await;
     assert_eq!(operator.settings().await, before);
     for session in staying {
@@ -122,8 +122,9 @@ async fn a_source_that_has_changed_its_shape_takes_nothing_away() {
     let before = operator.users().await;
     operator.write("old.csv", format!("login,geheim\nann,{HASH}\nbob,first-secret"));
     operator.hears(4, &format!("{PLAN} --apply"), "--field password=COLUMN").await;
-    operator.source_has("ann,clear-text, bob,first-secret,");
-    operator.hears(4, "import csv old.csv --skip-refused --apply", "all 2 rows are refused").await;
+    // A missing option is no change of a password.
+    operator.source_has("bob,first-secret,");
+    operator.hears(4, "import csv old.csv --skip-refused --missing keep --apply", "all 1 rows are refused").await;
     assert_eq!(operator.users().await, before);
 
     operator.write("old.csv", "kundennr,kennung,platz\n7,cid,5");

@@ -30,12 +30,12 @@ impl Operator {
     }
 
     async fn tries_sftpgo(&self, version: &str, table: &str) {
-        let refused = match version {
-            "09" => ["u-bad-json", "u-filters", "u-gcs", "u-key-only", "u-s3"],
-            _ => ["u-argon2id", "u-bad-json", "u-filters", "u-gcs", "u-s3"],
+        let refused: &[&str] = match version {
+            "09" => &["u-bad-json", "u-filters", "u-gcs", "u-key-only", "u-s3"],
+            _ => &["u-bad-json", "u-filters", "u-gcs", "u-s3"],
         };
         self.run(0, "role add role1").await;
-        let users = self.tries(&format!("--preset sftpgo {table}"), &refused, "sftpgo-pbkdf2-sha256").await;
+        let users = self.tries(&format!("--preset sftpgo {table}"), refused, "sftpgo-pbkdf2-sha256").await;
         let limits = ["uid", "max_sessions", "quota_size", "quota_files", "upload_bandwidth"]
             .map(|field| &users["u-quota"][field]);
         assert_eq!(json!(limits), json!([1001, 2, 1_048_576, 100, 128]));

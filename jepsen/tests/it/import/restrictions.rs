@@ -26,9 +26,15 @@ async fn an_unused_column_that_looks_like_a_restriction_stops_the_plan() {
         ("frist", "", "31.12.2099"),
         ("platz", "5GB", ""),
         ("shell", "/bin/sh", "/bin/false"),
+        ("two_factor_secret", "", "x1"),
     ] {
         operator.table(&format!("login,{column} ann,{one} bob,{other}"));
-        operator.hears(4, PLAN, &format!("column \"{column}\" looks like")).await;
+        let (_, question) = operator.run(4, PLAN).await;
+        assert!(question.contains(&format!("column \"{column}\" looks like")), "{question}");
+        // The first answer is typed as it is printed. It may have all rows refused, but the question is settled.
+        let answer = question.split('`').nth(1).unwrap();
+        let said = operator.command(1, &format!("{PLAN} {answer}")).output().await.unwrap();
+        assert!(String::from_utf8_lossy(&said.stdout).contains("2 rows read"), "{answer}: {said:?}");
         operator.run(0, &format!("{PLAN} --without {}", column.to_lowercase())).await;
     }
     operator.table("id,login,count,used_quota,since,shell,max_x,zip 0,ann,0,7,2020-01-01,/bin/false,0,1 1,bob,1,8,,/bin/false,-1,20991");
@@ -44,8 +50,12 @@ async fn an_unused_column_that_looks_like_a_restriction_stops_the_plan() {
         "a:x:1000:0:::/bin/sh\nb:x:1001:0:::/sbin/nologin\nc:x:1002:0:::/bin/sh\nd:x:1003:0:::/bin/sh",
     );
     operator.write("shadow", "a:*:9:0:99999::::\nb:*:9::::::\nc:*:9:0:90:::40000:\nd:*:0::::::");
+    let plan = operator.json("import passwd passwd --shadow shadow").await;
+    assert_eq!(["enabled", "disabled"].map(|state| &plan["users"][state]), [2, 2]);
+    let reason =
+        |name: &str| plan["rows"].as_array().unwrap().iter().find(|row| row["username"] == name).unwrap().to_string();
+    assert!(reason("b").contains("/sbin/nologin") && reason("c").contains("aged out"), "{plan}");
     let passwd = "import passwd passwd --shadow shadow --field shell=shell";
-    operator.hears(4, passwd, "password ageing").await;
     let users = &operator.json(&format!("{passwd} --field password_expires=password_expires")).await["users"];
     assert_eq!(["enabled", "disabled", "expired"].map(|state| &users[state]), [1, 1, 2]);
 }
@@ -69,7 +79,7 @@ async fn disabling_wins_over_a_conflict_and_a_refusal() {
     let plan = sync(open).await;
     assert_eq!(
         ["conflict", "change"].map(|verdict| with_verdict(&plan, verdict).join(" ")),
-        ["edited gone", "locked moved odd"]
+        ["", "edited gone locked moved odd"]
     );
     operator.table("login,active stays,A locked,A moved,A odd,A");
     operator.hears(4, PLAN, "no readable status").await;

@@ -33,6 +33,19 @@ const MAX_NAMED_USERS: usize = 10;
 
 pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bool) -> Result<Output, CliError> {
     check_refused(plan, skip_refused)?;
+    write(plan, link).await
+}
+
+/// Fails if a plan leaves new users out. `done` tells what has happened to the rest.
+pub(super) fn check_held(plan: &Plan, done: Output) -> Result<Output, CliError> {
+    match &plan.summary.held {
+        Some(why) => Err(CliError::conflict(format!("new users wait, because {why}; {}", done.notes.join("; ")))),
+        None => Ok(done),
+    }
+}
+
+/// Applies a plan without its refused rows.
+pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Output, CliError> {
     let PlanHeader { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
     let records = plan.summary.count_records(WRITTEN);
@@ -89,7 +102,7 @@ pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, pat
         |run: &v1::ImportSource| run.name == source && matches!(run.phase(), Phase::Staging | Phase::Changing);
     let Some(open) = link.sources().await?.into_iter().find(is_open) else { return Ok(()) };
     if let Some(plan) = Plan::open(path).ok().filter(|plan| open.plan == plan.digest) {
-        eprintln!("finished the open run first: {}", run(&plan, link, true).await?.notes.join("; "));
+        eprintln!("finished the open run first: {}", write(&plan, link).await?.notes.join("; "));
     }
     Ok(())
 }
@@ -132,7 +145,7 @@ async fn send(
     let mut rows = users.take(total as usize).map(|entry| entry.map(planned));
     let (mut bar, mut sent, mut misfits) = (ProgressBar::new(format!("import of {}", run.name)), 0, Vec::new());
     while (misfits.is_empty() || step == Step::Change)
-        && let Some(rows) = batch(&mut rows, |row| row.user_json.len() + row.username.len())?
+        && let Some(rows) = batch(&mut rows, size)?
     {
         sent += rows.len() as u64;
         misfits.extend(link.advance(run, step, rows).await?);
@@ -172,8 +185,19 @@ fn planned_record(Entry { kind, user, depth_in_home, revision, .. }: Entry) -> v
     }
 }
 
-fn planned(Entry { username, user, password_mark, revision, .. }: Entry) -> v1::PlannedRow {
+fn size(row: &v1::PlannedRow) -> usize {
+    let keys = row.revocation.iter().flat_map(|revoked| &revoked.public_keys);
+    row.user_json.len() + row.username.len() + keys.map(String::len).sum::<usize>()
+}
+
+fn planned(Entry { username, user, password_mark, revision, merges, revocation, .. }: Entry) -> v1::PlannedRow {
     v1::PlannedRow {
+        merges,
+        revocation: revocation.map(|revoked| v1::ImportRevocation {
+            public_keys: revoked.keys,
+            password: revoked.password,
+            ..Default::default()
+        }),
         username,
         user_json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
         password_mark,

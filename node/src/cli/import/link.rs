@@ -87,6 +87,15 @@ impl RetryingClient {
         Ok(self.call(async |mut node| node.list_sources(v1::ListSourcesRequest {}).await).await?.sources)
     }
 
+    /// Tells the cluster how a source's round has ended. An older node cannot record that, so errors are ignored.
+    pub async fn report_round(&mut self, source: &str, failure: Option<&CliError>) {
+        let mut failure = failure.map(CliError::to_string).unwrap_or_default();
+        failure.truncate(failure.floor_char_boundary(flotilla_model::ImportFailure::MAX_REASON_BYTES));
+        let (source, step) = (source.to_owned(), Step::Report.into());
+        let request = v1::AdvanceRunRequest { source, step, failure, ..Default::default() };
+        let _ = self.call(async |mut node| node.advance_run(request.clone()).await).await;
+    }
+
     /// Has the cluster execute one import step, and stores the import's new state in `run`. Returns a `name: reason`
     /// text for each user that has changed since planning.
     pub async fn advance(

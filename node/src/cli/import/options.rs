@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use flotilla_sql_import::mapping::{BlankKeys, DateOrder, Mapping, PasswordFormat};
+use flotilla_sql_import::mapping::{BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat};
 use flotilla_sql_import::source::Preset;
 
 use crate::cli::failure::CliError;
@@ -102,9 +102,18 @@ pub struct MappingOptions {
     /// The identity for S3 stores that have no keys. Without this option they are refused.
     #[arg(long, value_name = "IDENTITY", help_heading = MAPPING)]
     blank_keys: Option<BlankKeys>,
-    /// Hands the users to the `[[directory]]` of this name, which then checks their logins.
+    /// Hands the users to the `[[directory]]` of this name, which then checks their logins. '' says that none does.
     #[arg(long, value_name = "NAME", help_heading = MAPPING)]
     checked_by: Option<String>,
+    /// The order in which SFTPGo's database returns a member's groups: name for SQLite, listed for bolt, or id.
+    #[arg(long, value_name = "ORDER", help_heading = MAPPING)]
+    group_order: Option<GroupOrder>,
+    /// Accepts the loss of this event rule of SFTPGo. It is not taken over, and holds back no user.
+    #[arg(long, value_name = "NAME", help_heading = MAPPING)]
+    ignore_event_rule: Vec<String>,
+    /// Gives SFTPGo's retention and monthly resets to users who are here already too. Retention removes files.
+    #[arg(long, help_heading = MAPPING)]
+    event_rules_for_existing: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -167,6 +176,9 @@ impl MappingOptions {
         let from_options = Mapping {
             date_order: self.date_order,
             blank_keys: self.blank_keys,
+            group_order: self.group_order,
+            ignore_event_rules: self.ignore_event_rule.clone(),
+            event_rules_for_existing: self.event_rules_for_existing,
             keys: self.keys.clone(),
             password_formats: self.password_format.clone(),
             no_password_for_unknown: self.no_password_for_unknown,

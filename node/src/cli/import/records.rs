@@ -6,13 +6,13 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::row_verdict::Kind as NodeVerdict;
 use flotilla_sql_import::catalog::{Catalog, Key, Kind, Record};
 use flotilla_sql_import::plan::{Entry, Verdict};
-use flotilla_sql_import::row::{Outcome, Row};
+use flotilla_sql_import::row::Row;
 use serde_json::value::RawValue;
 
 use super::link::{RetryingClient, batch};
 use super::options::PlanOptions;
 use super::secrets::MasterKey;
-use super::verdicts::with_advice;
+use super::verdicts::{user_of, with_advice};
 use crate::cli::failure::CliError;
 
 /// What a record counts for in a batch beyond its JSON. It keeps a request below a node's limit on records.
@@ -34,6 +34,7 @@ pub(super) struct PlannedRecords {
 struct Candidate {
     key: Key,
     needs: Vec<Key>,
+    note: Option<String>,
     message: v1::ImportRecord,
 }
 
@@ -82,7 +83,7 @@ impl PlannedRecords {
             overwrite: options.overwrites(&key.to_string()),
             revision: 0,
         };
-        Ok(Candidate { key: key.clone(), needs, message })
+        Ok(Candidate { key: key.clone(), needs, note: record.note.take(), message })
     }
 
     async fn judge(
@@ -95,7 +96,7 @@ impl PlannedRecords {
         while let Some(some) = batch(&mut all, |one| size(&one.message) + self.need(&one.needs, &mut needed))? {
             let (known, mut records) = (needed.len(), self.take_needed(&mut needed));
             records.extend(some.iter().map(|one| one.message.clone()));
-            let request = v1::JudgeRowsRequest { base: Some(base.clone()), rows: Vec::new(), records };
+            let request = v1::JudgeRowsRequest { base: Some(base.clone()), records, ..Default::default() };
             let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
             let mut verdicts = answer.record_verdicts.into_iter().skip(known);
             some.into_iter().try_for_each(|one| self.note(one, verdicts.next().unwrap_or_default()))?;
@@ -109,7 +110,9 @@ impl PlannedRecords {
                 self.reject(candidate.key, Verdict::Refused, with_advice(judged.reason))
             }
             NodeVerdict::Conflict => self.reject(candidate.key, Verdict::Conflict, judged.reason),
-            NodeVerdict::Unchanged => self.entries.push(entry(&candidate.key, Verdict::Unchanged, String::new())),
+            NodeVerdict::Unchanged => {
+                self.entries.push(entry(&candidate.key, Verdict::Unchanged, reason(&judged, candidate.note)))
+            }
             NodeVerdict::Create => self.accept(candidate, Verdict::Create, judged)?,
             NodeVerdict::Change => self.accept(candidate, Verdict::Change, judged)?,
         }
@@ -118,16 +121,17 @@ impl PlannedRecords {
 
     fn accept(
         &mut self,
-        Candidate { key, needs, message }: Candidate,
+        Candidate { key, needs, note, message }: Candidate,
         verdict: Verdict,
         judged: v1::RowVerdict,
     ) -> anyhow::Result<()> {
+        let reason = reason(&judged, note);
         let json = if judged.sealed_json.is_empty() { message.json.clone() } else { judged.sealed_json };
         self.entries.push(Entry {
             revision: judged.revision,
             depth_in_home: Some(message.depth_in_home),
             user: Some(RawValue::from_string(json)?),
-            ..entry(&key, verdict, judged.fields.join(", "))
+            ..entry(&key, verdict, reason)
         });
         let mut positions = BTreeSet::from([self.pending.len()]);
         self.need(&needs, &mut positions);
@@ -152,9 +156,11 @@ impl PlannedRecords {
         })
     }
 
-    pub fn check(&self, row: Row) -> Row {
-        let why = if let Outcome::User(user) = &row.outcome { self.obstacle(&user.needs) } else { None };
-        Row { outcome: why.map_or(row.outcome, Outcome::Refused), ..row }
+    pub fn check(&self, mut row: Row) -> Row {
+        if let Some(why) = user_of(&row).and_then(|user| self.obstacle(&user.needs)) {
+            row.refuse(why);
+        }
+        row
     }
 
     /// Adds the pending records that a node must know to judge something with these `needs`. Returns the added bytes.
@@ -170,6 +176,11 @@ impl PlannedRecords {
 
 pub(super) fn size(record: &v1::ImportRecord) -> usize {
     record.json.len() + RECORD_BYTES
+}
+
+fn reason(judged: &v1::RowVerdict, note: Option<String>) -> String {
+    let parts = [judged.fields.join(", "), judged.reason.clone(), note.unwrap_or_default()];
+    Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("; ")
 }
 
 fn entry(key: &Key, verdict: Verdict, reason: String) -> Entry {

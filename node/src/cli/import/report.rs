@@ -21,7 +21,7 @@ const MAX_TABLE_ROWS: usize = 50;
 const MAX_JSON_ROWS: usize = 10_000;
 const ROW: &[&str] = &["row", "username", "verdict", "reason"];
 const SOURCE: &[&str] =
-    &["source", "users", "open", "phase", "begun_at", "to_create", "created", "changed", "undone", "left"];
+    &["source", "users", "open", "phase", "begun_at", "to_create", "created", "changed", "undone", "left", "failure"];
 
 pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     let summary = &plan.summary;
@@ -164,13 +164,19 @@ pub(super) fn run(link: &RetryingClient, run: &v1::ImportSource, done: &str) -> 
         unconfirmed_nodes: link.unconfirmed.iter().copied().collect(),
         ..Default::default()
     };
-    Output::changed(&format!("{}: {done}", run.name), Some(result)).with(Data::Preformatted(source(run), String::new()))
+    // An earlier round's failure is not this run's.
+    let run = v1::ImportSource { failure: String::new(), failing_since: 0, ..run.clone() };
+    Output::changed(&format!("{}: {done}", run.name), Some(result))
+        .with(Data::Preformatted(source(&run), String::new()))
 }
 
 fn source(run: &v1::ImportSource) -> Value {
+    let has_failed = !run.failure.is_empty();
+    let phase = if has_failed { "failed" } else { run.phase().as_str_name().trim_start_matches("PHASE_") };
     json!({
         "source": run.name, "users": run.users, "open": !matches!(run.phase(), Phase::Done | Phase::Undone),
-        "phase": run.phase().as_str_name().trim_start_matches("PHASE_").to_lowercase(), "begun_at": run.begun_at,
+        "phase": phase.to_lowercase(), "failure": run.failure, "failing_since": run.failing_since,
+        "begun_at": run.begun_at,
         "to_create": run.to_create, "created": run.created, "changed": run.changed, "undone": run.undone, "left": run.left,
     })
 }

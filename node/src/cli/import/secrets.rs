@@ -23,7 +23,7 @@ impl MasterKey {
             && user.has_secrets
             && let Err(why) = self.open_user(user)
         {
-            row.outcome = Outcome::Refused(format!("{why:#}"));
+            row.refuse(format!("{why:#}"));
         }
         row
     }

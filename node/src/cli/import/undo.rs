@@ -17,10 +17,12 @@ pub(super) async fn run(link: &mut RetryingClient, source: &str, all: bool) -> R
     let (remaining, noun) =
         (run.users + run.records, if run.records > 0 { "users and other records" } else { "users" });
     if run.phase() == Phase::Undone && !(all && remaining > 0) {
+        link.report_round(source, None).await;
         let more = if remaining > 0 { "; --all undoes the earlier ones" } else { "" };
         return Ok(report::run(link, &run, &format!("its last run is undone already{more}")));
     }
     run_until_undone(link, &mut run, if all { Step::UndoAll } else { Step::Undo }).await?;
+    link.report_round(source, None).await;
     let done = format!(
         "{} {noun} deleted or put back, {} left as they are because of changes by hand; no file was touched",
         run.undone, run.left

@@ -5,7 +5,7 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Entry, Verdict};
-use flotilla_sql_import::row::{Outcome, Password, Row, User};
+use flotilla_sql_import::row::{Credentials, Outcome, Password, Row, User};
 use flotilla_sql_import::summary::Summary;
 use serde_json::value::RawValue;
 
@@ -37,8 +37,13 @@ pub(super) async fn fetch_verdicts(
             overwrite: options.overwrites(&row.username),
         })
     };
-    let request =
-        v1::JudgeRowsRequest { base: Some(base.clone()), records, rows: rows.iter().filter_map(to_request).collect() };
+    let request = v1::JudgeRowsRequest {
+        base: Some(base.clone()),
+        records,
+        rows: rows.iter().filter_map(to_request).collect(),
+        merges: true,
+        credentials: Vec::new(),
+    };
     let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
     let checked = |row: Row| {
         let node_verdict = user_of(&row).and_then(|_| verdicts.next());
@@ -68,6 +73,33 @@ impl CheckedRow {
         )))
     }
 
+    /// Leaves the row out if it would create a user. Returns whether it would.
+    pub fn hold_new_user(&mut self) -> bool {
+        let is_new = self.1.kind() == Kind::Create;
+        if is_new {
+            self.0.outcome = Outcome::Skipped("it is new, and waits".into());
+        }
+        is_new
+    }
+
+    /// Refuses a change, unless it ends sessions or concerns only credentials and the expiry. A change that enables
+    /// the user or clears a field is refused too, because a renamed column may cause it.
+    pub fn hold_wider_rights(&mut self, mapping: &Mapping, options: &PlanOptions) {
+        let (fields, is_disabled) = (&self.1.fields, user_of(&self.0).is_some_and(User::is_disabled));
+        let is_safe = |field: &String| ["password", "public_keys", "expiration_date"].contains(&field.as_str());
+        let enables = fields.iter().any(|field| field == "status") && !is_disabled;
+        let revokes = (self.1.cuts || fields.iter().all(is_safe)) && !enables;
+        if self.1.kind() == Kind::Change && !(revokes && self.check_columns(mapping, options).is_ok()) {
+            self.0.refuse("it waits for a round that succeeds".into());
+        }
+    }
+
+    /// Returns the credentials of a row that is not imported.
+    pub fn take_credentials(&mut self) -> Option<Credentials> {
+        let is_rejected = matches!(self.1.kind(), Kind::Refused | Kind::Conflict);
+        self.0.credentials.take().or_else(|| user_of(&self.0).filter(|_| is_rejected).map(Credentials::of))
+    }
+
     pub fn count(&self, summary: &mut Summary) {
         let Some(user) = user_of(&self.0) else { return };
         summary.users.note(user);
@@ -80,7 +112,10 @@ impl CheckedRow {
 
     pub async fn entry(self) -> anyhow::Result<Entry> {
         let has_new_password = self.has_new_password();
-        let CheckedRow(Row { number, username, outcome, .. }, node_verdict) = self;
+        let CheckedRow(Row { number, username, mut outcome, .. }, node_verdict) = self;
+        if let Outcome::User(user) = &mut outcome {
+            user.notes.extend(Some(node_verdict.reason.clone()).filter(|note| !note.is_empty()));
+        }
         let entry = |verdict, reason| Entry::new(Some(number), username, verdict, reason);
         let (mut user, verdict) = match (outcome, node_verdict.kind()) {
             (Outcome::Refused(why), _) => return Ok(entry(Verdict::Refused, why)),
@@ -116,6 +151,7 @@ impl CheckedRow {
             revision: node_verdict.revision,
             password_mark: node_verdict.password_mark,
             user: Some(json),
+            merges: node_verdict.merges,
             ..entry(verdict, reason)
         })
     }

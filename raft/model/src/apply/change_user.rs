@@ -52,6 +52,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
         follow_groups(scope, before);
         return Ok(answer(scope, before, BTreeSet::new()));
     }
+    super::import::before_edit(scope, before);
     let changes = scope.changes(Some(&was.fields()), Some(&spec.fields()));
     let mut after = User { revision: scope.index, updated_at: scope.wall.0, ..changed(scope, before, merged) };
     if spec.home != was.home {

@@ -13,6 +13,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     scope.remove::<crate::Activity>(&username);
     super::login::totp::store(scope, &crate::TotpOwner::User(username.clone()), None);
     scope.remove::<crate::DirectoryUser>(&username);
+    scope.remove::<crate::ImportedValues>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
     super::import::forget_saved_secrets(scope, &crate::SealedSecret::name_for(&username));

@@ -18,6 +18,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, WithFilesystem { change, sealed }: &W
     let (name, revision) = (SealedSecret::name_for(change.username()), scope.index);
     // Raise the revision even if nothing else changed, so that conditional updates notice the new secret.
     let user = change_user::expect(scope, change.username(), None)?;
+    super::import::before_edit(scope, &user);
     scope.put(User { revision, updated_at: scope.wall.0, ..User::clone(&user) });
     scope.put(SealedSecret { name: name.clone(), sealed: sealed.clone(), revision });
     scope.event(EventKind::SecretChanged { name });

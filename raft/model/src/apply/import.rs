@@ -8,6 +8,8 @@
 //! imported password, so that a later import does not mistake an upgraded hash for a password change.
 
 mod change;
+mod edits;
+mod merge;
 mod preview;
 mod record;
 mod secret;
@@ -15,12 +17,17 @@ mod stage;
 mod undo;
 mod undo_records;
 
+pub(super) use self::edits::{before_edit, keep_disabled};
+pub use self::merge::MergePreview;
 pub use self::preview::Difference;
 pub(super) use self::secret::forget_saved_secrets;
-use super::{Scope, put_secret};
+use super::{Scope, put_secret, validate};
 use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
-use crate::{CommandOutput, ImportRefusal, Phase, Refusal, Reply, RunCounts, SealedSecret, Source};
+use crate::level::MERGES_IMPORTS;
+use crate::{
+    CommandOutput, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret, Source,
+};
 
 /// The maximum number of import sources. Each adds a secret, and all of the cluster's secrets must fit into the one
 /// command that re-encrypts them.
@@ -65,14 +72,20 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     let name = unused.ok_or(ImportRefusal::TooManySources { most: MAX_SOURCES as u32 })?.name.clone();
     scope.remove::<SealedSecret>(&Source::key_name(&name));
     scope.remove::<Source>(&name);
+    scope.remove::<ImportFailure>(&name);
     Ok(())
 }
 
 pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
+    if command.step.needs_merges() && scope.state.feature_level() < MERGES_IMPORTS {
+        return Err(validate::invalid("step", format_args!("it needs feature level {MERGES_IMPORTS}")));
+    }
     let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
-    let row = scope.get::<Source>(&command.source).filter(|row| row.run == command.run).ok_or_else(overtaken)?;
+    let is_meant = |run| run == command.run || matches!(command.step, RunStep::Report { .. });
+    let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row.run)).ok_or_else(overtaken)?;
     let source = Source::clone(&row);
     match (&row.phase, &command.step) {
+        (_, RunStep::Report { failure }) => report_round(scope, source.name, failure.as_deref()),
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
         (Phase::Staging, RunStep::Stage(users)) => {
@@ -96,12 +109,30 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         (Phase::Changing, RunStep::Disable { username, revision }) => {
             change::disable(scope, source, username, *revision)
         }
+        (Phase::Changing, RunStep::Merge { user, revision, secrets }) => {
+            edits::merge(scope, source, user, *revision, secrets)
+        }
+        (Phase::Changing, RunStep::Revoke { username, revision, revoked }) => {
+            change::revoke(scope, source, username, *revision, revoked)
+        }
         (Phase::Changing, RunStep::Finish) => {
             store_and_report(scope, Source { phase: Phase::Done, ..source }, RunTransition::Finished)
         }
         (Phase::Changing, RunStep::Record { .. } | RunStep::Stage(_) | RunStep::StageWith(_) | RunStep::Show)
         | (Phase::Done, _) => Ok(CommandOutput::Nothing),
     }
+}
+
+fn report_round(scope: &mut Scope<'_>, source: Name, failure: Option<&str>) -> Reply {
+    match failure {
+        Some(reason) => {
+            let since = scope.get::<ImportFailure>(&source).map_or(scope.wall.0, |earlier| earlier.since);
+            let reason = reason[..reason.floor_char_boundary(ImportFailure::MAX_REASON_BYTES)].to_owned();
+            scope.put(ImportFailure { source, since, reason });
+        }
+        None => _ = scope.remove::<ImportFailure>(&source),
+    }
+    Ok(CommandOutput::Nothing)
 }
 
 /// Stores the import source's record, and emits an event for the whole run.

@@ -12,6 +12,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     let done = change_user::apply(scope, &before, spec)?;
     if command.patch == (UserPatch { status: Some(Status::Disabled), ..UserPatch::default() }) {
         super::directory::keep_disabled(scope, &before);
+        super::import::keep_disabled(scope, &before);
     }
     Ok(done)
 }

@@ -62,6 +62,36 @@ pub enum RunStep {
         record: ImportedRecord,
         revision: LogIndex,
     },
+    /// Like [`RunStep::ChangeWith`], for a user whom an admin has edited. The edited fields keep their values.
+    Merge {
+        user: Box<ImportedUser>,
+        revision: LogIndex,
+        secrets: UserSecrets,
+    },
+    /// Takes credentials from a user whose row cannot be imported, if the user is still at `revision`.
+    Revoke {
+        username: Username,
+        revision: LogIndex,
+        revoked: LostCredentials,
+    },
+    /// Records why the source's last round has failed, or that it has succeeded. It belongs to no run.
+    Report {
+        failure: Option<String>,
+    },
+}
+
+impl RunStep {
+    pub(crate) fn needs_merges(&self) -> bool {
+        matches!(self, RunStep::Merge { .. } | RunStep::Revoke { .. } | RunStep::Report { .. })
+    }
+}
+
+/// The credentials that a user has here, and no longer at its source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostCredentials {
+    /// Lines of `authorized_keys`.
+    pub keys: Vec<String>,
+    pub password: bool,
 }
 
 /// A user as read from an import source.

@@ -31,6 +31,9 @@ impl Command {
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
             Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),
             Command::Rules(_) => Some((crate::level::ACCOUNTS, "a transfer quota or retention")),
+            Command::AdvanceRun(advance) if advance.step.needs_merges() => {
+                Some((crate::level::MERGES_IMPORTS, "this step of an import"))
+            }
             Command::Move(_) => Some((MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::{Name, Origin, Source, State, Username};
+use crate::{ImportFailure, Name, Origin, Source, State, Username};
 
 impl State {
     pub fn source(&self, name: &Name) -> Option<&Arc<Source>> {
@@ -11,6 +11,12 @@ impl State {
     }
     pub fn sources(&self) -> impl Iterator<Item = &Arc<Source>> {
         self.sources.rows()
+    }
+    pub fn import_failure(&self, source: &Name) -> Option<&Arc<ImportFailure>> {
+        self.import_failures.get(source)
+    }
+    pub fn import_failures(&self) -> impl Iterator<Item = &Arc<ImportFailure>> {
+        self.import_failures.rows()
     }
     pub fn origin(&self, username: &Username) -> Option<&Arc<Origin>> {
         self.origins.get(username)

@@ -24,7 +24,7 @@ pub struct MergedAnswer {
 }
 
 impl MergedAnswer {
-    fn new(mut spec: UserSpec, mut given: UserSpec, answer: UserSpec) -> Self {
+    pub(crate) fn new(mut spec: UserSpec, mut given: UserSpec, answer: UserSpec) -> Self {
         let mut edited = Vec::new();
         // The pattern is exhaustive, so that no new field can be forgotten.
         macro_rules! merge {

@@ -103,6 +103,29 @@ pub struct Origin {
     pub before: Option<Box<UndoRecord>>,
 }
 
+/// What its source last said about an imported user whom an admin has edited. A field that differs keeps its value.
+///
+/// A user who was edited before feature level `MERGES_IMPORTS` has no such row until the next run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportedValues {
+    pub username: Username,
+    /// It has no password hash, because [`Origin::password`] stands for the password.
+    pub given: UserSpec,
+}
+
+/// A source whose last round has failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportFailure {
+    pub source: Name,
+    /// The time of the first of the failed rounds, in Unix milliseconds.
+    pub since: u64,
+    pub reason: String,
+}
+
+impl ImportFailure {
+    pub const MAX_REASON_BYTES: usize = 1_000;
+}
+
 /// A user's state before an import run, which an undo restores.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UndoRecord {

@@ -1,5 +1,6 @@
 //! Tests that imported users appear atomically, steps are idempotent, and an undo restores the former users.
 
+mod edits;
 mod memory;
 mod records;
 

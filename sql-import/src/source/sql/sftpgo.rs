@@ -10,14 +10,16 @@ use super::database::{Database, Table, with_timeout};
 use crate::Layout;
 use crate::catalog::{Catalog, Kind};
 use crate::mapping::Mapping;
-use crate::value::sftpgo::pick;
+use crate::value::sftpgo::{cell, object, pick};
 
 const MEMBERSHIPS: &str = "users_groups_mapping";
 const USER_MOUNTS: &str = "users_folders_mapping";
 /// The name of [`USER_MOUNTS`] before SFTPGo had groups.
 const OLD_USER_MOUNTS: &str = "folders_mapping";
 const GROUP_MOUNTS: &str = "groups_folders_mapping";
-const NUMBERS: [&str; 7] = ["id", "type", "mode", "protocols", "quota_size", "quota_files", "deleted_at"];
+const EVENT_TABLES: [&str; 3] = ["events_rules", "events_actions", "rules_actions_mapping"];
+const NUMBERS: [&str; 10] =
+    ["id", "type", "mode", "protocols", "quota_size", "quota_files", "deleted_at", "status", "trigger", "order"];
 const LINK_FIELDS: [&str; 7] =
     ["name", "type", "virtual_path", "quota_size", "quota_files", "subpath", "exposed_subpaths"];
 
@@ -45,7 +47,7 @@ impl Tables {
         let mounts = [USER_MOUNTS, OLD_USER_MOUNTS, GROUP_MOUNTS].map(|name| (Kind::Folder, name));
         let all =
             Kind::ALL.map(|kind| (kind, kind.table())).into_iter().chain(mounts).chain([(Kind::Group, MEMBERSHIPS)]);
-        for (_, name) in all.filter(|(kind, _)| !mapping.excludes(kind.field())) {
+        for name in all.filter(|(kind, _)| !mapping.excludes(kind.field())).map(|(_, name)| name).chain(EVENT_TABLES) {
             let Some(table) = database.find(&[[prefix, name].concat()]).await? else { continue };
             let order = if table.columns.iter().any(|column| column == "sort_order") { "sort_order, id" } else { "id" };
             let query = format!("SELECT * FROM {} ORDER BY {order}", table.quoted);
@@ -69,12 +71,39 @@ impl Tables {
             };
             self.each(database, kind.table(), add).await?;
         }
+        self.read_event_rules(database, &mut catalog).await?;
         layout.catalog = Some(catalog);
         let mounts = if self.0.contains_key(USER_MOUNTS) { USER_MOUNTS } else { OLD_USER_MOUNTS };
         Ok(Links {
             groups: self.lists(database, MEMBERSHIPS, "user_id", Kind::Group, &names).await?,
             mounts: self.lists(database, mounts, "user_id", Kind::Folder, &names).await?,
         })
+    }
+
+    async fn read_event_rules(&self, database: &mut Database, catalog: &mut Catalog) -> Result<()> {
+        let [rules, actions, links] = EVENT_TABLES;
+        let (mut names, mut steps) = (HashMap::new(), HashMap::<Option<i64>, Vec<Value>>::new());
+        let add_action = |mut row: Value| {
+            row["options"] = object(&cell(&row["options"])).context("options")?.into();
+            names.insert(row["id"].as_i64(), row["name"].clone());
+            catalog.event_actions.push(row);
+            Ok(())
+        };
+        self.each(database, actions, add_action).await?;
+        let add_step = |row: Value| {
+            let (name, options) = (names.get(&row["action_id"].as_i64()), object(&cell(&row["options"]))?);
+            let step = json!({"name": name, "order": row["order"], "relation_options": options});
+            steps.entry(row["rule_id"].as_i64()).or_default().push(step);
+            Ok(())
+        };
+        self.each(database, links, add_step).await?;
+        let add_rule = |mut row: Value| {
+            row["conditions"] = object(&cell(&row["conditions"])).context("conditions")?.into();
+            row["actions"] = json!(steps.remove(&row["id"].as_i64()));
+            catalog.event_rules.push(row);
+            Ok(())
+        };
+        self.each(database, rules, add_rule).await
     }
 
     /// Reads a table that links the ids in the column `owner` to records of the kind `to`.

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use flotilla_model::{Phase, Source};
+use flotilla_model::{ImportFailure, Phase, Source};
 use maud::{Markup, html};
 
 use super::{Content, ROWS, cut_note};
@@ -18,12 +18,12 @@ pub fn list(cx: &Context) -> Content {
     }
     sources.sort_by_key(|(source, _)| Reverse(source.run));
     Ok(html! {
-        ul.list { @for (source, users) in sources.iter().take(ROWS) { (row(source, *users)) } }
+        ul.list { @for (source, users) in sources.iter().take(ROWS) { (row(source, *users, state.import_failure(&source.name).map(|failure| &**failure))) } }
         (cut_note(ROWS, sources.len(), "flotilla import list"))
     })
 }
 
-fn row(source: &Source, users: u32) -> Markup {
+fn row(source: &Source, users: u32, failure: Option<&ImportFailure>) -> Markup {
     let counts = &source.counts;
     html! {
         li {
@@ -37,8 +37,12 @@ fn row(source: &Source, users: u32) -> Markup {
                         ", " (ui::count(counts.undone)) " undone, " (ui::count(counts.left)) " left by the undo"
                     }
                 }
+                @if let Some(failure) = failure {
+                    small { "First failure " (ui::time(failure.since)) ": " (ui::text(&failure.reason)) }
+                }
             }
             @match source.phase {
+                _ if failure.is_some() => (ui::pill(Tone::Bad, "Failed")),
                 Phase::Staging | Phase::Changing => (ui::pill(Tone::Warn, "Not finished")),
                 Phase::Done => (ui::pill(Tone::Good, "Done")),
                 Phase::Undoing { .. } | Phase::UndoingRecords { .. } => (ui::pill(Tone::Warn, "Undoing")),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use axum::body::{Bytes, to_bytes};
 use flotilla_api::service::dumps::{
-    DumpInput, LoadMode, LoadOptions, LoadOutcome, MAX_DUMP_BYTES, ScanAfterLoad, SectionCounts,
+    DumpInput, LoadMode, LoadOptions, LoadOutcome, MAX_DUMP_BYTES, ScanAfterLoad, SectionCounts, SftpgoOptions,
 };
 use flotilla_api::{ApiError, Code};
 use maud::{Markup, html};
@@ -97,7 +97,7 @@ fn options(form: &Fields) -> Result<LoadOptions, ApiError> {
         "all" => ScanAfterLoad::All,
         _ => return Err(ApiError::field("scan", "choose one from the list")),
     };
-    Ok(LoadOptions { mode, scan, home: form.get("home").trim().to_owned() })
+    Ok(LoadOptions { mode, scan, home: form.get("home").trim().to_owned(), sftpgo: SftpgoOptions::default() })
 }
 
 fn result(cx: &Context, outcome: &LoadOutcome) -> Markup {
@@ -114,6 +114,10 @@ fn result(cx: &Context, outcome: &LoadOutcome) -> Markup {
             @if !outcome.without_effect.is_empty() {
                 p { "These settings are stored, but have no effect. At most 100 records are listed." }
                 ul { @for record in &outcome.without_effect { li { (ui::code(record)) } } }
+            }
+            @if !outcome.notes.is_empty() {
+                p { "These records do not work as they did in SFTPGo." }
+                ul { @for note in &outcome.notes { li { (ui::text(note)) } } }
             }
             div.row {
                 a.button.main href=(ui::url("/users", &[])) { "See the users" }

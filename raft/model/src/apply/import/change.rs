@@ -1,13 +1,14 @@
 //! Changes an existing user during an import, as an administrator would, and stores an undo record.
 
+use super::merge::has_key;
 use super::preview::spec_to_store;
-use super::secret;
+use super::{edits, secret};
 use crate::apply::{Scope, change_user, validate};
-use crate::command::{ImportedUser, UserSecrets};
+use crate::command::{ImportedUser, LostCredentials, UserSecrets};
 use crate::level::{ACCOUNTS, KEEPS_EDITS, KEEPS_TAKEN_OVER};
 use crate::{
-    CommandOutput, ImportState, LogIndex, Origin, Reply, SealedSecret, Source, State, Status, UndoRecord, User,
-    UserSpec, Username,
+    CommandOutput, ImportState, ImportedValues, LogIndex, Origin, Reply, SealedSecret, Source, State, Status,
+    UndoRecord, User, UserSpec, Username,
 };
 
 pub(super) fn user(
@@ -32,6 +33,7 @@ pub(super) fn user(
     let secret_name = SealedSecret::name_for(username);
     let former_secret = secret::read(scope, &secret_name);
     let done = change_user::apply(scope, &user, spec)?;
+    scope.remove::<ImportedValues>(username);
     secret::save(scope, &secret_name, former_secret.as_deref(), &standing);
     secret::replace(scope, username, secrets);
     let (created, password) =
@@ -63,22 +65,47 @@ fn taken_over(state: &State, user: &User, standing: &ImportState, keeps_password
     (state.feature_level() >= KEEPS_TAKEN_OVER).then(|| ImportState::TakenOver(Box::new(first)))
 }
 
-pub(super) fn disable(scope: &mut Scope<'_>, mut source: Source, username: &Username, revision: LogIndex) -> Reply {
+pub(super) fn disable(scope: &mut Scope<'_>, source: Source, username: &Username, revision: LogIndex) -> Reply {
     let spec = UserSpec { status: Status::Disabled, ..change_user::expect(scope, username, None)?.spec() };
     let state = &scope.state;
     let is_edited =
         state.feature_level() >= KEEPS_EDITS && state.import_state(&source.name, username) == ImportState::EditedByHand;
     if let Some(origin) = state.origin(username).filter(|origin| is_edited && origin.run != source.run).cloned() {
         let user = change_user::expect(scope, username, Some(revision))?;
-        let done = change_user::apply(scope, &user, spec)?;
-        // The origin keeps its old revision, so no later run or undo replaces the edits.
-        scope.put(Origin { run: source.run, ..Origin::clone(&origin) });
-        source.counts.changed += 1;
-        scope.put(source);
-        return Ok(done);
+        let last = scope.get::<ImportedValues>(username).filter(|_| user.spec().status == Status::Enabled);
+        let given = last.map(|row| UserSpec { status: Status::Disabled, ..row.given.clone() });
+        return edits::write(scope, source, &user, spec, given, origin.password);
     }
     // A user that the source's directory has added has no digest yet. Zeros match no password.
     let unknown = (spec.password_hash.is_some() && state.feature_level() >= ACCOUNTS).then_some([0; 16]);
     let password = state.origin(username).map_or(unknown, |origin| origin.password);
+    user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
+}
+
+pub(super) fn revoke(
+    scope: &mut Scope<'_>,
+    source: Source,
+    username: &Username,
+    revision: LogIndex,
+    revoked: &LostCredentials,
+) -> Reply {
+    if scope.state.has_written(&source, username) {
+        return Ok(CommandOutput::Nothing);
+    }
+    let before = change_user::expect(scope, username, Some(revision))?;
+    if !scope.state.follows_source(&source.name, username) {
+        return Err(validate::invalid("username", "it is no user of this source"));
+    }
+    let without = |mut spec: UserSpec| {
+        spec.public_keys.retain(|line| !has_key(&revoked.keys, line));
+        spec.password_hash.take_if(|_| revoked.password);
+        spec
+    };
+    let spec = without(before.spec());
+    let password = scope.state.origin(username).and_then(|origin| origin.password).filter(|_| !revoked.password);
+    if scope.state.import_state(&source.name, username) == ImportState::EditedByHand {
+        let given = scope.get::<ImportedValues>(username).map(|row| without(row.given.clone()));
+        return edits::write(scope, source, &before, spec, given, password);
+    }
     user(scope, source, &ImportedUser { username: username.clone(), spec, password }, revision, UserSecrets::NONE)
 }

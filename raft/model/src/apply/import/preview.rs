@@ -20,6 +20,7 @@ impl State {
             (None, _) => ImportState::Free,
             (Some(_), None) => ImportState::MadeByHand,
             (Some(_), Some(origin)) if origin.source != *source => ImportState::OfSource(origin.source.clone()),
+            _ if self.imported_values.get(username).is_some() => ImportState::EditedByHand,
             (Some(user), Some(origin)) if user.revision == origin.revision => ImportState::InStep,
             (Some(_), Some(_)) => ImportState::EditedByHand,
         }
@@ -27,12 +28,25 @@ impl State {
 
     /// Validates an imported user against the state, and returns its difference from the stored user of that name.
     pub fn preview_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
-        let before = self.users.get(&wanted.username);
-        let merged = change_user::in_force(self, &wanted.username, before.map(|user| &**user), &wanted.spec, wall)?;
-        let Some(before) = before else { return Ok(Difference::default()) };
+        let Some(before) = self.users.get(&wanted.username) else {
+            return change_user::in_force(self, &wanted.username, None, &wanted.spec, wall)
+                .map(|_| Difference::default());
+        };
         // A plain-text password is hashed only once it is known to be new, so use a placeholder.
-        let unhashed = |_| UserSpec { password_hash: Some("new".into()), ..wanted.spec.clone() };
-        let (was, is) = (before.spec(), spec_to_store(self, wanted).unwrap_or_else(unhashed));
+        let password_hash = spec_to_store(self, wanted).map_or_else(|_| Some("new".into()), |spec| spec.password_hash);
+        self.difference(before, &wanted.spec, password_hash, wall)
+    }
+
+    /// Validates `spec` for the user `before`, and returns the difference that it makes with this password hash.
+    pub(super) fn difference(
+        &self,
+        before: &User,
+        spec: &UserSpec,
+        password_hash: Option<String>,
+        wall: WallTime,
+    ) -> Result<Difference, Refusal> {
+        let merged = change_user::in_force(self, &before.username, Some(before), spec, wall)?;
+        let (was, is) = (before.spec(), UserSpec { password_hash, ..spec.clone() });
         if was == is {
             return Ok(Difference::default());
         }

@@ -9,7 +9,7 @@ use super::{secret, undo_records};
 use crate::apply::{Scope, account, change_user, delete_user, root};
 use crate::command::DeleteUser;
 use crate::event::EventKind;
-use crate::{CommandOutput, ImportState, Origin, Phase, Reply, SealedSecret, Source, UndoRecord, User};
+use crate::{CommandOutput, ImportState, ImportedValues, Origin, Phase, Reply, SealedSecret, Source, UndoRecord, User};
 
 /// The number of touched rows after which a batch ends. A user without sessions touches fewer than 100.
 const SLICE_ROWS: u64 = 1_800;
@@ -66,6 +66,10 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     }
     if scope.state.origin(&origin.username).is_none() {
         secret::forget_saved_secrets(scope, &SealedSecret::name_for(&origin.username));
+    }
+    // A restored user with edits keeps the values that the undone run gave it as the source's.
+    if scope.state.origin(&origin.username).is_none_or(|now| done.is_some() && now.revision != 0) {
+        scope.remove::<ImportedValues>(&origin.username);
     }
     *if done.is_some() { &mut source.counts.undone } else { &mut source.counts.left } += 1;
     done

@@ -60,7 +60,12 @@ pub(in crate::apply) fn merged(
     mountable(state, mounts)?;
     mounts.iter().try_for_each(|mount| state.resolve_mount(username, merged.role.as_ref(), mount).map(drop))?;
     if let Some(mount) = mounts.iter().find(|mount| mount.quota_size == -1 && merged.is_limited()) {
-        let why = "a quota of -1 would count it in the user's quota: give the folder a quota of its own";
+        // A refusal is stored with its request, so its text changes only with a level.
+        let remedy = match state.feature_level() >= crate::level::MERGES_IMPORTS {
+            true => "mount it with a quota of 0, and give the folder a quota of its own",
+            false => "give the folder a quota of its own",
+        };
+        let why = format!("a quota of -1 would count it in the user's quota: {remedy}");
         return Err(invalid("virtual_folders", format_args!("folder {}: {why}", mount.folder)));
     }
     if own == merged {

@@ -1,0 +1,31 @@
+//! Completes the users of SFTPGo with what only a node knows. Imports and loads of dumps both use it.
+
+use flotilla_auth::name;
+use flotilla_model::{Name, State};
+use flotilla_sftpgo::Stored;
+use serde_json::Value;
+
+use crate::service::Service;
+
+impl Service {
+    /// Returns the names of this node's directories that run a login hook of SFTPGo.
+    pub(crate) fn login_hooks(&self) -> Vec<String> {
+        let all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
+        all.filter(|one| ["external-auth", "pre-login"].contains(&one.kind()))
+            .map(|one| one.name().to_owned())
+            .collect()
+    }
+
+    /// Settles a user from `source`, or from a dump that is loaded. Returns notes, or `None` if it needs no settling.
+    pub(crate) fn settle_user(&self, state: &State, source: Option<&Name>, json: &mut Value) -> Option<Vec<String>> {
+        let username = name::username(json["username"].as_str().unwrap_or_default()).ok();
+        let stored = username.and_then(|username| state.user(&username)).map(|user| {
+            if !source.is_some_and(|source| state.follows_source(source, &user.username)) {
+                return Stored::default();
+            }
+            let rules = state.imported_spec(user).rules;
+            Stored { has_retention: !rules.retention.is_empty(), has_monthly_reset: rules.transfer_quota.monthly }
+        });
+        flotilla_sftpgo::settle(json, stored, |home| self.root_of(home).is_ok())
+    }
+}

@@ -1,0 +1,88 @@
+//! Remembers the source's values when an admin edits an imported user, and changes such a user for an import.
+
+use super::merge::{Merged, merged};
+use super::secret;
+use crate::apply::{Scope, change_user, validate};
+use crate::command::{ImportedUser, UserSecrets};
+use crate::level::MERGES_IMPORTS;
+use crate::{
+    CommandOutput, DirectoryUser, ImportedValues, LogIndex, MergedAnswer, Origin, PasswordDigest, Reply, Source,
+    Status, User, UserSpec,
+};
+
+/// Stores the values of a user who is about to change, if they are still those of the last import.
+pub(in crate::apply) fn before_edit(scope: &mut Scope<'_>, user: &User) {
+    let is_in_step = scope.state.origin(&user.username).is_some_and(|origin| origin.revision == user.revision);
+    let is_stored = scope.state.imported_values.get(&user.username).is_some();
+    if is_in_step && !is_stored && scope.state.feature_level() >= MERGES_IMPORTS {
+        let given = UserSpec { password_hash: None, ..user.spec() };
+        scope.put(ImportedValues { username: user.username.clone(), given });
+    }
+}
+
+/// Keeps the source from enabling a user whom first it and then an admin have disabled.
+pub(in crate::apply) fn keep_disabled(scope: &mut Scope<'_>, user: &User) {
+    before_edit(scope, user);
+    if let Some(row) = scope.get::<ImportedValues>(&user.username).filter(|row| row.given.status == Status::Disabled) {
+        let given = UserSpec { status: Status::Enabled, ..row.given.clone() };
+        scope.put(ImportedValues { username: user.username.clone(), given });
+    }
+}
+
+pub(super) fn merge(
+    scope: &mut Scope<'_>,
+    source: Source,
+    wanted: &ImportedUser,
+    revision: LogIndex,
+    secrets: &UserSecrets,
+) -> Reply {
+    let username = &wanted.username;
+    if scope.state.has_written(&source, username) {
+        return Ok(CommandOutput::Nothing);
+    }
+    let user = change_user::expect(scope, username, Some(revision))?;
+    if !scope.state.merges_import(&source.name, username) {
+        return Err(validate::invalid("username", "it is no edited user of this source"));
+    }
+    let Merged { spec, given, has_new_password } = merged(scope.state, &user, wanted, scope.wall);
+    if has_new_password && wanted.password.is_some() != spec.password_hash.is_some() {
+        return Err(validate::invalid("password", "a new one needs its hash and its mark"));
+    }
+    // The keys of a store that stays may be an admin's.
+    let filesystem = secrets.filesystem.clone().filter(|_| spec.home != *user.own_home());
+    let secrets = UserSecrets { filesystem, totp: secrets.totp.clone() };
+    secret::check(scope, username, &secrets)?;
+    let done = write(scope, source, &user, spec, Some(given), wanted.password)?;
+    secret::replace(scope, username, &secrets);
+    Ok(done)
+}
+
+/// Changes an edited user for a run. It stores no undo record, because an undo leaves edited users alone.
+pub(super) fn write(
+    scope: &mut Scope<'_>,
+    mut source: Source,
+    user: &User,
+    spec: UserSpec,
+    given: Option<UserSpec>,
+    password: Option<PasswordDigest>,
+) -> Reply {
+    let username = &user.username;
+    let origin = scope.get::<Origin>(username).ok_or_else(|| validate::invalid("username", "it was not imported"))?;
+    let last_answer = scope.state.last_answer(user).filter(|_| scope.state.feature_level() >= MERGES_IMPORTS).cloned();
+    let done = change_user::apply(scope, user, spec.clone())?;
+    if let Some(row) = last_answer {
+        // The user's directory must not take this change for an edit, which would stop its own.
+        let given = MergedAnswer::new(row.given.clone(), user.spec(), spec.clone()).spec;
+        let revision = scope.state.user(username).filter(|_| given == spec).map_or(0, |user| user.revision);
+        scope.put(DirectoryUser { given, unedited_revision: revision, ..row });
+    }
+    // The origin never gets the user's revision, so no later run or undo replaces the edits.
+    let revision = if given.is_some() { 0 } else { origin.revision };
+    scope.put(Origin { run: source.run, revision, password, ..Origin::clone(&origin) });
+    if let Some(given) = given {
+        scope.put(ImportedValues { username: username.clone(), given });
+    }
+    source.counts.changed += 1;
+    scope.put(source);
+    Ok(done)
+}

@@ -1,0 +1,148 @@
+//! Merges a source's row into a user whom an admin has edited, field by field (protocol rule 3.5).
+//!
+//! An edited field keeps the admin's value, as it does against a directory. But the source's revocations win: a removed
+//! key or mount, a changed password, a closed account and a sooner expiry.
+
+use super::Difference;
+use crate::command::{ImportedUser, LostCredentials};
+use crate::level::MERGES_IMPORTS;
+use crate::record::session::key_text;
+use crate::{
+    ImportState, MergedAnswer, Mount, Name, PasswordDigest, Refusal, State, Status, User, UserSpec, Username, WallTime,
+};
+
+/// What a merge would do to a user.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MergePreview {
+    pub difference: Difference,
+    /// Whether the merge stores anything. That may be only the source's values.
+    pub is_due: bool,
+    /// Whether the user moves to the home that the source gives.
+    pub moves_home: bool,
+    /// The fields that keep an admin's value.
+    pub kept: Vec<&'static str>,
+    /// Those of them that the source has changed too.
+    pub overruled: Vec<&'static str>,
+}
+
+pub(super) struct Merged {
+    /// It lacks the hash of a new password if the row does.
+    pub spec: UserSpec,
+    pub given: UserSpec,
+    pub has_new_password: bool,
+}
+
+impl State {
+    /// Returns whether the source has imported this very user, and not an earlier one of the same name.
+    pub fn follows_source(&self, source: &Name, username: &Username) -> bool {
+        let Some((user, origin)) = self.user(username).zip(self.origin(username)) else { return false };
+        let is_same = self.imported_values.get(username).is_some()
+            || user.incarnation == origin.created
+            || user.incarnation <= origin.revision;
+        origin.source == *source && is_same
+    }
+
+    /// Returns whether the source's row is merged into the user, and does not replace it.
+    pub fn merges_import(&self, source: &Name, username: &Username) -> bool {
+        self.feature_level() >= MERGES_IMPORTS
+            && self.import_state(source, username) == ImportState::EditedByHand
+            && self.follows_source(source, username)
+    }
+
+    /// Returns an imported user's values without the edits of admins, as far as those are known.
+    pub fn imported_spec(&self, user: &User) -> UserSpec {
+        self.imported_values.get(&user.username).map_or_else(|| user.spec(), |row| row.given.clone())
+    }
+
+    /// Validates the merge of a row into its user, and returns what it would do.
+    pub fn preview_merge(&self, wanted: &ImportedUser, wall: WallTime) -> Result<MergePreview, Refusal> {
+        let username = &wanted.username;
+        let user = self.user(username).ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
+        let Merged { spec, given, has_new_password } = merged(self, user, wanted, wall);
+        let is_unhashed = has_new_password && wanted.password.is_some() && spec.password_hash.is_none();
+        let password_hash = if is_unhashed { Some("new".into()) } else { spec.password_hash.clone() };
+        let difference = self.difference(user, &spec, password_hash, wall)?;
+        let (kept, changed) = (differing(&spec, &wanted.spec), differing(&given, &wanted.spec));
+        let is_stored = self.imported_values.get(username).is_some_and(|row| row.given == given);
+        Ok(MergePreview {
+            is_due: has_new_password || !is_stored || !difference.fields.is_empty(),
+            moves_home: spec.home != *user.own_home(),
+            overruled: kept.iter().copied().filter(|field| changed.contains(field)).collect(),
+            difference,
+            kept,
+        })
+    }
+
+    /// Returns the credentials that the source has given to a user, and that its row has no more. `keys` are the row's.
+    /// `passwords` has a digest for each way to read the row's password. `None` says that the row does not tell.
+    pub fn revocation(
+        &self,
+        user: &User,
+        keys: Option<&[String]>,
+        passwords: Option<&[PasswordDigest]>,
+    ) -> LostCredentials {
+        let given = self.imported_spec(user).public_keys;
+        let is_gone = |line: &&String| has_key(&given, line) && keys.is_some_and(|keys| !has_key(keys, line));
+        let last = self.origin(&user.username).and_then(|origin| origin.password);
+        let has_changed = last.zip(passwords).is_some_and(|(last, now)| !now.contains(&last));
+        LostCredentials {
+            keys: user.public_keys.iter().filter(is_gone).cloned().collect(),
+            password: has_changed && user.password_hash.is_some(),
+        }
+    }
+}
+
+pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: WallTime) -> Merged {
+    let (own, row) = (user.spec(), UserSpec { password_hash: None, ..wanted.spec.clone() });
+    let known = state.imported_values.get(&user.username).map(|values| values.given.clone());
+    let has_new_expiry = known.as_ref().is_none_or(|last| last.expiration_date != row.expiration_date);
+    // Without the source's last values every difference counts as an edit. A key that one side lacks may be revoked.
+    let last = known.unwrap_or_else(|| {
+        let public_keys = [&own.public_keys[..], &row.public_keys[..]].concat();
+        UserSpec { status: Status::Enabled, public_keys, ..row.clone() }
+    });
+    let MergedAnswer { mut spec, mut given, .. } = MergedAnswer::new(own.clone(), last.clone(), row.clone());
+
+    let has_new_password = state.origin(&user.username).is_none_or(|origin| origin.password != wanted.password);
+    spec.password_hash = if has_new_password { wanted.spec.password_hash.clone() } else { own.password_hash };
+    spec.public_keys = merged_keys(own.public_keys, &last.public_keys, &row.public_keys);
+    given.public_keys.clone_from(&row.public_keys);
+    // Only an admin ends an admin's disabling.
+    if own.status == Status::Enabled {
+        (spec.status, given.status) = (row.status, row.status);
+    }
+    let end = row.expiration_date;
+    let is_sooner = end != 0 && (own.expiration_date == 0 || end < own.expiration_date);
+    if is_sooner && (has_new_expiry || end <= wall.0) {
+        (spec.expiration_date, given.expiration_date) = (end, end);
+    }
+    let is_removed = |mount: &Mount| has_mount(&last, mount) && !has_mount(&row, mount);
+    spec.rules.mounts.retain(|mount| !is_removed(mount));
+    spec.rules.shrink();
+    Merged { spec, given, has_new_password }
+}
+
+/// Returns the user's keys without those that the source has removed, and with those that it has added.
+fn merged_keys(mut own: Vec<String>, last: &[String], now: &[String]) -> Vec<String> {
+    own.retain(|line| has_key(now, line) || !has_key(last, line));
+    let added = Vec::from_iter(now.iter().filter(|line| !has_key(last, line) && !has_key(&own, line)).cloned());
+    own.extend(added);
+    let is_same = own.iter().all(|line| has_key(now, line)) && now.iter().all(|line| has_key(&own, line));
+    if is_same { now.to_vec() } else { own }
+}
+
+/// Returns whether a key is among `lines`, whatever its comment is.
+pub(super) fn has_key(lines: &[String], line: &str) -> bool {
+    lines.iter().any(|other| key_text(other) == key_text(line))
+}
+
+fn has_mount(spec: &UserSpec, mount: &Mount) -> bool {
+    spec.rules.mounts.iter().any(|other| other.folder == mount.folder && other.virtual_path == mount.virtual_path)
+}
+
+/// Returns the fields that differ. Password hashes differ after every upgrade, so they do not count.
+fn differing(one: &UserSpec, other: &UserSpec) -> Vec<&'static str> {
+    let mut fields = MergedAnswer::new(one.clone(), other.clone(), other.clone()).edited;
+    fields.retain(|field| *field != "password");
+    fields
+}

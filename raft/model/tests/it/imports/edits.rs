@@ -1,0 +1,164 @@
+//! Tests that a source's revocations reach users whom an admin has edited, and that the edits stay.
+
+use flotilla_model::command::*;
+use flotilla_model::level::{ACCOUNTS, MERGES_IMPORTS};
+use flotilla_model::*;
+
+use super::user;
+use crate::world::{World, kept, name};
+
+fn keys(names: &str) -> Vec<String> {
+    names.split_whitespace().map(|key| format!("ssh-ed25519 {key}")).collect()
+}
+
+fn row(change: impl FnOnce(&mut UserSpec)) -> ImportedUser {
+    let mut row = user("ann");
+    row.spec.public_keys = keys("a b");
+    change(&mut row.spec);
+    row
+}
+
+/// Returns a cluster at `level` with the imported user `ann`, who has the keys `a` and `b`.
+fn imported_at(level: u32) -> World {
+    let mut world = World::new(3);
+    world.run(Command::RaiseFeatureLevel(level)).unwrap();
+    world.import(&["ann"], vec![]);
+    world.import(&[], vec![row(|_| {})]);
+    world
+}
+
+impl World {
+    fn ann(&self) -> UserSpec {
+        self.state.user(&name("ann")).unwrap().spec()
+    }
+
+    /// Makes a run with one step on `ann`, and sends the step twice.
+    fn run_on_ann(&mut self, step: impl FnOnce(LogIndex) -> RunStep) {
+        self.begin(self.index as u8, 0).unwrap();
+        self.step(RunStep::Show).unwrap();
+        let step = step(self.state.user(&name("ann")).unwrap().revision);
+        self.step(step.clone()).unwrap();
+        let _ = self.step(step);
+        self.step(RunStep::Finish).unwrap();
+    }
+
+    fn merge(&mut self, row: ImportedUser) -> MergePreview {
+        let (user, secrets) = (Box::new(row.clone()), UserSecrets::NONE.clone());
+        self.run_on_ann(|revision| RunStep::Merge { user, revision, secrets });
+        let next = self.state.preview_merge(&row, WallTime(0)).unwrap();
+        assert!(!next.is_due, "the same row changes the user again");
+        next
+    }
+
+    fn edit(&mut self, patch: UserPatch) {
+        self.update("ann", patch).unwrap();
+    }
+}
+
+#[test]
+fn an_edited_user_follows_its_source_in_all_other_fields() {
+    let mut world = imported_at(MERGES_IMPORTS);
+    world.edit(UserPatch { max_sessions: Some(9), ..UserPatch::default() });
+    let session = world.open(1, "ann").unwrap();
+    let changed = row(|spec| {
+        (spec.public_keys, spec.password_hash) = (Vec::new(), Some("$1$new".into()));
+        (spec.quota_size, spec.max_sessions) = (5, 2);
+    });
+    let next = world.merge(ImportedUser { password: Some([2; 16]), ..changed.clone() });
+    let expected = UserSpec { max_sessions: 9, ..changed.spec };
+    assert_eq!(world.ann(), expected, "broken promise P3");
+    assert_eq!(world.cut(session), Some(CutReason::CredentialChanged));
+    assert_eq!((next.kept, next.overruled), (vec!["max_sessions"], vec!["max_sessions"]));
+    world.undo(false);
+    assert_eq!(world.ann(), expected);
+}
+
+#[test]
+fn a_key_that_either_side_has_removed_stays_removed() {
+    let mut world = imported_at(MERGES_IMPORTS);
+    world.edit(UserPatch { public_keys: Some(keys("b own")), ..UserPatch::default() });
+    world.merge(row(|spec| spec.public_keys = vec!["ssh-ed25519 a renamed".into(), "ssh-ed25519 c".into()]));
+    assert_eq!(world.ann().public_keys, keys("own c"), "broken promise P3");
+}
+
+#[test]
+fn an_admins_password_lasts_until_the_source_changes_its_own() {
+    let mut world = imported_at(MERGES_IMPORTS);
+    world.edit(UserPatch { password_hash: Some(Some("$1$own".into())), ..UserPatch::default() });
+    world.merge(row(|spec| spec.quota_size = 1));
+    assert_eq!(world.ann().password_hash.as_deref(), Some("$1$own"));
+    world.merge(ImportedUser { password: None, ..row(|spec| spec.password_hash = None) });
+    assert_eq!(world.ann().password_hash, None, "broken promise P3");
+}
+
+#[test]
+fn each_side_ends_only_its_own_disabling() {
+    let mut world = imported_at(MERGES_IMPORTS);
+    let by_hand = |status| UserPatch { status: Some(status), ..UserPatch::default() };
+    let says = |world: &mut World, status| {
+        world.merge(row(|spec| spec.status = status));
+        world.ann().status
+    };
+    world.edit(UserPatch { max_sessions: Some(9), ..UserPatch::default() });
+    world.run_on_ann(|revision| RunStep::Disable { username: name("ann"), revision });
+    assert_eq!(says(&mut world, Status::Enabled), Status::Enabled);
+    assert_eq!(says(&mut world, Status::Disabled), Status::Disabled);
+    world.edit(by_hand(Status::Enabled));
+    assert_eq!(says(&mut world, Status::Disabled), Status::Disabled, "broken promise P3");
+    world.edit(by_hand(Status::Disabled));
+    assert_eq!(says(&mut world, Status::Enabled), Status::Disabled, "broken promise P3");
+}
+
+#[test]
+fn a_sooner_expiry_wins_over_an_edit() {
+    let (mut world, far) = (imported_at(MERGES_IMPORTS), u64::MAX / 4);
+    world.edit(UserPatch { expiration_date: Some(far), ..UserPatch::default() });
+    for (given, expected) in [(far + 1, far), (far - 1, far - 1)] {
+        world.merge(row(|spec| spec.expiration_date = given));
+        assert_eq!(world.ann().expiration_date, expected);
+    }
+}
+
+#[test]
+fn a_user_edited_before_the_level_keeps_only_the_keys_that_both_sides_have() {
+    let mut world = imported_at(ACCOUNTS);
+    world.edit(UserPatch { max_sessions: Some(9), public_keys: Some(keys("b own")), ..UserPatch::default() });
+    assert!(!world.state.merges_import(&kept("old"), &name("ann")));
+    world.run(Command::RaiseFeatureLevel(MERGES_IMPORTS)).unwrap();
+    world.merge(row(|_| {}));
+    assert_eq!((world.ann().public_keys, world.ann().max_sessions), (keys("b"), 9));
+    world.merge(row(|spec| spec.quota_size = 7));
+    assert_eq!(world.ann().quota_size, 7);
+}
+
+#[test]
+fn a_new_user_under_an_imported_name_does_not_follow_the_source() {
+    let mut world = imported_at(MERGES_IMPORTS);
+    world.edit(UserPatch { max_sessions: Some(9), ..UserPatch::default() });
+    world.run(Command::DeleteUser(DeleteUser { username: name("ann"), expected_revision: None })).unwrap();
+    world.create("ann", row(|_| {}).spec);
+    assert!(!world.state.follows_source(&kept("old"), &name("ann")));
+}
+
+#[test]
+fn a_row_that_is_not_imported_takes_only_the_sources_credentials_away() {
+    for (own, left) in [("a b", "b"), ("a b own", "b own")] {
+        let mut world = imported_at(MERGES_IMPORTS);
+        world.edit(UserPatch { public_keys: Some(keys(own)), ..UserPatch::default() });
+        let ann = world.state.user(&name("ann")).unwrap();
+        assert_eq!(world.state.revocation(ann, None, Some(&[[9; 16], [1; 16]])), LostCredentials::default());
+        let revoked = world.state.revocation(ann, Some(&keys("b new")), Some(&[[2; 16]]));
+        world.run_on_ann(|revision| RunStep::Revoke { username: name("ann"), revision, revoked });
+        assert_eq!((world.ann().public_keys, world.ann().password_hash), (keys(left), None), "broken promise P3");
+    }
+}
+
+#[test]
+fn a_source_is_failing_until_a_round_succeeds() {
+    let mut world = imported_at(MERGES_IMPORTS);
+    for failure in [Some("no connection"), Some("a question"), None] {
+        world.step(RunStep::Report { failure: failure.map(String::from) }).unwrap();
+        assert_eq!(world.state.import_failure(&kept("old")).map(|row| row.reason.as_str()), failure);
+    }
+    assert!(imported_at(ACCOUNTS).step(RunStep::Report { failure: None }).is_err());
+}

@@ -1,0 +1,106 @@
+//! Passes the records and the users through the rules that `loaddata` applies too, and notes what the survey needs.
+
+use anyhow::{Result, ensure};
+use flotilla_sftpgo::{Choices, Installation, Records, Stored};
+use serde_json::{Value, json};
+
+use super::{Catalog, Key, Kind, Record};
+use crate::ClusterFacts;
+use crate::mapping::Mapping;
+use crate::row::{Outcome, Row, User};
+use crate::value::date;
+use crate::value::sftpgo::entries;
+
+impl Catalog {
+    /// Fits the groups, and returns the installation that then fits the users and the folders.
+    pub(crate) fn fit_groups(&mut self, mapping: &Mapping, cluster: &ClusterFacts) -> Installation {
+        let with_id = |record: &mut Record| {
+            let mut json = record.json.clone();
+            json["id"] = json!(record.id);
+            json
+        };
+        let records = Records {
+            folders: self.usable(Kind::Folder).map(with_id).collect(),
+            groups: self.usable(Kind::Group).map(with_id).collect(),
+            event_rules: std::mem::take(&mut self.event_rules),
+            event_actions: std::mem::take(&mut self.event_actions),
+            is_own: self.is_own,
+        };
+        let choices = Choices {
+            group_order: mapping.group_order,
+            ignored_event_rules: mapping.ignore_event_rules.clone(),
+            event_rules_for_existing: mapping.event_rules_for_existing,
+            login_hooks: cluster.login_hooks.clone(),
+        };
+        let (mut installation, is_own) = (Installation::new(records, choices), self.is_own);
+        for group in self.usable(Kind::Group) {
+            group.refusal = installation.fit_group(&mut group.json).err().map(|why| format!("{why:#}"));
+            // A group keeps its retention if the source does not mention it. Flotilla's dump omits an empty one.
+            if is_own && group.json["user_settings"]["filters"]["retention"].is_null() {
+                group.json["user_settings"]["filters"]["retention"] = json!([]);
+            }
+        }
+        installation
+    }
+
+    /// Fits a user, or refuses its row.
+    pub(crate) fn fit_row(&self, installation: &mut Installation, row: &mut Row, cluster: &ClusterFacts) {
+        if let Outcome::User(user) = &mut row.outcome
+            && let Err(why) = self.fit_user(installation, user, cluster)
+        {
+            row.refuse(format!("{why:#}"));
+        }
+    }
+
+    pub(crate) fn fit_folders(&mut self, installation: &Installation) {
+        for folder in self.usable(Kind::Folder) {
+            match installation.fit_folder(&mut folder.json) {
+                Ok(note) => folder.note = note,
+                Err(why) => folder.refusal = Some(format!("{why:#}, or say `--without folder_quotas`")),
+            }
+        }
+    }
+
+    fn usable(&mut self, kind: Kind) -> impl Iterator<Item = &mut Record> {
+        let records = self.records.iter_mut().filter(move |(key, record)| key.kind == kind && record.refusal.is_none());
+        records.map(|(_, record)| record)
+    }
+
+    fn fit_user(&self, installation: &mut Installation, user: &mut User, cluster: &ClusterFacts) -> Result<()> {
+        for key in user.needs.iter().filter(|key| key.kind != Kind::Role && !self.has_only_users) {
+            ensure!(self.records.contains_key(key), "{}: the source lacks {key}", key.kind.field());
+        }
+        let mut json: Value = serde_json::from_str(&user.json)?;
+        let fitted = installation.fit_user(&mut json, user.created_at.unwrap_or_default())?;
+        user.notes.extend(fitted.notes);
+        if !cluster.settles
+            && flotilla_sftpgo::settle(&mut json, Some(Stored::default()), |_| true)
+                .is_some_and(|lost| !lost.is_empty())
+        {
+            user.notes.push("event rules are not taken over until all nodes are upgraded".into());
+        }
+        let primary = entries(&json["groups"]).find(|membership| membership["type"] == 1);
+        if let Some(group) = primary.and_then(|primary| self.records.get(&Key::new(Kind::Group, &primary["name"]))) {
+            inherit_place(user, &json, group);
+        }
+        (user.has_quota, user.writes) = (fitted.has_quota, fitted.writes);
+        user.is_limited |= fitted.has_quota;
+        user.is_expired = json["expiration_date"].as_u64().is_some_and(date::has_passed);
+        user.json = json.to_string();
+        Ok(())
+    }
+}
+
+/// Gives a member the place of its primary group's home, where the survey looks for nested homes.
+fn inherit_place(user: &mut User, json: &Value, group: &Record) {
+    let Some(template) = &group.place else { return };
+    let [role, username] = ["role", "username"].map(|field| json[field].as_str().unwrap_or_default());
+    let place = template.replace("%role%", role).replace("%username%", username);
+    if json["filesystem"].is_object() {
+        return;
+    }
+    match group.json["user_settings"]["filesystem"].is_object() {
+        true => (user.store, user.home) = (Some(place), None),
+        false => user.home = Some(place),
+    }
+}
