@@ -25,8 +25,10 @@ pub enum Verb {
     ListUsers,
     UpdateUser,
     DeleteUser,
-    /// Hands a user that admins have edited back to its directory.
+    /// Hands a user that admins have edited back to its directory, or links it to another entry there.
     ResetDirectoryUser,
+    /// Asks the directories about a name.
+    CheckDirectories,
     ListSessions,
     KillSession,
     ListRefusedLogins,
@@ -96,6 +98,7 @@ impl Verb {
         match self {
             Verb::CreateUser => Some("add_users"),
             Verb::GetUser | Verb::ListUsers | Verb::GetQuota => Some("view_users"),
+            Verb::CheckDirectories => Some("view_users"),
             Verb::UpdateUser | Verb::ResetDirectoryUser => Some("edit_users"),
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => Some("edit_users"),
             Verb::GetMove | Verb::ListMoves => Some("view_users"),
@@ -142,7 +145,7 @@ impl Verb {
             Verb::StartMove | Verb::PauseMove | Verb::ResumeMove | Verb::CancelMove => true,
             Verb::GetMove | Verb::ListMoves => true,
             // A directory may give homes and groups that a tenant's admin cannot.
-            Verb::ResetDirectoryUser => true,
+            Verb::ResetDirectoryUser | Verb::CheckDirectories => true,
             // One hook serves all roles.
             Verb::ListActions | Verb::ResendActions | Verb::DismissActions => true,
             Verb::Record(act, RecordKind::Group | RecordKind::Folder) => {
@@ -240,6 +243,8 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.RetentionRuns/PreviewRetentionRun", Verb::UpdateUser),
     ("/flotilla.admin.v1.Directories/ListDirectories", Verb::ListUsers),
     ("/flotilla.admin.v1.Directories/ResetDirectoryUser", Verb::ResetDirectoryUser),
+    ("/flotilla.admin.v1.Directories/CheckDirectories", Verb::CheckDirectories),
+    ("/flotilla.admin.v1.Directories/LinkDirectoryUser", Verb::ResetDirectoryUser),
     ("/flotilla.admin.v1.Cluster/GetStatus", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/GetActivity", Verb::GetStatus),
     ("/flotilla.admin.v1.Cluster/WatchNode", Verb::GetStatus),

@@ -114,6 +114,20 @@ fn route_table() -> Routes {
             "Hands a user back to its directory",
             directories::reset,
         )
+        .route(
+            Get,
+            "/directories/names/{username}",
+            CheckDirectories,
+            "What the directories say about a name",
+            directories::check,
+        )
+        .route(
+            Post,
+            "/directories/links/{username}",
+            ResetDirectoryUser,
+            "Links a user to the LDAP entry that a name finds now",
+            directories::link,
+        )
         .route(Get, "/moves", ListMoves, "Unfinished and recently ended moves of users' files", moves::list)
         .route(Post, "/moves", StartMove, "Begins to move a user's files to another home", moves::start)
         .route(Get, "/moves/{username}", GetMove, "A user's last move", moves::get)

@@ -1,5 +1,6 @@
 """A real OpenLDAP, an operator's hooks, and a cluster that asks them all."""
 
+import contextlib
 import email
 import email.policy
 import json
@@ -9,7 +10,7 @@ from collections import defaultdict
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl, urlsplit
 
-from ftp_clients import PASSWORD
+from ftp_clients import PASSWORD, Ftp
 from ftp_cluster import FtpCluster, make_certificate
 from processes import Processes, free_port, run, soon
 
@@ -37,6 +38,25 @@ name=${SFTPGO_AUTHD_USERNAME:-$(echo "$SFTPGO_LOGIND_USER" | sed 's/.*"username"
 script="$SCRIPTS/$1.$name"
 if [ -f "$script" ]; then env -0 > "$script.env"; . "$script"; fi
 """
+
+
+ACCEPTED, UNAVAILABLE, REFUSED = "230", "421", "530"
+
+
+def attempt(nodes, name, password=PASSWORD, node=0, source=None):
+    """Returns the reply code of an FTP login."""
+    with contextlib.closing(Ftp(nodes.listeners[node]["off"], source=source)) as ftp:
+        ftp.ask(f"USER {name}")
+        return ftp.ask(f"PASS {password}")[:3]
+
+
+def whole(name, **fields):
+    return {"username": name, "status": 1, "permissions": {"/": ["*"]}} | fields
+
+
+def reason(nodes, name):
+    """Returns why the last login under a name was refused."""
+    return soon(lambda: nodes.get(f"logins/refused?username={name}")["logins"][0]["reason"], 20)
 
 
 class OpenLdap(Processes):
@@ -101,7 +121,24 @@ class HookHandler(BaseHTTPRequestHandler):
         return {part.get_param("name", header="content-disposition"): part.get_content() for part in parts}
 
 
-class DirectoryCluster(FtpCluster):
+class ScriptedHooks:
+    """Sets the answers of a server's `hooks`, and of the programs that read its `scripts`."""
+
+    def answer(self, directory, name, answer):
+        self.hooks.answers[directory, name] = answer if callable(answer) else lambda _: answer
+
+    def script(self, directory, name, text):
+        (self.scripts / f"{directory}.{name}").write_text(text)
+
+    def says(self, directory, name, text):
+        """Makes a URL or a program answer with `text`."""
+        if directory.endswith("-program"):
+            self.script(directory, name, f"printf %s {shlex.quote(text)}")
+        else:
+            self.answer(directory, name, text.encode())
+
+
+class DirectoryCluster(FtpCluster, ScriptedHooks):
     """Two nodes. The second lacks the programs, and does not trust the certificate of the StartTLS server."""
 
     def start(self, ldap, gateway):
@@ -132,24 +169,12 @@ class DirectoryCluster(FtpCluster):
         allowed["allowed_stores"] = ["http://127.0.0.1:1/b"]
         both = web("auth", "external-auth", timeout_seconds=2, **allowed) + web("pre", "pre-login")
         both += web("new", "pre-login", new_users_only=True) + web("grid", "tahoe", gateway=gateway)
+        both += web("keys", "external-auth", scope="publickey")
         both += web("curt", "external-auth", scope="password", failure_is_refusal=True) + server("ldaps")
         first = both + server("ldap") + local("auth-program", "external-auth") + local("pre-program", "pre-login")
         second = both + server("ldap", self.folder / "ftps.pem")
         penalties = "[sftp.penalties]\nexempt = ['127.0.0.1']\nauth_failed_seconds = 60\nno_auth_seconds = 60\n"
         super().start(penalties, nodes=2, per_node={0: first, 1: second})
-
-    def answer(self, directory, name, answer):
-        self.hooks.answers[directory, name] = answer if callable(answer) else lambda _: answer
-
-    def script(self, directory, name, text):
-        (self.scripts / f"{directory}.{name}").write_text(text)
-
-    def says(self, directory, name, text):
-        """Makes a URL or a program answer with `text`."""
-        if directory.endswith("-program"):
-            self.script(directory, name, f"printf %s {shlex.quote(text)}")
-        else:
-            self.answer(directory, name, text.encode())
 
     def variables(self, directory, name):
         """Returns the SFTPGo variables of a program's last run for a user."""

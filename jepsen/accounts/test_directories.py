@@ -16,14 +16,13 @@ import bcrypt
 import paramiko
 import pytest
 from cluster import PROGRAM, Client
-from directories import DirectoryCluster, OpenLdap
-from ftp_clients import PASSWORD, Ftp
+from directories import ACCEPTED, REFUSED, UNAVAILABLE, DirectoryCluster, OpenLdap, attempt, reason, whole
+from ftp_clients import PASSWORD
 from ftp_cluster import PASSWORD_HASH
+from hook_answers import SCRIPTS, play
 from logins import TWO_STEPS, Console, Transport, new_admin, openssh, putty
 from processes import CommandFailed, run, soon
 from servers import ok, plain
-
-ACCEPTED, UNAVAILABLE, REFUSED = "230", "421", "530"
 
 
 @pytest.fixture(scope="module")
@@ -57,20 +56,9 @@ def mount(folder, **more):
     return {"name": folder, "virtual_path": "/" + folder} | more
 
 
-def whole(name, **fields):
-    return {"username": name, "status": 1, "permissions": {"/": ["*"]}} | fields
-
-
 def bucket(name, **more):
     settings = {"endpoint": "http://127.0.0.1:1", "bucket": name, "access_key": "k", "access_secret": plain("s")}
     return {"provider": 1, "s3config": settings | more}
-
-
-def attempt(nodes, name, password=PASSWORD, node=0, source=None):
-    """Returns the reply code of an FTP login."""
-    with contextlib.closing(Ftp(nodes.listeners[node]["off"], source=source)) as ftp:
-        ftp.ask(f"USER {name}")
-        return ftp.ask(f"PASS {password}")[:3]
 
 
 def log_in(nodes, name, password=PASSWORD, node=0):
@@ -146,6 +134,81 @@ def test_an_empty_answer_leaves_a_key_to_the_stored_keys(nodes, name, other_key,
     assert attempt(nodes, name) == ACCEPTED
     nodes.says(directory, name, nothing)
     pytest.raises(paramiko.AuthenticationException, nodes.client, name)
+
+
+@pytest.mark.parametrize(("directory", "steps"), SCRIPTS)
+def test_each_answer_of_a_hook_has_its_effect(nodes, name, other_key, directory, steps):
+    seen = play(nodes, directory, name, steps, other_key)
+    assert [step for step, result in zip(steps, seen, strict=True) if result != step.here] == []
+
+
+def test_answers_that_differ_in_their_keys_end_no_session_and_change_no_user(nodes, name, other_key):
+    user, two_steps = SimpleNamespace(cluster=nodes, name=name), {"denied_login_methods": TWO_STEPS}
+    listing = whole(name, public_keys=[nodes.public_key])
+    nodes.answer("auth", name, lambda asked: listing if bare_key(nodes) in asked["public_key"] else whole(name))
+    sftp, revision = nodes.client(name), nodes.get(f"users/{name}")["revision"]
+    assert attempt(nodes, name) == ACCEPTED and openssh(user, "PasswordAuthentication=no", key=other_key)
+    assert sftp.listdir() == [] and nodes.get(f"users/{name}")["revision"] == revision
+    nodes.answer("auth", name, whole(name, public_keys=[]))
+    assert attempt(nodes, name) == ACCEPTED
+    await_cut(sftp)
+    nodes.answer("auth", name, lambda asked: (listing if asked["public_key"] else whole(name)) | {"filters": two_steps})
+    assert openssh(user) and openssh(user)
+
+
+def test_a_hook_for_keys_gives_the_password_of_the_second_step(nodes, name):
+    user = SimpleNamespace(cluster=nodes, name=name)
+    nodes.answer("keys", name, whole(name, password=PASSWORD_HASH, filters={"denied_login_methods": TWO_STEPS}))
+    assert openssh(user) and not openssh(user, password="wrong")
+    nodes.answer("keys", name, lambda asked: asked["user"])
+    assert openssh(user), nodes.directory("keys")
+
+
+def test_spellings_are_one_user_if_the_hook_accepts_both(nodes, name, aside):
+    spellings, together = [name, name.upper(), name.title()], threading.Barrier(3)
+
+    def as_typed(asked):
+        if "user" not in asked:
+            together.wait(20)
+        return whole(asked["username"])
+
+    for typed in spellings:
+        nodes.answer("auth", typed, as_typed)
+    assert [login.result() for login in [aside(attempt, nodes, typed) for typed in spellings]] == [ACCEPTED] * 3
+    (stored,) = filter(nodes.has_user, spellings)
+    other = next(typed for typed in spellings if typed != stored)
+    nodes.answer("auth", other, whole(other))
+    nodes.answer("auth", stored, 403)
+    assert attempt(nodes, other) == REFUSED
+    nodes.answer("auth", stored, whole(other))
+    assert attempt(nodes, stored) == ACCEPTED and not nodes.has_user(other)
+
+
+def test_the_operator_gets_each_directorys_own_words(nodes, name, tmp_path):
+    nodes.answer("auth", name, 403)
+    noise = 'echo "no $SFTPGO_AUTHD_PASSWORD for $SFTPGO_AUTHD_USERNAME" >&2; yes x | head -c 999999 >&2'
+    nodes.script("auth-program", name, noise)
+    assert attempt(nodes, name, "a secret") == REFUSED
+    assert reason(nodes, name).startswith("directory auth has refused the login; directory pre does not know this user")
+    said = soon(lambda: next(line["stderr"] for line in nodes.log() if name in line.get("stderr", "")), 20)
+    assert said.startswith(f"no *** for {name}\nx\nx") and len(said) <= 2048
+    nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key]))
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.answer("auth", name, 403)
+    pytest.raises(CommandFailed, nodes.sftp, name, "ls")
+    soon(lambda: reason(nodes, name) == "directory auth has refused the login", 20)
+    (password := tmp_path / "password").write_text("a new password")
+    with pytest.raises(CommandFailed, match="change it there"):
+        nodes.cli("user", "passwd", name, "--password-file", password)
+
+
+def test_an_ssh_client_is_told_to_try_later(nodes, name):
+    nodes.answer("auth", name, 503)
+    pytest.raises(CommandFailed, nodes.sftp, name, "ls").match("try again later")
+    nodes.answer("auth", name, 500)
+    line = ["sshpass", "-p", PASSWORD, "ssh", "-oBatchMode=no", *nodes.ssh_options(), f"{name}@127.0.0.1"]
+    said = str(pytest.raises(CommandFailed, run, *line).value)
+    assert "try again later" in said and "denied" not in said
 
 
 def test_an_empty_answer_counts_only_for_the_users_own_name(nodes, name):

@@ -6,6 +6,7 @@ mod hook;
 mod ldap;
 mod pre_login;
 mod source;
+mod stderr;
 mod tahoe;
 
 use std::sync::{Arc, Weak};
@@ -14,15 +15,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use async_trait::async_trait;
 use flotilla_api::Service;
-use flotilla_api::service::directories::DirectoryBounds;
+use flotilla_api::service::directories::{Answer, AnswerOutcome, DirectoryBounds};
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
 use flotilla_session::Credential;
-use flotilla_session::directory::{Directory, DirectoryVerdict, LoginUnavailable, Question};
+use flotilla_session::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
 use self::cache::AcceptedLogins;
 use self::hook::Hook;
-use self::source::{Reply, Source, password};
+use self::source::{Outage, Reply, Source, password};
 use crate::config::Config;
 use crate::config::directory::{DirectoryKind, DirectorySection};
 use crate::stores::UserStores;
@@ -102,48 +104,106 @@ impl Directory for Configured {
         self.source.kind()
     }
 
+    fn replaces_passwords(&self) -> bool {
+        self.source.replaces_passwords()
+    }
+
+    async fn look_up(&self, question: &Question<'_>) -> Option<Finding> {
+        if !self.takes(question) {
+            return None;
+        }
+        let mut answer = None;
+        let verdict = self.decide(question, &mut answer).await.map_err(|error| format!("{error:#}"));
+        let (entry, warnings) = answer.map(|answer| (answer.entry, answer.warnings)).unwrap_or_default();
+        let mut notes = Vec::from_iter(entry.iter().map(|entry| format!("the entry is {}", entry.dn)));
+        notes.extend(entry.iter().flat_map(|entry| &entry.member_of).map(|dn| format!("it is a member of {dn}")));
+        Some(Finding { entry: entry.map(|entry| entry.id), notes: [notes, warnings].concat(), verdict })
+    }
+
     async fn log_in(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable> {
-        let is_left_alone = self.bounds.new_users_only && question.user.is_some();
-        if is_left_alone || !self.source.takes(question) {
+        if !self.takes(question) {
             return Ok(DirectoryVerdict::Abstained);
         }
+        if let Some(user) = self.accepted.find(question) {
+            return Ok(DirectoryVerdict::Accepted(user));
+        }
+        let mut answer = None;
+        let verdict = self.decide(question, &mut answer).await.map_err(|error| self.unavailable(question, &error))?;
+        if let (DirectoryVerdict::Accepted(user), Some(answer)) = (&verdict, answer) {
+            if self.source.may_cache(&answer) {
+                self.accepted.insert(question, user);
+            }
+            if !answer.warnings.is_empty() && !matches!(question.credential, Credential::PublicKeyOffer(_)) {
+                let (username, warning) = (user.username.as_str(), answer.warnings.join("; "));
+                tracing::warn!(sender = "directory", directory = self.name(), username, warning, "doubtful answer");
+            }
+        }
+        Ok(verdict)
+    }
+}
+
+impl Configured {
+    fn takes(&self, question: &Question<'_>) -> bool {
+        let is_left_alone = self.bounds.new_users_only && question.user.is_some();
+        !is_left_alone && self.source.takes(question)
+    }
+
+    /// Decides a login or a trial. `last` gets the answer that the result rests on.
+    async fn decide(&self, question: &Question<'_>, last: &mut Option<Answer>) -> Result<DirectoryVerdict> {
         if !is_well_formed(question.username, MAX_NAME_BYTES) {
-            return Ok(DirectoryVerdict::Refused("the name is empty, too long or not text".into()));
+            return Ok(self.bounds.refused("takes no name that is empty, too long or not text"));
         }
         // LDAP takes an empty password as an anonymous bind, and hooks take it as a login by key.
         if matches!(question.credential, Credential::Password(_))
             && !is_well_formed(password(question), MAX_PASSWORD_BYTES)
         {
-            return Ok(DirectoryVerdict::Refused("the password is empty, too long or not text".into()));
+            return Ok(self.bounds.refused("takes no password that is empty, too long or not text"));
         }
-        if let Some(user) = self.accepted.find(question) {
-            return Ok(DirectoryVerdict::Accepted(user));
-        }
-        self.decide(question).await.map_err(|error| LoginUnavailable {
-            for_client: format!("directory {} gave no usable answer, try again later", self.name()),
-            for_operator: format!("{:?}: {error:#}", question.username),
+        let deadline = Instant::now() + self.timeout;
+        let user = match self.ask(question, deadline, last).await? {
+            AnswerOutcome::Decided(verdict) => return Ok(verdict),
+            AnswerOutcome::AskAbout(user) => user,
+        };
+        // Two spellings are one user if the directory accepts the credential for the stored one too.
+        let again = Question { username: user.username.as_str(), user: Some(&user), is_verified: false, ..*question };
+        Ok(match self.ask(&again, deadline, last).await? {
+            AnswerOutcome::Decided(verdict) => verdict,
+            AnswerOutcome::AskAbout(other) => {
+                self.bounds.refused(&format!("names another spelling of {}", other.username))
+            }
         })
     }
-}
 
-impl Configured {
-    async fn decide(&self, question: &Question<'_>) -> Result<DirectoryVerdict> {
+    async fn ask(
+        &self,
+        question: &Question<'_>,
+        deadline: Instant,
+        last: &mut Option<Answer>,
+    ) -> Result<AnswerOutcome> {
         let service = self.service.upgrade().context("this node is shutting down")?;
         let ask = async {
             let _permit = self.permits.acquire().await?;
             self.source.ask(question, question.user.map(|user| service.user_for_directory(user))).await
         };
-        let reply = tokio::time::timeout(self.timeout, ask).await;
-        let answer = match reply.map_err(|_| anyhow!("no answer within {} s", self.timeout.as_secs()))?? {
-            Reply::No(why) => return Ok(DirectoryVerdict::Refused(format!("directory {} {why}", self.name()))),
-            Reply::User(answer) => answer,
-        };
-        let verdict = service.accept_answer(&self.bounds, question, &answer).await;
-        let verdict = verdict.map_err(|error| anyhow!("the answer was not stored: {}", error.message))?;
-        if let (DirectoryVerdict::Accepted(user), true) = (&verdict, self.source.may_cache(&answer)) {
-            self.accepted.insert(question, user);
+        let reply = tokio::time::timeout_at(deadline, ask).await;
+        let answer =
+            match reply.map_err(|_| anyhow!("no answer within {} s", self.timeout.as_secs()).context(Outage))?? {
+                Reply::No(why) => return Ok(AnswerOutcome::Decided(self.bounds.refused(why))),
+                Reply::User(answer) => last.insert(*answer),
+            };
+        let outcome = service.accept_answer(&self.bounds, question, answer).await;
+        outcome.map_err(|error| anyhow!("the answer was not stored: {}", error.message))
+    }
+
+    fn unavailable(&self, question: &Question<'_>, error: &anyhow::Error) -> LoginUnavailable {
+        let has_cache = question.user.is_some_and(|user| user.rules.external_auth_cache_seconds > 0);
+        let password = Credential::Password(String::new().into());
+        let takes_passwords = self.source.takes(&Question { credential: &password, ..*question });
+        LoginUnavailable {
+            for_client: format!("directory {} gave no usable answer, try again later", self.name()),
+            for_operator: format!("{:?}: {error:#}", question.username),
+            is_outage: error.is::<Outage>() && takes_passwords && !has_cache,
         }
-        Ok(verdict)
     }
 }
 

@@ -17,6 +17,24 @@ impl Directories for GrpcAdapter {
         Ok(answer(self.service.applied_index(), v1::ListDirectoriesResponse { directories }))
     }
 
+    async fn check_directories(
+        &self,
+        request: Request<v1::CheckDirectoriesRequest>,
+    ) -> Result<Response<v1::CheckDirectoriesResponse>, Status> {
+        let findings = self.service.check_directories(&caller(&request)?, &request.get_ref().username).await?;
+        Ok(answer(self.service.applied_index(), v1::CheckDirectoriesResponse { findings }))
+    }
+
+    async fn link_directory_user(
+        &self,
+        request: Request<v1::LinkDirectoryUserRequest>,
+    ) -> Result<Response<v1::LinkDirectoryUserResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::LinkDirectoryUserRequest { username, login, request_id: request } = request.into_inner();
+        let changed = self.service.link_directory_user(&caller, request_id(&request)?, &username, &login).await?;
+        Ok(answer(changed.index, v1::LinkDirectoryUserResponse { result: Some(result(&changed)) }))
+    }
+
     async fn reset_directory_user(
         &self,
         request: Request<v1::ResetDirectoryUserRequest>,

@@ -1,4 +1,4 @@
-//! The REST handlers that list the directories, and hand a user back to its directory.
+//! The REST handlers that list and ask the directories, and hand a user back to one or link it there.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,8 +7,9 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_proto::admin::v1;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
+use super::extract::QueryParams;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::service::{Caller, Service};
@@ -53,4 +54,86 @@ pub(super) async fn reset(
     Path(username): Path<String>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     Ok(done(&service.reset_directory_user(&caller, id_header.request_id, &username).await?, "User handed back"))
+}
+
+/// What a directory says about a name, and the user that a login would store.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "DirectoryFinding")]
+pub(super) struct FindingShown {
+    directory: String,
+    /// `found`, `refused`, `unavailable` or `not_asked`.
+    result: String,
+    reason: String,
+    /// The stable id of the LDAP entry.
+    entry: String,
+    /// The name of the record.
+    username: String,
+    /// Whether the record does not exist yet.
+    is_new: bool,
+    is_enabled: bool,
+    home_dir: String,
+    primary_group: String,
+    groups: Vec<String>,
+    /// The fingerprints of the keys.
+    keys: Vec<String>,
+    notes: Vec<String>,
+}
+
+impl From<v1::DirectoryFinding> for FindingShown {
+    fn from(row: v1::DirectoryFinding) -> Self {
+        let v1::DirectoryFinding {
+            directory,
+            result,
+            reason,
+            entry,
+            username,
+            is_new,
+            is_enabled,
+            home_dir,
+            primary_group,
+            groups,
+            keys,
+            notes,
+        } = row;
+        FindingShown {
+            directory,
+            result,
+            reason,
+            entry,
+            username,
+            is_new,
+            is_enabled,
+            home_dir,
+            primary_group,
+            groups,
+            keys,
+            notes,
+        }
+    }
+}
+
+pub(super) async fn check(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    Path(username): Path<String>,
+) -> Result<JsonResponse<Vec<FindingShown>>, ErrorResponse> {
+    let findings = service.check_directories(&caller, &username).await?;
+    Ok(JsonResponse::at(service.applied_index(), findings.into_iter().map(FindingShown::from).collect()))
+}
+
+#[derive(Deserialize, JsonSchema)]
+pub(super) struct LinkQuery {
+    /// The name that finds the entry, if it is not the user's.
+    #[serde(default)]
+    login: String,
+}
+
+pub(super) async fn link(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    Path(username): Path<String>,
+    QueryParams(LinkQuery { login }): QueryParams<LinkQuery>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    Ok(done(&service.link_directory_user(&caller, id_header.request_id, &username, &login).await?, "User linked"))
 }

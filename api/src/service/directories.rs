@@ -2,17 +2,22 @@
 
 mod answer;
 mod bounds;
+mod credentials;
+mod identity;
+mod look_up;
+mod round;
 mod user_json;
 
 use std::collections::BTreeMap;
 
 use flotilla_model::command::DirectoryCommand;
-use flotilla_model::{Command, RequestId, State, User};
+use flotilla_model::{Command, RequestId, State, User, UserPatch, Username};
 use flotilla_proto::admin::v1;
 use flotilla_session::directory::MonitoredDirectory;
 
-pub use self::answer::Answer;
+pub use self::answer::{Answer, Entry};
 pub use self::bounds::DirectoryBounds;
+pub use self::round::AnswerOutcome;
 use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -38,6 +43,26 @@ impl Service {
         caller.authorize(Verb::ResetDirectoryUser)?;
         let reset = DirectoryCommand::Reset(flotilla_auth::name::username(username)?);
         self.change(caller, id, Command::Directory(reset)).await
+    }
+
+    /// Fails if `patch` changes nothing but a password that never counts.
+    pub(super) fn refuse_unused_password(
+        &self,
+        caller: &Caller,
+        username: &Username,
+        patch: &UserPatch,
+    ) -> Result<(), ApiError> {
+        let alone = UserPatch { password_hash: patch.password_hash.clone(), ..UserPatch::default() };
+        let state = self.local_state();
+        let user =
+            state.user(username).filter(|user| caller.sees(user) && alone.password_hash.is_some() && *patch == alone);
+        user.and_then(|user| self.unused_password(user)).map_or(Ok(()), |why| Err(ApiError::field("password", why)))
+    }
+
+    /// Returns why the stored password of a user never counts, if that is so.
+    pub(super) fn unused_password(&self, user: &User) -> Option<String> {
+        let directory = self.directories_for(Some(user)).into_iter().find(|one| one.replaces_passwords())?.name();
+        Some(format!("directory {directory} checks this user's password, so change it there"))
     }
 }
 

@@ -42,6 +42,7 @@ impl Service {
         caller.authorize(Verb::UpdateUser)?;
         patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
         let before = self.state(false).await?;
+        self.refuse_unused_password(caller, &username, &patch)?;
         let mut change = UserChange::Update(UpdateUser { username: username.clone(), expected_revision, patch });
         unsupported::check_change(&before, &change)?;
         let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));

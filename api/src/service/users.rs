@@ -135,6 +135,7 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::UpdateUser)?;
         patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
+        self.refuse_unused_password(caller, &username, &patch)?;
         let change = UserChange::Update(UpdateUser { username, expected_revision, patch });
         self.change_user(caller, id, change, sealed).await
     }
@@ -181,6 +182,11 @@ impl Service {
         // The warning may name another tenant's user.
         if caller.role.is_none() && before.as_ref().is_none_or(|before| before.home != after.home) {
             super::foreign_homes::warn_of_member(&state, after);
+        }
+        if before.as_ref().and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
+            && let Some(why) = self.unused_password(after)
+        {
+            request_context::warn(format!("password: the value is stored, but {why}"));
         }
         if let Some(before) = before.filter(|user| user.own.is_some()) {
             warn_of_overridden(&before.spec(), after);

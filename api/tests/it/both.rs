@@ -57,7 +57,7 @@ fn changes(verb: Verb) -> bool {
     match verb {
         Record(act, _) => !matches!(act, RecordAction::Get | RecordAction::List),
         PutBan | DeleteBan | ResetDirectoryUser => true,
-        ListBans => false,
+        ListBans | CheckDirectories => false,
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
         ListAuthorities => false,
         ResendActions | DismissActions | RemoveUpload | ChangePassword => true,

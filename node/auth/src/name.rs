@@ -29,20 +29,21 @@ pub fn find_login_user<'a>(state: &'a State, typed: &str) -> Option<&'a Arc<User
     state.user(&username(typed).ok()?).or_else(|| state.user(&username(&folded(typed)).ok()?))
 }
 
-/// Returns the users whose names differ from `username` only by case. Builds the spellings letter by letter and drops
-/// those that begin no existing name, so it needs few lookups.
+/// Returns the users whose names differ from `username` only by case.
 pub fn case_variants<'a>(state: &'a State, username: &Username) -> Vec<&'a Arc<User>> {
-    let mut beginnings = vec![String::new()];
-    for letter in folded(username.as_str()).chars() {
-        let mut cases = vec![letter.to_string(), letter.to_uppercase().collect()];
-        cases.dedup();
-        let longer = beginnings.iter().flat_map(|beginning| cases.iter().map(move |case| format!("{beginning}{case}")));
-        beginnings = longer.filter(|beginning| cases.len() == 1 || state.has_name_with_prefix(beginning)).collect();
-    }
-    let found = beginnings.iter().filter_map(|name| state.user(&Username::parse(name).ok()?));
+    let mut found = state.users_spelled(&cases(username));
+    found.retain(|user| user.username != *username && folded(user.username.as_str()) == folded(username.as_str()));
     found
-        .filter(|user| user.username != *username && folded(user.username.as_str()) == folded(username.as_str()))
-        .collect()
+}
+
+/// Returns each letter of a name in lowercase and in uppercase. A letter without a capital of its own comes twice.
+pub fn cases(username: &Username) -> Vec<[char; 2]> {
+    let pair = |lower: char| {
+        // Greek has two small letters for one capital.
+        let is_its_capital = |upper: &char| lower == 'ς' || upper.to_lowercase().eq([lower]);
+        [lower, lower.to_uppercase().next().filter(is_its_capital).unwrap_or(lower)]
+    };
+    folded(username.as_str()).chars().map(pair).collect()
 }
 
 fn composed(typed: &str) -> Cow<'_, str> {

@@ -1,10 +1,10 @@
 //! The interface to directories: services outside the cluster that decide logins.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flotilla_auth::Verifier;
+use flotilla_auth::{Verifier, name};
 use flotilla_cluster::report::HookFailure;
 use flotilla_cluster::{Clock, SystemClock};
 use flotilla_model::{User, UserSpec, Username};
@@ -23,7 +23,19 @@ pub trait Directory: Send + Sync {
     fn checks(&self, user: &User) -> bool {
         user.rules.checked_by == self.name()
     }
+    /// Returns whether users are linked to entries here, so that one user may have several names.
+    fn has_entries(&self) -> bool {
+        self.kind() == "ldap"
+    }
+    /// Returns whether the directory decides about passwords, so that a stored one never counts.
+    fn replaces_passwords(&self) -> bool {
+        false
+    }
     async fn log_in(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable>;
+    /// Answers a trial. Returns `None` if the directory can only be asked with a credential.
+    async fn look_up(&self, _question: &Question<'_>) -> Option<Finding> {
+        None
+    }
 }
 
 /// A login attempt, as a directory sees it.
@@ -36,7 +48,21 @@ pub struct Question<'a> {
     pub user: Option<&'a Arc<User>>,
     /// Whether the stored record accepts the credential.
     pub is_verified: bool,
+    /// Whether the credential is a certificate, or an offer that may be a certificate's key.
+    pub may_be_certificate: bool,
+    /// Whether an admin asks what a right credential would lead to. Nothing is stored then.
+    pub is_trial: bool,
     pub verifier: &'a Verifier,
+}
+
+/// What a directory says about a name, and what a login would make of it.
+pub struct Finding {
+    /// The stable id of the name's entry. It is `None` without an entry, and empty if the entry shows none.
+    pub entry: Option<String>,
+    /// What the directory has said, and what was doubtful or left out. Each is a sentence.
+    pub notes: Vec<String>,
+    /// The error is the reason why no login can be decided.
+    pub verdict: Result<DirectoryVerdict, String>,
 }
 
 pub enum DirectoryVerdict {
@@ -61,11 +87,13 @@ pub struct StoreUser {
 pub struct LoginUnavailable {
     pub for_client: String,
     pub for_operator: String,
+    /// Whether a password would fail in the same way, so that the client need not go on after a key.
+    pub is_outage: bool,
 }
 
 impl From<String> for LoginUnavailable {
     fn from(reason: String) -> Self {
-        LoginUnavailable { for_client: reason.clone(), for_operator: reason }
+        LoginUnavailable { for_client: reason.clone(), for_operator: reason, is_outage: false }
     }
 }
 
@@ -88,8 +116,7 @@ impl MonitoredDirectory {
         self.health.lock().clone()
     }
 
-    /// Asks the directory. The error is the text for the client.
-    pub(crate) async fn ask(&self, question: &Question<'_>) -> Result<DirectoryVerdict, String> {
+    pub(crate) async fn ask(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable> {
         let verdict = self.directory.log_in(question).await;
         let result = match &verdict {
             Ok(DirectoryVerdict::Abstained) => return Ok(DirectoryVerdict::Abstained),
@@ -101,11 +128,10 @@ impl MonitoredDirectory {
         metrics::counter!("flotilla_directory_answers_total", "directory" => directory.to_owned(), "result" => result)
             .increment(1);
         self.health.lock().answers = Some(verdict.is_ok());
-        verdict.map_err(|unavailable| {
-            let error = bounded_text(unavailable.for_operator);
+        verdict.inspect_err(|unavailable| {
+            let error = bounded_text(unavailable.for_operator.clone());
             tracing::warn!(sender = "directory", directory, error, "no usable answer");
             self.health.lock().last_failure = Some(HookFailure { at: SystemClock.wall().0, error });
-            unavailable.for_client
         })
     }
 }
@@ -115,6 +141,23 @@ impl Core {
     pub fn set_directories(&self, directories: Vec<Arc<dyn Directory>>) {
         let monitored = |directory| MonitoredDirectory { directory, health: Mutex::default() };
         let _ = self.directories.set(directories.into_iter().map(monitored).collect());
+    }
+
+    /// Asks a directory about a name, as a login from the node's own address would. The directory's health stays.
+    pub async fn look_up(&self, directory: &dyn Directory, username: &str) -> Option<Finding> {
+        let state = self.services.cluster.state();
+        let question = Question {
+            username,
+            credential: &Credential::System,
+            address: Ipv4Addr::LOCALHOST.into(),
+            protocol: Protocol::Ssh,
+            user: name::find_login_user(&state, username).filter(|user| directory.checks(user)),
+            is_verified: false,
+            may_be_certificate: false,
+            is_trial: true,
+            verifier: &self.verifier,
+        };
+        directory.look_up(&question).await
     }
 
     pub fn directories(&self) -> &[MonitoredDirectory] {

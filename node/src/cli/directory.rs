@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::connect::Client;
 use super::failure::CliError;
-use super::output::Output;
+use super::output::{Data, Format, Output};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum DirectoryCommand {
@@ -14,6 +14,20 @@ pub enum DirectoryCommand {
     List,
     /// Lets a user's directory replace the fields that admins have edited, at the next login.
     Reset { username: String },
+    /// Shows what the directories say about a name, and the user that a login would store. It changes nothing.
+    #[command(after_help = "Example:\n  flotilla directory check smith")]
+    Check {
+        /// The name as a client would type it.
+        name: String,
+    },
+    /// Gives a user and its files to the LDAP entry that has its name now.
+    #[command(after_help = "Example:\n  flotilla directory link smith --login jones")]
+    Link {
+        username: String,
+        /// The name that finds the entry, if it is not the user's.
+        #[arg(long)]
+        login: Option<String>,
+    },
 }
 
 const COLUMNS: &[&str] = &["name", "kind", "users", "state", "failed_at", "last_error"];
@@ -32,7 +46,48 @@ pub(super) async fn run(client: &Client, command: DirectoryCommand) -> Result<Ou
             let request = v1::ResetDirectoryUserRequest { username, request_id: client.request_id.clone() };
             Ok(Output::changed(&done, client.changed(client.directories().reset_directory_user(request).await)?.result))
         }
+        DirectoryCommand::Check { name } => {
+            let request = v1::CheckDirectoriesRequest { username: name.clone() };
+            let findings = client.directories().check_directories(request).await?.into_inner().findings;
+            let rows = Vec::from_iter(findings.iter().map(finding));
+            let texts = Vec::from_iter(rows.iter().map(|row| Data::One(row.clone()).text(Format::Table)));
+            let output = Output::preformatted(rows.into(), texts.join("\n"));
+            Ok(if texts.is_empty() {
+                output.with_note(&format!("this node asks no directory about {name}"))
+            } else {
+                output
+            })
+        }
+        DirectoryCommand::Link { username, login } => {
+            let done = format!("{username} belongs to the entry of {}", login.as_ref().unwrap_or(&username));
+            let (login, request_id) = (login.unwrap_or_default(), client.request_id.clone());
+            let request = v1::LinkDirectoryUserRequest { username, login, request_id };
+            Ok(Output::changed(&done, client.changed(client.directories().link_directory_user(request).await)?.result))
+        }
     }
+}
+
+/// Leaves out the empty fields, and those of a user who was not found.
+fn finding(row: &v1::DirectoryFinding) -> Value {
+    let of_user = |fact: bool| (!row.username.is_empty()).then_some(fact);
+    let mut all = json!({
+        "directory": row.directory,
+        "result": row.result,
+        "reason": row.reason,
+        "entry": row.entry,
+        "username": row.username,
+        "is_new": of_user(row.is_new),
+        "is_enabled": of_user(row.is_enabled),
+        "home_dir": row.home_dir,
+        "primary_group": row.primary_group,
+        "groups": row.groups,
+        "keys": row.keys,
+        "notes": row.notes,
+    });
+    if let Some(fields) = all.as_object_mut() {
+        fields.retain(|_, value| ![Value::Null, json!(""), json!([])].contains(value));
+    }
+    all
 }
 
 fn row(directory: &v1::Directory) -> Value {

@@ -88,6 +88,10 @@ pub struct GroupMapping {
     /// The first such group that a user joins is the primary group. All others are secondary.
     #[serde(default)]
     pub primary: bool,
+    /// Takes an LDAP group that the server does not show as one without members. Otherwise logins fail meanwhile, if
+    /// the cluster's group has more than folders.
+    #[serde(default)]
+    pub optional: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -95,6 +99,8 @@ pub struct GroupMapping {
 pub struct LdapSection {
     /// `ldaps://HOST`, or `ldap://HOST` for StartTLS.
     pub url: String,
+    /// Up to three replicas of the server. They are asked in order if it fails.
+    pub fallback_urls: Vec<String>,
     /// Sends passwords to an `ldap://` server in the clear, without StartTLS.
     pub plaintext: bool,
     /// The account that searches for users. Without it, the search is anonymous.
@@ -107,13 +113,30 @@ pub struct LdapSection {
     pub username_attribute: String,
     /// The attribute with the user's public keys, such as `sshPublicKey`.
     pub key_attribute: Option<String>,
+    /// The attribute that identifies an entry after a rename. Without it, `entryUUID` or `objectGUID`.
+    pub id_attribute: Option<String>,
+    /// Refuses a user whom no `member_of` of the directory's `groups` matches.
+    pub require_group: bool,
 }
 
 impl Default for LdapSection {
     fn default() -> Self {
         let (url, plaintext, bind_dn, bind_password_file, base_dn, key_attribute) = Default::default();
         let (filter, username_attribute) = ("(uid=%username%)".into(), "uid".into());
-        LdapSection { url, plaintext, bind_dn, bind_password_file, base_dn, filter, username_attribute, key_attribute }
+        let (fallback_urls, id_attribute, require_group) = Default::default();
+        LdapSection {
+            url,
+            fallback_urls,
+            plaintext,
+            bind_dn,
+            bind_password_file,
+            base_dn,
+            filter,
+            username_attribute,
+            key_attribute,
+            id_attribute,
+            require_group,
+        }
     }
 }
 
@@ -157,6 +180,7 @@ impl DirectorySection {
         let (kind, is_hook) = (self.kind, matches!(self.kind, ExternalAuth | PreLogin));
         let has_hook = self.url().is_some() || (is_hook && self.hook.starts_with('/'));
         let has_gateway = url_with(&self.gateway, ["http", "https"]).is_some();
+        let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group);
         let uses_member_of = self.groups.iter().any(|group| group.member_of.is_some());
         vec![
             ("name", flotilla_model::StorageName::parse(&self.name).is_ok(), "use lower-case letters, digits, - and _"),
@@ -167,6 +191,7 @@ impl DirectorySection {
             ("new_users_only", !self.new_users_only || kind == PreLogin, "only pre-login takes it"),
             ("groups", self.groups.is_empty() || !is_hook, "a hook names the groups itself: see allowed_groups"),
             ("groups", !uses_member_of || kind == Ldap, "only ldap takes member_of"),
+            ("ldap.require_group", uses_member_of || !requires_group, "give groups with member_of"),
             ("timeout_seconds", (1..=max_timeout_seconds()).contains(&self.timeout_seconds), "give 1 to 5"),
         ]
     }
@@ -175,8 +200,11 @@ impl DirectorySection {
 impl LdapSection {
     fn requirements(&self) -> Vec<Requirement> {
         let is_filter = self.filter.contains("%username%") && ldap3::parse_filter(&self.filter).is_ok();
+        let is_url = |url: &String| url_with(url, ["ldap", "ldaps"]).is_some();
+        let are_replicas = self.fallback_urls.len() <= 3 && self.fallback_urls.iter().all(is_url);
         vec![
-            ("ldap.url", url_with(&self.url, ["ldap", "ldaps"]).is_some(), "give ldaps://HOST or ldap://HOST"),
+            ("ldap.url", is_url(&self.url), "give ldaps://HOST or ldap://HOST"),
+            ("ldap.fallback_urls", are_replicas, "give up to three of ldaps://HOST or ldap://HOST"),
             ("ldap.base_dn", !self.base_dn.is_empty(), "give the DN below which the users are"),
             ("ldap.filter", is_filter, "give a filter like (uid=%username%)"),
             (

@@ -8,7 +8,7 @@ use flotilla_session::directory::Question;
 use serde_json::{Map, Value, json};
 
 use super::hook::{Hook, Output, parse};
-use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, password, public_key};
+use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, of_hook, password, public_key};
 use crate::config::directory::Scope;
 
 pub struct ExternalAuth {
@@ -27,11 +27,21 @@ impl Source for ExternalAuth {
             || (public_key(question).is_some() && self.scope != Some(Scope::Password))
     }
 
+    fn replaces_passwords(&self) -> bool {
+        self.scope != Some(Scope::PublicKey)
+    }
+
     fn may_cache(&self, _: &Answer) -> bool {
         true
     }
 
-    async fn ask(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Reply> {
+    async fn ask(&self, question: &Question<'_>, mut stored: Option<Value>) -> Result<Reply> {
+        let (checks_keys, leaves_passwords) = (self.scope != Some(Scope::Password), !self.replaces_passwords());
+        // A hook may send the user back with one change, and must not lose the password by that.
+        let hash = question.user.and_then(|user| user.password_hash.as_deref()).filter(|_| leaves_passwords);
+        if let (Some(stored), Some(hash)) = (&mut stored, hash) {
+            stored["password"] = hash.into();
+        }
         let Some(body) = self.call(question, stored.as_ref()).await? else { return Ok(REFUSED) };
         match (parse(&body)?, question.user) {
             (None, None) => Ok(UNKNOWN),
@@ -40,10 +50,16 @@ impl Source for ExternalAuth {
                 self.ask(&Question { username: user.username.as_str(), ..*question }, stored).await
             }
             // An empty answer accepts a password. It leaves a key to be compared with the stored keys.
-            (None, Some(_)) => Reply::of_hook(question.username, json!({}), false, is_password(question)),
+            (None, Some(_)) => {
+                let answer = of_hook(question.username, json!({}))?;
+                Ok(Answer { is_vouched: is_password(question), checks_keys, ..answer }.into())
+            }
             (Some(user), _) => match user["username"].as_str().unwrap_or_default() {
                 "" => Ok(REFUSED),
-                name => Reply::of_hook(name, user.clone(), true, true),
+                name => {
+                    let answer = of_hook(name, user.clone())?;
+                    Ok(Answer { is_whole: true, is_vouched: true, checks_keys, leaves_passwords, ..answer }.into())
+                }
             },
         }
     }
@@ -67,7 +83,9 @@ impl ExternalAuth {
         match &self.hook {
             Hook::Program(program) => {
                 let user = stored.map(Value::to_string).unwrap_or_default();
-                program.run("SFTPGO_AUTHD", &[&facts[..], &[("user", user.as_str())]].concat()).await
+                program
+                    .run("SFTPGO_AUTHD", &[&facts[..], &[("user", user.as_str())]].concat(), password(question))
+                    .await
             }
             Hook::Url(url) => {
                 let mut body = Map::from_iter(facts.map(|(name, value)| (name.to_owned(), json!(value))));

@@ -4,11 +4,13 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use flotilla_stores::Http;
+use flotilla_vfs::VfsError;
 use http::{HeaderMap, Request, StatusCode, Uri, header};
 use serde_json::Value;
 use tokio::io::AsyncReadExt;
 
-use super::source::MAX_ANSWER_BYTES;
+use super::source::{MAX_ANSWER_BYTES, Outage};
+use super::stderr;
 use crate::config::directory::{DirectoryKind, DirectorySection};
 use crate::config::secret_file;
 use crate::hook::program::{ProcessGroup, isolated};
@@ -31,6 +33,7 @@ impl Hook {
 }
 
 pub struct Program {
+    directory: String,
     path: String,
     args: Vec<String>,
     environment: Vec<(String, String)>,
@@ -46,6 +49,7 @@ impl Program {
             Ok((name.trim().to_owned(), value.to_owned()))
         });
         Ok(Program {
+            directory: section.name.clone(),
             path: section.hook.clone(),
             args: section.args.clone(),
             environment: pairs.collect::<Result<_>>()?,
@@ -53,12 +57,15 @@ impl Program {
         })
     }
 
-    /// Runs the program with each fact in the variable `PREFIX_NAME`.
-    pub async fn run(&self, prefix: &str, facts: &[(&str, &str)]) -> Result<Output> {
+    /// Runs the program with each fact in the variable `PREFIX_NAME`. The log never shows `password`.
+    pub async fn run(&self, prefix: &str, facts: &[(&str, &str)], password: &str) -> Result<Output> {
         let mut command = isolated(&self.path);
-        command.args(&self.args).envs(self.environment.clone()).stdout(Stdio::piped());
+        command.args(&self.args).envs(self.environment.clone()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.envs(facts.iter().map(|(name, value)| (format!("{prefix}_{}", name.to_uppercase()), value)));
-        let mut group = ProcessGroup(command.spawn().with_context(|| self.path.clone())?);
+        let mut group = ProcessGroup(command.spawn().with_context(|| self.path.clone()).context(Outage)?);
+        if let Some(pipe) = group.0.stderr.take() {
+            tokio::spawn(stderr::log(pipe, self.directory.clone(), password.to_owned()));
+        }
         let (stdout, mut body) = (group.0.stdout.take().context("the program has no output")?, Vec::new());
         stdout.take(MAX_ANSWER_BYTES as u64 + 1).read_to_end(&mut body).await?;
         ensure!(body.len() <= MAX_ANSWER_BYTES, "the answer is too long");
@@ -100,12 +107,19 @@ impl Endpoint {
         let mut request = Request::post(url).header(header::CONTENT_TYPE, content_type).body(body.into())?;
         request.headers_mut().extend(self.headers.clone());
         let response = self.http.send(request, MAX_ANSWER_BYTES).await;
-        let response = response.map_err(|error| anyhow!(error.to_string().replace("the store", "the server")))?;
+        let response = response.map_err(|error| {
+            let text = anyhow!(error.to_string().replace("the store", "the server"));
+            if matches!(error, VfsError::StorageRefused(_)) { text.context(Outage) } else { text }
+        })?;
         match response.status() {
             StatusCode::OK => Ok(Some(response.body().to_vec())),
             StatusCode::NO_CONTENT if self.takes_no_content => Ok(Some(Vec::new())),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Ok(None),
             _ if self.failure_is_refusal => Ok(None),
+            // A proxy says this for a server that is down.
+            status if (502..=504).contains(&status.as_u16()) => {
+                Err(anyhow!("the server answered {status}").context(Outage))
+            }
             status => bail!("the server answered {status}"),
         }
     }

@@ -1,11 +1,15 @@
 //! An LDAP server. Each login searches for the user's entry, and binds as that entry to check a password.
 
+mod dn;
+mod groups;
+mod replicas;
+
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use async_trait::async_trait;
-use flotilla_auth::PublicKey;
+use flotilla_api::service::directories::{Answer, Entry};
 use flotilla_session::directory::Question;
 use futures::FutureExt;
 use hyper_rustls::ConfigBuilderExt;
@@ -14,12 +18,18 @@ use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
+use self::groups::Memberships;
+use self::replicas::Replicas;
 use super::source::{
-    MAX_ANSWER_BYTES, REFUSED, Reply, Source, UNKNOWN, is_password, password, public_key, with_groups,
+    MAX_ANSWER_BYTES, Outage, REFUSED, Reply, Source, UNKNOWN, is_password, of_server, password, public_key,
+    with_groups,
 };
 use crate::config::directory::{DirectorySection, GroupMapping, LdapSection};
 use crate::config::secret_file;
 
+/// The ids of RFC 4530 and of Active Directory.
+const ID_ATTRIBUTES: [&str; 2] = ["entryUUID", "objectGUID"];
+const CREATED: &str = "createTimestamp";
 const MEMBER_OF: &str = "memberOf";
 /// The result codes of RFC 4511 with which servers refuse a wrong password or a locked account: constraintViolation,
 /// inappropriateAuthentication, invalidCredentials and unwillingToPerform.
@@ -27,6 +37,7 @@ const REFUSALS: [u32; 4] = [19, 48, 49, 53];
 
 pub struct LdapServer {
     section: LdapSection,
+    replicas: Replicas,
     tls: Arc<ClientConfig>,
     bind_password: String,
     groups: Vec<GroupMapping>,
@@ -41,13 +52,17 @@ impl Source for LdapServer {
     /// A stored key or a certificate works only while the search still finds the user.
     fn takes(&self, question: &Question<'_>) -> bool {
         let has_keys = self.section.key_attribute.is_some();
-        is_password(question) || question.is_verified || (has_keys && public_key(question).is_some())
+        let needs_no_secret = question.is_verified || question.may_be_certificate || question.is_trial;
+        is_password(question) || needs_no_secret || (has_keys && public_key(question).is_some())
     }
 
     async fn ask(&self, question: &Question<'_>, _stored: Option<Value>) -> Result<Reply> {
-        // ldap3 panics on some malformed messages.
-        let outcome = AssertUnwindSafe(self.converse(question)).catch_unwind().await;
-        outcome.unwrap_or_else(|_| bail!("the answer is not LDAP"))
+        let converse = |url: String| async move {
+            // ldap3 panics on some malformed messages.
+            let outcome = AssertUnwindSafe(self.converse(&url, question)).catch_unwind().await;
+            outcome.unwrap_or_else(|_| bail!("the answer is not LDAP"))
+        };
+        self.replicas.ask(converse).await
     }
 }
 
@@ -64,12 +79,13 @@ impl LdapServer {
                 .with_native_roots()?
                 .with_no_client_auth(),
         };
-        Ok(LdapServer { section, tls: Arc::new(tls), bind_password, groups: directory.groups.clone() })
+        let replicas = Replicas::new(directory, &section);
+        Ok(LdapServer { section, replicas, tls: Arc::new(tls), bind_password, groups: directory.groups.clone() })
     }
 
-    async fn converse(&self, question: &Question<'_>) -> Result<Reply> {
+    async fn converse(&self, url: &str, question: &Question<'_>) -> Result<Reply> {
         let settings = LdapConnSettings::new().set_config(Arc::clone(&self.tls)).set_starttls(!self.section.plaintext);
-        let (connection, mut ldap) = LdapConnAsync::with_settings(settings, &self.section.url).await?;
+        let (connection, mut ldap) = LdapConnAsync::with_settings(settings, url).await.context(Outage)?;
         // Dropping the set closes the connection, also after a timeout.
         let mut driver = JoinSet::new();
         driver.spawn(connection.drive());
@@ -79,7 +95,19 @@ impl LdapServer {
     }
 
     async fn check(&self, ldap: &mut Ldap, question: &Question<'_>) -> Result<Reply> {
-        let Some(entry) = self.search(ldap, question.username).await? else { return Ok(UNKNOWN) };
+        if !self.section.bind_dn.is_empty() {
+            self.bind(ldap).await?;
+        }
+        let Some(entry) = self.search(ldap, &self.section.filter, question.username).await? else {
+            let by_name = format!("({}=%username%)", self.section.username_attribute);
+            let is_hidden =
+                question.is_trial && matches!(self.search(ldap, &by_name, question.username).await, Ok(Some(_)));
+            return Ok(if is_hidden {
+                Reply::No("has an entry of this name, but the filter leaves it out")
+            } else {
+                UNKNOWN
+            });
+        };
         if is_password(question) {
             let bound = ldap.simple_bind(&entry.dn, password(question)).await?;
             if REFUSALS.contains(&bound.rc) {
@@ -87,24 +115,72 @@ impl LdapServer {
             }
             bound.success()?;
         }
-        let mut user = with_groups(&self.groups, values(&entry, MEMBER_OF));
-        if let Some(attribute) = &self.section.key_attribute {
-            let keys = values(&entry, attribute).iter().map(|line| line.trim());
-            user["public_keys"] = keys.filter(|line| PublicKey::parse_line(line).is_ok()).collect();
+        let names = values(&entry, &self.section.username_attribute);
+        let mut memberships = Memberships::listed(&self.groups, values(&entry, MEMBER_OF));
+        if memberships.has_unmatched() {
+            // The user may have other rights to the groups than the account that searches.
+            if is_password(question) {
+                self.bind(ldap).await?;
+            }
+            memberships.ask_groups(ldap, &entry.dn, names).await?;
         }
-        // An entry with several names is still one user.
-        let name = values(&entry, &self.section.username_attribute).iter().min();
-        Reply::of_server(name.context("the entry lacks the username_attribute")?, user, is_password(question))
+        if self.section.require_group && memberships.matched.is_empty() && memberships.undecided.is_empty() {
+            return Ok(Reply::No("knows the user, but no member_of matches"));
+        }
+        Ok(Answer { is_vouched: is_password(question), ..self.answer(&entry, memberships)? }.into())
     }
 
-    async fn search(&self, ldap: &mut Ldap, username: &str) -> Result<Option<SearchEntry>> {
-        let LdapSection { bind_dn, base_dn, filter, username_attribute, key_attribute, .. } = &self.section;
-        if !bind_dn.is_empty() {
-            ldap.simple_bind(bind_dn, &self.bind_password).await?.success().context("bind_dn cannot log in")?;
+    fn answer(&self, entry: &SearchEntry, memberships: Memberships<'_>) -> Result<Answer> {
+        let mut user = with_groups(&self.groups, &memberships.matched);
+        let has_no_group = user["groups"].as_array().is_some_and(Vec::is_empty);
+        if let Some(attribute) = &self.section.key_attribute {
+            user["public_keys"] = values(entry, attribute).into();
         }
+        let (names, id) = (values(entry, &self.section.username_attribute), self.id(entry));
+        let mut answer = of_server(names.iter().min().context("the entry lacks the username_attribute")?, user)?;
+        answer.warnings.extend(memberships.undecided.iter().map(|(name, why)| format!("{why}, so {name} is left out")));
+        answer.warnings.extend(has_no_group.then(|| "no group matches, so none limits the user".to_owned()));
+        answer.warnings.extend(id.is_none().then(|| "the entry shows no id, so a rename makes a new user".to_owned()));
+        answer.entry = Some(Entry {
+            dn: entry.dn.clone(),
+            id: id.unwrap_or_default(),
+            names: names.iter().filter_map(|name| flotilla_auth::name::username(name).ok()).collect(),
+            created: values(entry, CREATED).first().cloned().unwrap_or_default(),
+            member_of: values(entry, MEMBER_OF).to_vec(),
+            undecided_groups: memberships.undecided,
+        });
+        Ok(answer)
+    }
+
+    fn id_attributes(&self) -> Vec<&str> {
+        self.section.id_attribute.as_deref().map_or(ID_ATTRIBUTES.into(), |attribute| vec![attribute])
+    }
+
+    /// Returns the entry's id as text. A binary one is in hexadecimal.
+    fn id(&self, entry: &SearchEntry) -> Option<String> {
+        let bytes = self.id_attributes().into_iter().find_map(|attribute| {
+            let binary = entry.bin_attrs.iter().find(|(name, _)| name.eq_ignore_ascii_case(attribute));
+            let text = values(entry, attribute).iter().min().map(String::as_bytes);
+            text.or_else(|| binary?.1.iter().min().map(Vec::as_slice))
+        })?;
+        Some(if bytes.iter().all(u8::is_ascii_graphic) {
+            String::from_utf8_lossy(bytes).into()
+        } else {
+            hex::encode(bytes)
+        })
+    }
+
+    /// Binds as the account that searches, or anonymously.
+    async fn bind(&self, ldap: &mut Ldap) -> Result<()> {
+        let bound = ldap.simple_bind(&self.section.bind_dn, &self.bind_password).await;
+        bound.and_then(|result| result.success()).map(drop).context("bind_dn cannot log in").context(Outage)
+    }
+
+    async fn search(&self, ldap: &mut Ldap, filter: &str, username: &str) -> Result<Option<SearchEntry>> {
+        let LdapSection { base_dn, username_attribute, key_attribute, .. } = &self.section;
         let filter = filter.replace("%username%", &ldap_escape(username));
-        let mut wanted = vec![username_attribute.clone(), MEMBER_OF.to_owned()];
-        wanted.extend(key_attribute.clone());
+        let mut wanted = vec![username_attribute.clone(), MEMBER_OF.to_owned(), CREATED.to_owned()];
+        wanted.extend(self.id_attributes().into_iter().map(String::from).chain(key_attribute.clone()));
         ldap.with_search_options(SearchOptions::new().sizelimit(2));
         let (mut entries, _) = ldap.search(base_dn, Scope::Subtree, &filter, wanted).await?.success()?;
         ensure!(entries.len() < 2, "the filter finds several entries");

@@ -2,12 +2,13 @@
 
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
+use flotilla_api::service::directories::Answer;
 use flotilla_auth::name::folded;
 use flotilla_session::directory::Question;
 use serde_json::{Value, json};
 
 use super::hook::{Hook, Output, parse};
-use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, public_key};
+use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, of_hook, public_key};
 
 pub struct PreLogin(pub Hook);
 
@@ -18,7 +19,12 @@ impl Source for PreLogin {
     }
 
     fn takes(&self, question: &Question<'_>) -> bool {
-        is_password(question) || public_key(question).is_some() || question.is_verified
+        let needs_no_secret = question.is_verified || question.may_be_certificate || question.is_trial;
+        is_password(question) || public_key(question).is_some() || needs_no_secret
+    }
+
+    fn replaces_passwords(&self) -> bool {
+        false
     }
 
     async fn ask(&self, question: &Question<'_>, stored: Option<Value>) -> Result<Reply> {
@@ -37,7 +43,7 @@ impl Source for PreLogin {
         ensure!(folded(&name) == folded(asked), "the answer is about another user");
         // Older versions of SFTPGo merge a partial user, and newer ones expect a whole one.
         let is_whole = ["username", "status", "permissions"].iter().all(|key| !fields[key].is_null());
-        Reply::of_hook(if question.user.is_some() { asked } else { &name }, fields, is_whole, false)
+        Ok(Answer { is_whole, ..of_hook(if question.user.is_some() { asked } else { &name }, fields)? }.into())
     }
 }
 
@@ -48,7 +54,7 @@ impl PreLogin {
         match &self.0 {
             Hook::Program(program) => {
                 let facts = [("user", user.as_str()), ("method", method), ("ip", ip.as_str()), ("protocol", protocol)];
-                program.run("SFTPGO_LOGIND", &facts).await
+                program.run("SFTPGO_LOGIND", &facts, "").await
             }
             Hook::Url(url) => {
                 let query = format!("ip={ip}&login_method={method}&protocol={protocol}");

@@ -14,11 +14,20 @@ pub const MAX_ANSWER_BYTES: usize = 1 << 20;
 pub const REFUSED: Reply = Reply::No("has refused the login");
 pub const UNKNOWN: Reply = Reply::No("does not know this user");
 
+/// Marks an error that any other credential would meet too.
+#[derive(Debug, thiserror::Error)]
+#[error("it is out of service")]
+pub struct Outage;
+
 #[async_trait]
 pub trait Source: Send + Sync {
     fn kind(&self) -> &'static str;
     /// Returns whether the source has a say in this login.
     fn takes(&self, question: &Question<'_>) -> bool;
+    /// Returns whether the source decides about passwords, so that a stored one never counts.
+    fn replaces_passwords(&self) -> bool {
+        true
+    }
     /// Returns whether `external_auth_cache_time` covers a password or key that was accepted with this answer.
     fn may_cache(&self, answer: &Answer) -> bool {
         answer.is_vouched
@@ -33,20 +42,22 @@ pub enum Reply {
     User(Box<Answer>),
 }
 
-impl Reply {
-    /// Returns a hook's answer. As in SFTPGo, a user without a `status` is disabled.
-    pub fn of_hook(name: &str, fields: Value, is_whole: bool, is_vouched: bool) -> Result<Reply> {
-        let username = flotilla_auth::name::username(name).context("the user cannot have this name")?;
-        Ok(Reply::User(Box::new(Answer { username, fields, is_whole, is_vouched, defaults: json!({"status": 0}) })))
+impl From<Answer> for Reply {
+    fn from(answer: Answer) -> Reply {
+        Reply::User(Box::new(answer))
     }
+}
 
-    /// Returns the answer of a server that knows only a few fields.
-    pub fn of_server(name: &str, mut fields: Value, is_vouched: bool) -> Result<Reply> {
-        let username = flotilla_auth::name::username(name).context("the user cannot have this name")?;
-        let defaults = json!({"permissions": {"/": ["*"]}});
-        fields["status"] = 1.into();
-        Ok(Reply::User(Box::new(Answer { username, fields, is_whole: false, is_vouched, defaults })))
-    }
+/// Returns a hook's answer. As in SFTPGo, a user without a `status` is disabled.
+pub fn of_hook(name: &str, fields: Value) -> Result<Answer> {
+    let username = flotilla_auth::name::username(name).context("the user cannot have this name")?;
+    Ok(Answer::new(username, fields, json!({"status": 0})))
+}
+
+/// Returns the answer of a server that knows only a few fields.
+pub fn of_server(name: &str, mut fields: Value) -> Result<Answer> {
+    fields["status"] = 1.into();
+    Ok(Answer { defaults: json!({"permissions": {"/": ["*"]}}), ..of_hook(name, fields)? })
 }
 
 /// Returns the password, or an empty text if there is none in UTF-8.
@@ -68,11 +79,10 @@ pub fn is_password(question: &Question<'_>) -> bool {
     matches!(question.credential, Credential::Password(_))
 }
 
-/// Returns a JSON user with the groups that follow from the DNs in `member_of`. Without mappings it has no field.
-pub fn with_groups(mappings: &[GroupMapping], member_of: &[String]) -> Value {
-    let plain = |dn: &str| Vec::from_iter(dn.split(',').map(|part| part.trim().to_lowercase()));
-    let is_member = |dn: &str| member_of.iter().any(|one| plain(one) == plain(dn));
-    let joined = Vec::from_iter(mappings.iter().filter(|one| one.member_of.as_deref().is_none_or(is_member)));
+/// Returns a JSON user with the groups that all users join, and those of `matched`. Without mappings it has no field.
+pub fn with_groups(mappings: &[GroupMapping], matched: &[&str]) -> Value {
+    let joined =
+        Vec::from_iter(mappings.iter().filter(|one| one.member_of.as_deref().is_none_or(|dn| matched.contains(&dn))));
     let primary = joined.iter().find(|one| one.primary).map(|one| &one.name);
     let mut groups = Vec::new();
     for one in &joined {

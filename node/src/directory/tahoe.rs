@@ -2,11 +2,12 @@
 
 use anyhow::{Result, bail};
 use async_trait::async_trait;
+use flotilla_api::service::directories::Answer;
 use flotilla_session::directory::Question;
 use serde_json::{Value, json};
 
 use super::hook::Endpoint;
-use super::source::{REFUSED, Reply, Source, is_password, password, with_groups};
+use super::source::{REFUSED, Reply, Source, is_password, of_server, password, with_groups};
 use crate::config::directory::DirectorySection;
 
 pub struct AccountServer {
@@ -43,7 +44,7 @@ impl Source for AccountServer {
             Ok(capability) if capability.starts_with("URI:DIR2") => {
                 let mut user = self.user.clone();
                 user["filesystem"]["tahoeconfig"]["root_cap"] = json!({"status": "Plain", "payload": capability});
-                Reply::of_server(name, user, true)
+                Ok(Answer { is_vouched: true, ..of_server(name, user)? }.into())
             }
             _ => bail!("the answer is neither 0 nor the capability of a folder"),
         }

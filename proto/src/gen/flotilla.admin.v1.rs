@@ -5075,6 +5075,66 @@ pub struct ResetDirectoryUserResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckDirectoriesRequest {
+    /// The name as a client would type it.
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CheckDirectoriesResponse {
+    /// One for each directory that a login would ask, in that order.
+    #[prost(message, repeated, tag = "1")]
+    pub findings: ::prost::alloc::vec::Vec<DirectoryFinding>,
+}
+/// What a directory says about a name, and the user that a login would store.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DirectoryFinding {
+    #[prost(string, tag = "1")]
+    pub directory: ::prost::alloc::string::String,
+    /// found, refused, unavailable or not_asked.
+    #[prost(string, tag = "2")]
+    pub result: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+    /// The stable id of the LDAP entry.
+    #[prost(string, tag = "4")]
+    pub entry: ::prost::alloc::string::String,
+    /// The name of the record.
+    #[prost(string, tag = "5")]
+    pub username: ::prost::alloc::string::String,
+    /// Whether the record does not exist yet.
+    #[prost(bool, tag = "6")]
+    pub is_new: bool,
+    #[prost(bool, tag = "7")]
+    pub is_enabled: bool,
+    #[prost(string, tag = "8")]
+    pub home_dir: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub primary_group: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "10")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The fingerprints of the keys.
+    #[prost(string, repeated, tag = "11")]
+    pub keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "12")]
+    pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkDirectoryUserRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The name that finds the entry, if it is not the user's.
+    #[prost(string, tag = "2")]
+    pub login: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkDirectoryUserResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
 /// Generated client implementations.
 pub mod directories_client {
     #![allow(
@@ -5223,6 +5283,60 @@ pub mod directories_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Asks the directories about a name, as a login would, and stores nothing. Permission view_users.
+        pub async fn check_directories(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CheckDirectoriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckDirectoriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Directories/CheckDirectories",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Directories", "CheckDirectories"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Gives a user and its files to the LDAP entry that a name finds now. Permission edit_users.
+        pub async fn link_directory_user(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LinkDirectoryUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LinkDirectoryUserResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Directories/LinkDirectoryUser",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Directories", "LinkDirectoryUser"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -5252,6 +5366,22 @@ pub mod directories_server {
             request: tonic::Request<super::ResetDirectoryUserRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ResetDirectoryUserResponse>,
+            tonic::Status,
+        >;
+        /// Asks the directories about a name, as a login would, and stores nothing. Permission view_users.
+        async fn check_directories(
+            &self,
+            request: tonic::Request<super::CheckDirectoriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CheckDirectoriesResponse>,
+            tonic::Status,
+        >;
+        /// Gives a user and its files to the LDAP entry that a name finds now. Permission edit_users.
+        async fn link_directory_user(
+            &self,
+            request: tonic::Request<super::LinkDirectoryUserRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::LinkDirectoryUserResponse>,
             tonic::Status,
         >;
     }
@@ -5407,6 +5537,97 @@ pub mod directories_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ResetDirectoryUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Directories/CheckDirectories" => {
+                    #[allow(non_camel_case_types)]
+                    struct CheckDirectoriesSvc<T: Directories>(pub Arc<T>);
+                    impl<
+                        T: Directories,
+                    > tonic::server::UnaryService<super::CheckDirectoriesRequest>
+                    for CheckDirectoriesSvc<T> {
+                        type Response = super::CheckDirectoriesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CheckDirectoriesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Directories>::check_directories(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CheckDirectoriesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Directories/LinkDirectoryUser" => {
+                    #[allow(non_camel_case_types)]
+                    struct LinkDirectoryUserSvc<T: Directories>(pub Arc<T>);
+                    impl<
+                        T: Directories,
+                    > tonic::server::UnaryService<super::LinkDirectoryUserRequest>
+                    for LinkDirectoryUserSvc<T> {
+                        type Response = super::LinkDirectoryUserResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LinkDirectoryUserRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Directories>::link_directory_user(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LinkDirectoryUserSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -72,6 +72,8 @@ pub struct Indices {
     pub tokens_by_admin: OrdSet<(Name, u64, String)>,
     /// The number of `Origin` rows of each source.
     pub source_users: OrdMap<Name, u32>,
+    /// The name that each entry of a directory owns, by directory and id.
+    pub names_by_entry: OrdMap<(String, String), Username>,
     /// The automatic bans, by their end.
     pub bans_by_end: OrdSet<(crate::LogTime, crate::BanKey)>,
 }

@@ -64,3 +64,6 @@ pub const EXTENDS_BANS: u32 = 11;
 /// From this level on, an imported user whom an admin has edited follows its source field by field, a row that cannot
 /// be imported still revokes credentials, and a source's failed round is recorded.
 pub const MERGES_IMPORTS: u32 = 11;
+/// A directory's user is linked to the id of its entry, and an answer cannot add another spelling of a user's name. The
+/// log records which credentials a hook's last whole answer gave.
+pub const DIRECTORY_LINKS: u32 = 11;

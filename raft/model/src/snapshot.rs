@@ -71,6 +71,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::RetentionRun>(),
     section::<crate::ImportedValues>(),
     section::<crate::ImportFailure>(),
+    section::<crate::DirectoryLink>(),
 ];
 
 /// An error in reading a snapshot.

@@ -42,6 +42,7 @@ pub struct State {
     pub(crate) group_updates: Table<crate::GroupUpdate>,
     pub(crate) bans: Table<Ban>,
     pub(crate) directory_users: Table<crate::DirectoryUser>,
+    pub(crate) directory_links: Table<crate::DirectoryLink>,
     pub(crate) totps: Table<Totp>,
     pub(crate) ssh_authorities: Table<SshAuthority>,
     pub(crate) visits: Table<crate::Visit>,

@@ -197,6 +197,10 @@ row!(crate::GroupUpdate, 28, group_updates, Name, |row| row.group.clone());
 row!(crate::Visit, 29, visits, (SessionId, u64), |row| (row.session, row.number));
 row!(crate::Ban, 34, bans, crate::BanKey, |row| row.table_key(), indexed by crate::Ban::index_end, 1);
 row!(crate::DirectoryUser, 36, directory_users, Username, |row| row.username.clone());
+row!(
+    crate::DirectoryLink, 41, directory_links, Username, |row| row.username.clone(),
+    indexed by crate::DirectoryLink::index, 1
+);
 row!(crate::Totp, 30, totps, crate::TotpOwner, |row| row.owner.clone());
 row!(crate::SshAuthority, 31, ssh_authorities, u64, |row| row.id);
 row!(crate::TransferUsage, 32, transfer_usages, Username, |row| row.username.clone());

@@ -1,6 +1,7 @@
 //! Confines a directory's answers to the homes, stores, folders, groups and roles that its section allows.
 
 use flotilla_model::{Name, UserSpec};
+use flotilla_session::directory::DirectoryVerdict;
 use serde_json::Value;
 
 use crate::error::ApiError;
@@ -20,6 +21,11 @@ pub struct DirectoryBounds {
 }
 
 impl DirectoryBounds {
+    /// Returns a refusal whose text continues "directory NAME".
+    pub fn refused(&self, why: &str) -> DirectoryVerdict {
+        DirectoryVerdict::Refused(format!("directory {} {why}", self.name))
+    }
+
     /// Checks what `after` adds to `before`. `new_store` holds the settings of the user's store, if they change.
     pub(super) fn check(
         &self,

@@ -51,6 +51,12 @@ pub async fn reset(server: &Server, name: &str, once: &str) -> Result<Value, Sta
     Ok(done(client.reset_directory_user(as_root(request)).await?.into_inner().result))
 }
 
+pub async fn check(server: &Server, name: &str) -> Result<Value, Status> {
+    let mut client = v1::directories_client::DirectoriesClient::new(server.channel.clone());
+    let answer = client.check_directories(as_root(v1::CheckDirectoriesRequest { username: name.into() })).await?;
+    Ok(answer.into_inner().findings.iter().map(|row| json!({"directory": row.directory})).collect())
+}
+
 #[derive(Clone, Copy, Debug)]
 enum Call {
     ScanFolder,

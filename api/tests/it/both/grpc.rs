@@ -197,6 +197,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
         }
         SetUserTotp | SetAdminTotp | SetOwnTotp | ListAuthorities | AddAuthority | RemoveAuthority
         | RevokeCertificates => super::credentials::say(server, verb, name, once).await,
+        CheckDirectories => super::accounts::check(server, name).await,
         ResetDirectoryUser => super::accounts::reset(server, name, once).await,
         ListUploads => {
             let answer = server.uploads().list_uploads(v1::ListUploadsRequest::default()).await;

@@ -37,6 +37,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ResetDirectoryUser => {
             call(Method::DELETE, "/directories/edits/{username}", super::accounts::outside(name), none)
         }
+        CheckDirectories => call(get, "/directories/names/{username}", name, none),
         ListSessions => call(get, "/connections", name, none),
         KillSession => call(Method::DELETE, "/connections/{id}", session, none),
         ListRefusedLogins => call(get, "/logins/refused", name, none),

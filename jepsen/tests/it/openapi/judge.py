@@ -112,6 +112,9 @@ seen.add(("delete", "/uploads/{username}/{id}"))
 assert expect(200, "GET", "/directories") == []
 expect(400, "DELETE", "/directories/edits/one", "/directories/edits/{username}")
 seen.add(("delete", "/directories/edits/{username}"))
+assert expect(200, "GET", "/directories/names/one", "/directories/names/{username}") == []
+expect(400, "POST", "/directories/links/one", "/directories/links/{username}")
+seen.add(("post", "/directories/links/{username}"))
 expect(501, "PUT", "/quotas/users/one/usage", "/quotas/users/{username}/usage")
 seen.add(("put", "/quotas/users/{username}/usage"))
 counters = "/quotas/users/one/transfer-usage", "/quotas/users/{username}/transfer-usage"

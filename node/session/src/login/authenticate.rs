@@ -1,6 +1,7 @@
 //! Runs a login, from the credential to the outcome.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use tokio::time::Instant;
 
@@ -89,7 +90,10 @@ impl Core {
 fn is_invited(login: &Login<'_>) -> bool {
     match login.credential {
         Credential::Certificate(_) => true,
-        Credential::PublicKey(_) => login.record().is_some_and(|user| user.rules.allow_certificates),
+        Credential::PublicKey(_) => {
+            login.connection.login.is_invited.load(Ordering::Relaxed)
+                || login.record().is_some_and(|user| user.rules.allow_certificates)
+        }
         _ => false,
     }
 }
@@ -101,7 +105,8 @@ async fn decide_with_ftp_code(login: &Login<'_>) -> Decision {
     };
     let (password, code) = steps::split_code(both);
     let split = Login { credential: &password, code: Some(&code), ..*login };
-    let needs_code = || login.record().is_some_and(|user| login.needs_code(&user));
+    let renamed = if code.expose().iter().all(u8::is_ascii_digit) { login.renamed_user().await } else { None };
+    let needs_code = || login.record().or_else(|| renamed.clone()).is_some_and(|user| login.needs_code(&user));
     let needed = needs_code();
     let (likely, other) = if needed { (&split, login) } else { (login, &split) };
     match decide(likely).await {

@@ -1,13 +1,14 @@
 //! Lets the directories decide a login. Their users get ordinary records, so limits and forced disconnects apply.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use flotilla_model::command::CreateUser;
 use flotilla_model::level::FILESYSTEMS;
 use flotilla_model::{Command, CommandId, Status, User};
 
 use super::verify::{Login, LoginVerdict};
-use crate::directory::{DirectoryVerdict, Question, StoreUser};
+use crate::directory::{DirectoryVerdict, LoginUnavailable, MonitoredDirectory, Question, StoreUser};
 use crate::filters;
 use crate::login::Credential;
 use crate::login_monitor::RefusalCause;
@@ -15,23 +16,23 @@ use crate::login_monitor::RefusalCause;
 impl Login<'_> {
     /// Asks the user's directory, or each directory if the name has no record. `verdict` is that of the stored record.
     /// The credentials of other users never leave the node.
-    pub async fn or_external(&self, mut verdict: LoginVerdict) -> LoginVerdict {
+    pub async fn or_external(&self, verdict: LoginVerdict) -> LoginVerdict {
         let (user, is_verified) = match &verdict {
             LoginVerdict::Valid(user) => (Some(Arc::clone(user)), true),
             LoginVerdict::Rejected(_) => (self.record(), false),
             LoginVerdict::Unavailable(_) => return verdict,
         };
-        let is_offer = matches!(self.credential, Credential::PublicKeyOffer(_));
         let mut directories = Vec::from_iter(self.core.directories());
         directories.retain(|one| user.as_ref().is_none_or(|user| one.directory.checks(user)));
         if let Some(user) = user.as_ref().filter(|user| !user.rules.checked_by.is_empty()) {
             // The offer may be a certificate's, whose bare key no directory knows. The signed request follows.
-            let awaits_signature = is_offer && is_verified && user.rules.allow_certificates;
+            let awaits_signature = self.is_offer() && is_verified && user.rules.allow_certificates;
             if awaits_signature || self.is_disabled_by_admin(user) {
                 return verdict;
             }
             if directories.is_empty() {
-                return LoginVerdict::Unavailable(format!("this node has no directory {}", user.rules.checked_by));
+                let why = format!("this node has no directory {}, try again later", user.rules.checked_by);
+                return self.failed(LoginUnavailable { is_outage: true, ..why.into() });
             }
         }
         let question = Question {
@@ -41,25 +42,65 @@ impl Login<'_> {
             protocol: self.connection.protocol(),
             user: user.as_ref(),
             is_verified,
+            may_be_certificate: (self.is_offer() || matches!(self.credential, Credential::Certificate(_)))
+                && self.core.services.cluster.state().ssh_authorities().next().is_some(),
+            is_trial: false,
             verifier: &self.core.verifier,
         };
+        self.ask_in_order(directories, &question).await.unwrap_or(verdict)
+    }
+
+    /// Asks until a directory accepts or fails. Returns `None` if all abstain.
+    async fn ask_in_order(
+        &self,
+        directories: Vec<&MonitoredDirectory>,
+        question: &Question<'_>,
+    ) -> Option<LoginVerdict> {
+        let mut reasons = Vec::new();
         for directory in directories {
-            match directory.ask(&question).await {
+            match directory.ask(question).await {
                 Ok(DirectoryVerdict::Abstained) => {}
-                Ok(DirectoryVerdict::Refused(why)) => verdict = wrong_credential(why),
-                Ok(DirectoryVerdict::Accepted(user)) => return self.unless_forbidden(user),
-                Ok(DirectoryVerdict::AcceptedByStore(user)) => {
-                    return self.register_store_user(*user).await.unwrap_or_else(LoginVerdict::Unavailable);
+                Ok(DirectoryVerdict::Refused(why)) => reasons.push(why),
+                Ok(DirectoryVerdict::Accepted(user)) => {
+                    let invites = self.is_offer() && user.rules.allow_certificates;
+                    self.connection.login.is_invited.fetch_or(invites, Ordering::Relaxed);
+                    return Some(self.unless_forbidden(user));
                 }
-                // The client can go on to its password, which a hook that fails on keys may well accept.
-                Err(why) if is_offer => {
-                    return LoginVerdict::Rejected(RefusalCause::Unavailable.because(why));
+                Ok(DirectoryVerdict::AcceptedByStore(user)) => {
+                    return Some(self.register_store_user(*user).await.unwrap_or_else(LoginVerdict::Unavailable));
                 }
                 // A later directory must not take a name that this one may have.
-                Err(why) => return LoginVerdict::Unavailable(why),
+                Err(failure) => return Some(self.failed(failure)),
             }
         }
-        verdict
+        // The report of a client that only offered keys keeps the text of this cause.
+        let cause = if self.is_offer() { RefusalCause::NoKeyTaken } else { RefusalCause::WrongCredential };
+        (!reasons.is_empty()).then(|| LoginVerdict::Rejected(cause.because(reasons.join("; "))))
+    }
+
+    /// Returns the user whose entry has the typed name, if no record has it. No credential is sent.
+    pub async fn renamed_user(&self) -> Option<Arc<User>> {
+        let all = self.core.directories().iter().map(|one| &*one.directory);
+        for directory in Vec::from_iter(all.filter(|one| one.has_entries() && self.record().is_none())) {
+            if let Some(entry) = self.core.look_up(directory, self.username).await?.entry {
+                let state = self.core.services.cluster.state();
+                return state.user(state.linked_name(directory.name(), &entry)?).cloned();
+            }
+        }
+        None
+    }
+
+    fn failed(&self, failure: LoginUnavailable) -> LoginVerdict {
+        // The client can go on to its password, which a hook that fails on keys may well accept.
+        if self.is_offer() && !failure.is_outage {
+            return LoginVerdict::Rejected(RefusalCause::Unavailable.because(failure.for_client));
+        }
+        self.connection.login.has_directory_failed.store(true, Ordering::Relaxed);
+        LoginVerdict::Unavailable(failure.for_client)
+    }
+
+    fn is_offer(&self) -> bool {
+        matches!(self.credential, Credential::PublicKeyOffer(_))
     }
 
     fn is_disabled_by_admin(&self, user: &User) -> bool {
@@ -90,7 +131,7 @@ impl Login<'_> {
         }
         let stored = cluster.state().user(&username).cloned();
         let Some(user) = stored.filter(|user| user.home == home && user.rules.checked_by.is_empty()) else {
-            return Ok(wrong_credential(why));
+            return Ok(LoginVerdict::Rejected(RefusalCause::WrongCredential.because(why)));
         };
         let verdict = self.unless_forbidden(user);
         if matches!(verdict, LoginVerdict::Valid(_)) {
@@ -98,8 +139,4 @@ impl Login<'_> {
         }
         Ok(verdict)
     }
-}
-
-fn wrong_credential(why: String) -> LoginVerdict {
-    LoginVerdict::Rejected(RefusalCause::WrongCredential.because(why))
 }

@@ -59,6 +59,9 @@ pub struct LoginProgress {
     pub(super) is_banned: AtomicBool,
     /// The uid and gid of a system user behind sshd.
     system_ids: OnceLock<(u32, u32)>,
+    /// Whether a directory has accepted an offer that may be a certificate's. The user may have no record yet.
+    pub(super) is_invited: AtomicBool,
+    pub(super) has_directory_failed: AtomicBool,
 }
 
 impl LoginProgress {
@@ -82,6 +85,11 @@ impl LoginProgress {
         let Some(&(uid, gid)) = self.system_ids.get() else { return Cow::Borrowed(user) };
         let or = |own: u32, system: u32| if own == 0 { system } else { own };
         Cow::Owned(User { uid: or(user.uid, uid), gid: or(user.gid, gid), ..user.clone() })
+    }
+
+    /// Returns whether the login is unavailable because of a directory.
+    pub fn has_directory_failed(&self) -> bool {
+        self.has_directory_failed.load(Ordering::Relaxed)
     }
 
     /// Records that an FTP control connection uses TLS.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_session::{AdmittedSession, AuthOutcome, Credential};
-use russh::Disconnect;
 use russh::server::{Auth, PublicKeyOffer, Session};
+use russh::{Disconnect, MethodKind, MethodSet};
 use tokio::time::Instant;
 
 use super::keys::usable_key;
@@ -81,6 +81,9 @@ impl Handler {
     pub(super) async fn login_secret(&mut self, user: &str, secret: Credential) -> Result<Auth, HandlerError> {
         self.login.check_attempt(user)?;
         let auth = self.decide(user, secret).await?;
+        if self.peer.connection.login.has_directory_failed() {
+            return Ok(auth);
+        }
         self.login.wrong_secrets += usize::from(matches!(auth, Auth::Reject { partial_success: false, .. }));
         if self.login.wrong_secrets >= self.peer.shared.config.limits.password_attempts {
             self.peer
@@ -108,7 +111,8 @@ impl Handler {
         match self.authenticate(user, Credential::PublicKeyOffer(key)).await? {
             AuthOutcome::KeyAcceptable => Ok(Auth::Accept),
             AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
-            AuthOutcome::Unavailable(reason) => Err(HandlerError::Unavailable(reason)),
+            // The client signs, and then reads the reason.
+            AuthOutcome::Unavailable(reason) => self.say_try_later(reason).await.map(|()| Auth::Accept),
             AuthOutcome::Accepted(_) | AuthOutcome::AcceptedButRefused(_) | AuthOutcome::More => {
                 Err(HandlerError::Unavailable("an offered key was taken for a signature".into()))
             }
@@ -151,13 +155,27 @@ impl Handler {
                 Ok(Auth::Accept)
             }
             AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
-            AuthOutcome::Unavailable(reason) => Err(HandlerError::Unavailable(reason)),
+            // A client that can repeat no method and has one left shows the reason, and not "Permission denied".
+            AuthOutcome::Unavailable(reason) => self.say_try_later(reason).await.map(|()| Auth::Reject {
+                proceed_with_methods: Some(MethodSet::from(&[MethodKind::KeyboardInteractive][..])),
+                partial_success: false,
+            }),
             AuthOutcome::More => {
                 self.peer.stream.note_first_step();
                 Ok(self.next_methods(true))
             }
             AuthOutcome::KeyAcceptable => Err(HandlerError::Unavailable("a signature was taken for an offer".into())),
         }
+    }
+
+    /// Disconnects with the reason if a directory has failed. russh sends a reply first, and reads nothing after it.
+    /// Any other failure closes the connection at once, so that the client goes to another node.
+    async fn say_try_later(&self, reason: String) -> Result<(), HandlerError> {
+        if !self.peer.connection.login.has_directory_failed() {
+            return Err(HandlerError::Unavailable(reason));
+        }
+        self.peer.disconnect(Disconnect::ServiceNotAvailable, reason).await;
+        Ok(())
     }
 
     /// Checks a credential with `Core::authenticate`. russh does not read the socket meanwhile, so this function itself

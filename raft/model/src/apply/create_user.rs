@@ -26,6 +26,8 @@ pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) 
     let account = root::account(scope, &merged.home);
     let own = change_user::own_settings(scope.state, spec, scope.index);
     let user = User { own, ..User::create(username, merged, account, scope.index, scope.wall) };
+    // The entry of a deleted user has no claim to a new user of that name.
+    scope.remove::<crate::DirectoryLink>(&user.username);
     scope.put(user.clone());
     account::user_changed(scope, None, Some(&user));
     Ok(())

@@ -1,36 +1,73 @@
 //! Stores a directory's answer about a user, and hands edited fields back to the directory.
 
+mod link;
+
 use super::{Scope, change_user, create_user, filesystem, replace_user, validate};
-use crate::Status;
 use crate::command::{CreateUser, DirectoryAnswer, DirectoryCommand, ReplaceUser, UserChange, WithFilesystem};
 use crate::event::EventKind;
-use crate::{CommandOutput, DirectoryUser, LogIndex, Refusal, Reply, UserSpec, Username};
+use crate::{CommandOutput, DirectoryUser, HookCredentials, LogIndex, Refusal, Reply, Status, UserSpec, Username};
+
+/// The maximum length of a directory's name, of an entry's id and of a user's name in lowercase.
+const MAX_NAME: usize = 512;
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &DirectoryCommand) -> Reply {
     match command {
-        DirectoryCommand::Answer(answer) => match answer.expected_revision {
-            None => create(scope, answer),
-            Some(revision) => update(scope, answer, revision),
-        },
+        DirectoryCommand::Answer(answer) => store(scope, answer, HookCredentials::default()),
         DirectoryCommand::Reset(username) => reset(scope, username),
+        DirectoryCommand::Identified(identified) => {
+            link::check(scope.state, identified)?;
+            let done = store(scope, &identified.answer, identified.credentials.clone())?;
+            link::answered(scope, identified);
+            Ok(done)
+        }
+        DirectoryCommand::Link(row) => link::replace(scope, row),
     }
 }
 
 pub(super) fn bounds(command: &DirectoryCommand) -> Result<(), Refusal> {
-    let DirectoryCommand::Answer(answer) = command else { return Ok(()) };
-    validate::user(&answer.spec).and(answer.sealed.as_deref().map_or(Ok(()), validate::sealed))
+    let of_answer = |answer: &DirectoryAnswer| {
+        validate::user(&answer.spec).and(answer.sealed.as_deref().map_or(Ok(()), validate::sealed))
+    };
+    let of_link = |directory: &str, entry: &str| {
+        validate::text("directory", directory, 1, MAX_NAME).and(validate::text("entry", entry, 0, MAX_NAME))
+    };
+    match command {
+        DirectoryCommand::Answer(answer) => of_answer(answer),
+        DirectoryCommand::Reset(_) => Ok(()),
+        DirectoryCommand::Identified(identified) => {
+            let keys = identified.credentials.keys.as_ref().map_or(0, Vec::len);
+            if identified.cases.len() > MAX_NAME || keys > validate::MAX_LIST {
+                return Err(validate::invalid("answer", "it has too many letters or keys"));
+            }
+            of_answer(&identified.answer)
+                .and(of_link(&identified.answer.directory, identified.entry.as_deref().unwrap_or_default()))
+        }
+        DirectoryCommand::Link(row) => of_link(&row.directory, &row.entry),
+    }
+}
+
+fn store(scope: &mut Scope<'_>, answer: &DirectoryAnswer, credentials: HookCredentials) -> Reply {
+    let (done, given) = match answer.expected_revision {
+        None => (create(scope, answer)?, answer.spec.clone()),
+        Some(revision) => update(scope, answer, revision)?,
+    };
+    remember(scope, &answer.username, &answer.directory, given, credentials).map(|()| done)
 }
 
 fn create(scope: &mut Scope<'_>, answer: &DirectoryAnswer) -> Reply {
     let create = CreateUser { username: answer.username.clone(), spec: answer.spec.clone() };
-    let done = match answer.sealed.clone() {
+    match answer.sealed.clone() {
         Some(sealed) => filesystem::apply(scope, &WithFilesystem { change: UserChange::Create(create), sealed }),
         None => create_user::apply(scope, &create),
-    }?;
-    remember(scope, &answer.username, &answer.directory, answer.spec.clone()).map(|()| done)
+    }
 }
 
-fn update(scope: &mut Scope<'_>, answer: &DirectoryAnswer, revision: LogIndex) -> Reply {
+/// Returns the reply, and each field's last value from the directory.
+fn update(
+    scope: &mut Scope<'_>,
+    answer: &DirectoryAnswer,
+    revision: LogIndex,
+) -> Result<(CommandOutput, UserSpec), Refusal> {
     let user = change_user::expect(scope, &answer.username, Some(revision))?;
     if user.rules.checked_by != answer.directory {
         return Err(Refusal::UserExists { username: answer.username.clone() });
@@ -43,7 +80,7 @@ fn update(scope: &mut Scope<'_>, answer: &DirectoryAnswer, revision: LogIndex) -
         Some(sealed) => filesystem::apply(scope, &WithFilesystem { change: UserChange::Replace(replace), sealed }),
         None => replace_user::apply(scope, &replace),
     }?;
-    remember(scope, &answer.username, &answer.directory, merged.given).map(|()| done)
+    Ok((done, merged.given))
 }
 
 fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {
@@ -58,7 +95,9 @@ fn reset(scope: &mut Scope<'_>, username: &Username) -> Reply {
         let event = EventKind::UserUpdated { username: username.clone(), changes };
         scope.event_with(event, user.role.as_ref(), Vec::new());
     }
-    remember(scope, username, &user.rules.checked_by, user.spec()).map(|()| CommandOutput::Revision(scope.index))
+    let credentials = scope.state.last_answer(&user).map(|row| row.credentials.clone()).unwrap_or_default();
+    remember(scope, username, &user.rules.checked_by, user.spec(), credentials)
+        .map(|()| CommandOutput::Revision(scope.index))
 }
 
 /// Keeps the directory from enabling a user whom first it and then an admin have disabled.
@@ -69,9 +108,21 @@ pub(super) fn keep_disabled(scope: &mut Scope<'_>, user: &crate::User) {
     }
 }
 
-fn remember(scope: &mut Scope<'_>, username: &Username, directory: &str, given: UserSpec) -> Result<(), Refusal> {
+fn remember(
+    scope: &mut Scope<'_>,
+    username: &Username,
+    directory: &str,
+    given: UserSpec,
+    credentials: HookCredentials,
+) -> Result<(), Refusal> {
     let user = change_user::expect(scope, username, None)?;
     let unedited_revision = if user.spec() == given { user.revision } else { 0 };
-    scope.put(DirectoryUser { username: username.clone(), directory: directory.into(), given, unedited_revision });
+    scope.put(DirectoryUser {
+        username: username.clone(),
+        directory: directory.into(),
+        given,
+        unedited_revision,
+        credentials,
+    });
     Ok(())
 }

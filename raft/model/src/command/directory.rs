@@ -2,13 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, UserSpec, Username};
+use crate::{DirectoryLink, HookCredentials, LogIndex, UserSpec, Username};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DirectoryCommand {
     Answer(Box<DirectoryAnswer>),
     /// Lets the directory's next answer replace the fields that admins have edited.
     Reset(Username),
+    Identified(Box<IdentifiedAnswer>),
+    /// Gives a name to another entry. An empty `entry` removes the link.
+    Link(DirectoryLink),
 }
 
 /// Creates a user, or updates the fields that no admin has edited.
@@ -21,4 +24,15 @@ pub struct DirectoryAnswer {
     pub spec: UserSpec,
     /// The sealed settings of the user's own store, if they have changed.
     pub sealed: Option<Vec<u8>>,
+}
+
+/// An answer with the facts by which apply tells whether another record is the same user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IdentifiedAnswer {
+    pub answer: DirectoryAnswer,
+    /// The stable id of the user's entry, or empty if the server shows none. A hook has no entries.
+    pub entry: Option<String>,
+    /// Both cases of each letter of the name. The proposer gives them, because apply has no Unicode tables.
+    pub cases: Vec<[char; 2]>,
+    pub credentials: HookCredentials,
 }

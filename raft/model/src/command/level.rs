@@ -28,6 +28,9 @@ impl Command {
             Command::Ban(super::BanCommand::Add { .. }) => Some((crate::level::EXTENDS_BANS, "adding to a list entry")),
             Command::Ban(_) => Some((crate::level::ACCOUNTS, "a block or safe list")),
             Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
+            Command::Directory(super::DirectoryCommand::Identified(_) | super::DirectoryCommand::Link(_)) => {
+                Some((crate::level::DIRECTORY_LINKS, "a link to a directory's entry"))
+            }
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
             Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),
             Command::Rules(_) => Some((crate::level::ACCOUNTS, "a transfer quota or retention")),

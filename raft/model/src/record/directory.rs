@@ -2,10 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Filters, LogIndex, State, Status, User, UserSpec, Username};
+use super::extensible::extensible;
+use crate::{Filters, KeyFingerprint, LogIndex, State, Status, User, UserSpec, Username};
 
 /// A user as a directory gave it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DirectoryUser {
     pub username: Username,
     pub directory: String,
@@ -13,6 +14,19 @@ pub struct DirectoryUser {
     pub given: UserSpec,
     /// A revision at which the user equalled `given`, or 0.
     pub unedited_revision: LogIndex,
+    pub credentials: HookCredentials,
+}
+
+extensible!(DirectoryUser: username [directory + credentials] given unedited_revision);
+
+/// What the last whole answer of an `external-auth` hook said about credentials. It is no part of the user, so a change
+/// ends no session, disturbs no login in two steps and makes no event.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HookCredentials {
+    /// The keys that the answer listed or accepted, in sorted order, if they differ from the user's.
+    pub keys: Option<Vec<KeyFingerprint>>,
+    /// Whether the user's password came from the hook.
+    pub has_password: bool,
 }
 
 /// The result of merging a directory's answer into a user.
@@ -81,6 +95,13 @@ impl State {
         let is_imported = self.origin(&user.username).is_some_and(|origin| origin.revision == user.revision)
             && row.unedited_revision != user.revision;
         (row.given.rules.checked_by == user.rules.checked_by && !is_imported).then_some(row)
+    }
+
+    /// Returns the keys that a hook's empty answer accepts. An admin's list counts before the hook's.
+    pub fn accepted_keys(&self, user: &User) -> Vec<KeyFingerprint> {
+        let unedited = self.last_answer(user).filter(|row| row.given.public_keys == user.public_keys);
+        let stored = || user.public_keys.iter().filter_map(|line| KeyFingerprint::of(line)).collect();
+        unedited.and_then(|row| row.credentials.keys.clone()).unwrap_or_else(stored)
     }
 
     /// Returns the directory that wrote the user last, if no field has an admin's value.

@@ -61,3 +61,71 @@ fn an_admins_disabling_holds_even_if_the_directory_was_first() {
     answer(&mut world, "corp", |_| ()).unwrap();
     assert_eq!(ann(&world).status, Status::Disabled);
 }
+
+/// Proposes an answer as a node does that has seen no user but this one.
+fn identified(world: &mut World, username: &str, entry: &str, credentials: HookCredentials) -> Reply {
+    let cases = username.chars().map(|letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()]).collect();
+    let (username, mut spec) = (name(username), spec(&format!("homes/{username}")));
+    spec.rules.checked_by = "corp".into();
+    let expected_revision = world.state.user(&username).map(|user| user.revision);
+    let answer = DirectoryAnswer { directory: "corp".into(), username, expected_revision, spec, sealed: None };
+    let identified = IdentifiedAnswer { answer, entry: Some(entry.into()), cases, credentials };
+    world.run(Command::Directory(DirectoryCommand::Identified(Box::new(identified))))
+}
+
+fn log_in(world: &mut World, username: &str, entry: &str) -> Result<(), Refusal> {
+    identified(world, username, entry, HookCredentials::default()).map(drop)
+}
+
+fn link(world: &mut World, username: &str, entry: &str) -> Reply {
+    let link = DirectoryLink { username: name(username), directory: "corp".into(), entry: entry.into() };
+    world.run(Command::Directory(DirectoryCommand::Link(link)))
+}
+
+fn delete_ann(world: &mut World) {
+    world.run(Command::DeleteUser(DeleteUser { username: name("ann"), expected_revision: None })).unwrap();
+}
+
+#[test]
+fn neither_a_spelling_nor_a_new_name_of_an_entry_makes_a_second_user() {
+    let (mut world, taken) = (World::current(1), Err(Refusal::UserExists { username: name("ann") }));
+    answer(&mut world, "corp", |_| ()).unwrap();
+    assert_eq!(log_in(&mut world, "aNn", ""), taken);
+    log_in(&mut world, "ann", "1").unwrap();
+    assert_eq!(log_in(&mut world, "a.ann", "1"), taken);
+    log_in(&mut world, "anna", "2").unwrap();
+    assert_eq!(log_in(&mut world, "anna", "1"), taken);
+    assert_eq!(State::from_snapshot(world.state.to_snapshot()).unwrap(), world.state);
+}
+
+#[test]
+fn a_name_stays_with_its_entry_until_an_admin_gives_it_away() {
+    let (mut world, taken) = (World::current(1), Err(Refusal::UserExists { username: name("ann") }));
+    log_in(&mut world, "ann", "1").unwrap();
+    assert_eq!([log_in(&mut world, "ann", "2"), log_in(&mut world, "ann", "")], [taken.clone(), taken.clone()]);
+    assert!(link(&mut world, "bob", "1").is_err(), "the entry is a living user");
+    delete_ann(&mut world);
+    assert_eq!(log_in(&mut world, "ann", "2"), taken);
+    link(&mut world, "ann", "2").unwrap();
+    log_in(&mut world, "ann", "2").unwrap();
+    log_in(&mut world, "bob", "1").unwrap();
+    delete_ann(&mut world);
+    world.run(Command::CreateUser(CreateUser { username: name("ann"), spec: spec("homes/other") })).unwrap();
+    assert_eq!(world.state.linked_name("corp", "2"), None);
+    assert!(link(&mut world, "ann", "2").is_err(), "the directory does not check this user");
+}
+
+#[test]
+fn a_key_that_a_hook_accepted_counts_without_changing_the_user() {
+    let mut world = World::current(1);
+    log_in(&mut world, "ann", "").unwrap();
+    let (before, events) = (ann(&world).clone(), world.state.last_event_number());
+    let keys = vec![KeyFingerprint::of_blob(b"unlisted")];
+    identified(&mut world, "ann", "", HookCredentials { keys: Some(keys.clone()), has_password: false }).unwrap();
+    assert_eq!((ann(&world), world.state.last_event_number()), (&before, events));
+    assert_eq!(world.state.accepted_keys(ann(&world)), keys);
+    assert_eq!(State::from_snapshot(world.state.to_snapshot()).unwrap(), world.state);
+    let own = "ssh-ed25519 AAAA";
+    edit(&mut world, UserPatch { public_keys: Some(vec![own.into()]), ..UserPatch::default() });
+    assert_eq!(world.state.accepted_keys(ann(&world)), Vec::from_iter(KeyFingerprint::of(own)));
+}

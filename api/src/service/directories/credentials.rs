@@ -1,0 +1,114 @@
+//! Decides which credentials an answer gives a user, and whether the client has presented one of them.
+
+use std::collections::BTreeSet;
+
+use flotilla_auth::{PublicKey, Secret, Verdict};
+use flotilla_model::{HookCredentials, KeyFingerprint, User};
+use flotilla_session::Credential;
+use sha2::{Digest, Sha256};
+
+use super::round::Round;
+use crate::error::{ApiError, Code};
+use crate::service::checks::{self, Password, PasswordKind};
+use crate::service::wall_ms;
+
+impl Round<'_> {
+    /// Returns the hash to store. The stored one stays while it fits, because a new salt would end the user's sessions.
+    pub(super) async fn password_hash(
+        &self,
+        given: Option<String>,
+        kind: PasswordKind,
+    ) -> Result<Option<String>, ApiError> {
+        let stored = self.user.and_then(|user| user.password_hash.clone());
+        let keeps_stored = if self.answer.is_vouched {
+            // A hook that checks only keys can take away no password but its own.
+            !self.may_give_password() || (given.is_none() && !self.last_credentials().has_password)
+        } else {
+            given.is_none() && !self.answer.is_whole
+        };
+        if keeps_stored {
+            return Ok(stored);
+        }
+        let Some(given) = given.filter(|given| !given.is_empty()) else { return Ok(None) };
+        let fits = match (checks::password(given.clone(), kind)?, self.question.credential) {
+            (Password::ToHash(plain), _) => self.matches(stored.as_deref(), &plain.into()).await?,
+            (Password::Hashed(hash), Credential::Password(typed))
+                if stored.as_ref().is_some_and(|old| *old != hash) =>
+            {
+                self.matches(Some(&hash), typed).await? && self.matches(stored.as_deref(), typed).await?
+            }
+            (Password::Hashed(_), _) => false,
+        };
+        if fits { Ok(stored) } else { self.service.hash(given, kind).await.map(Some) }
+    }
+
+    /// Returns what to remember of a hook's answer, which has listed `keys`.
+    ///
+    /// An answer without a list leaves the user's keys, because many hooks list them only at some logins. Removing them
+    /// would end sessions and break a login in two steps. An empty answer no longer accepts them, as in SFTPGo.
+    pub(super) fn hook_credentials(&self, keys: &mut Vec<String>) -> HookCredentials {
+        if !self.has_links() || !self.answer.checks_keys {
+            return HookCredentials::default();
+        }
+        if !self.answer.is_whole {
+            return self.last_credentials();
+        }
+        let set_of = |lines: &[String]| BTreeSet::from_iter(lines.iter().filter_map(|line| KeyFingerprint::of(line)));
+        let mut accepted = set_of(keys);
+        if let Credential::PublicKeyOffer(key) | Credential::PublicKey(key) = self.question.credential {
+            accepted.insert(KeyFingerprint::of_blob(key.blob()));
+        }
+        if let Some(user) = self.user.filter(|_| self.answer.fields["public_keys"].is_null()) {
+            keys.clone_from(&user.public_keys);
+        }
+        let has_password = self.answer.fields["password"].as_str().is_some_and(|text| !text.is_empty());
+        HookCredentials {
+            keys: (accepted != set_of(keys)).then(|| Vec::from_iter(accepted)),
+            has_password: has_password && self.may_give_password(),
+        }
+    }
+
+    /// Returns why the credential is not that of `user`, or `None` if it is.
+    pub(super) async fn credential_refusal(&self, user: &User) -> Result<Option<String>, ApiError> {
+        let question = self.question;
+        let is_right = match question.credential {
+            _ if self.answer.is_vouched || question.is_trial => true,
+            Credential::Password(typed) => self.matches(user.password_hash.as_deref(), typed).await?,
+            Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => self.has_key(user, key),
+            Credential::Certificate(certificate) => {
+                let checked = certificate.check(self.state, user, question.address, wall_ms() / 1_000);
+                return Ok(checked.err().map(|refusal| refusal.to_string()));
+            }
+            // A system login was verified for one user, and counts for no other.
+            _ => question.is_verified && question.user.is_some_and(|asked| asked.username == user.username),
+        };
+        Ok((!is_right).then(|| "the credential is none of the user's".into()))
+    }
+
+    fn has_key(&self, user: &User, key: &PublicKey) -> bool {
+        if self.answer.checks_keys {
+            let accepted = self.user.map(|stored| self.state.accepted_keys(stored)).unwrap_or_default();
+            return accepted.contains(&KeyFingerprint::of_blob(key.blob()));
+        }
+        // An offered certificate arrives as its bare key, so only the signed request can be checked.
+        (self.question.may_be_certificate && user.rules.allow_certificates)
+            || user.public_keys.iter().any(|line| PublicKey::parse_line(line).is_ok_and(|known| known == *key))
+    }
+
+    fn may_give_password(&self) -> bool {
+        self.answer.leaves_passwords && self.has_links()
+    }
+
+    fn last_credentials(&self) -> HookCredentials {
+        self.user.and_then(|user| self.state.last_answer(user)).map(|row| row.credentials.clone()).unwrap_or_default()
+    }
+
+    async fn matches(&self, hash: Option<&str>, password: &Secret) -> Result<bool, ApiError> {
+        let Some(hash) = hash else { return Ok(false) };
+        // The verifier caches successes by name and revision. No stored user has revision 0.
+        match self.question.verifier.verify(&hex::encode(Sha256::digest(hash)), 0, hash, password).await {
+            Verdict::Busy => Err(ApiError::new(Code::TooMany, "too many logins at this moment")),
+            verdict => Ok(matches!(verdict, Verdict::Right)),
+        }
+    }
+}

@@ -1,0 +1,179 @@
+//! Turns a directory's answer into a stored user. Nothing is written before the client has proved its credential.
+
+use std::sync::Arc;
+
+use flotilla_auth::name;
+use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
+use flotilla_model::level::DIRECTORY_LINKS;
+use flotilla_model::{
+    AccountId, Command, GroupSpec, HookCredentials, Rule, State, User, UserSpec, Username, WallTime, merge,
+};
+use flotilla_session::Credential;
+use flotilla_session::directory::{DirectoryVerdict, Question};
+
+use super::identity::{self, Identity};
+use super::{Answer, DirectoryBounds};
+use crate::error::{ApiError, Code};
+use crate::service::filesystem::WithSecret;
+use crate::service::foreign_homes::other_tenant;
+use crate::service::{Caller, Service, wall_ms};
+
+/// How often an answer is merged again because the user has changed, as it does during parallel first logins.
+const MAX_ROUNDS: usize = 16;
+
+pub enum AnswerOutcome {
+    Decided(DirectoryVerdict),
+    /// The answer names another spelling of this user. Only the directory knows whether they are one.
+    AskAbout(Arc<User>),
+}
+
+/// One attempt to store an answer, against one state.
+pub(super) struct Round<'a> {
+    pub service: &'a Service,
+    pub bounds: &'a DirectoryBounds,
+    pub question: &'a Question<'a>,
+    /// The answer, under the name of its record.
+    pub answer: &'a Answer,
+    pub state: &'a State,
+    pub user: Option<&'a Arc<User>>,
+}
+
+impl Service {
+    /// Validates an answer as REST would, and stores what it changes.
+    pub async fn accept_answer(
+        &self,
+        bounds: &DirectoryBounds,
+        question: &Question<'_>,
+        answer: &Answer,
+    ) -> Result<AnswerOutcome, ApiError> {
+        for _ in 0..MAX_ROUNDS {
+            let state = self.state(false).await?;
+            let answer = match identity::of(&state, &bounds.name, question.username, answer) {
+                Identity::Record(username) => Answer { username, ..answer.clone() },
+                Identity::Perhaps(user) => return Ok(AnswerOutcome::AskAbout(user)),
+                Identity::Conflict(why) => return Ok(AnswerOutcome::Decided(bounds.refused(&why))),
+            };
+            let user = state.user(&answer.username);
+            let round = Round { service: self, bounds, question, answer: &answer, state: &state, user };
+            match round.run().await {
+                Err(error) if matches!(error.code, Code::AlreadyExists | Code::RevisionMismatch) => {}
+                outcome => return outcome.map(AnswerOutcome::Decided),
+            }
+        }
+        Err(user_changed())
+    }
+}
+
+impl Round<'_> {
+    async fn run(&self) -> Result<DirectoryVerdict, ApiError> {
+        if let Some(user) = self.user.filter(|user| user.rules.checked_by != self.bounds.name) {
+            return self.of_foreign_user(user).await;
+        }
+        let mut input = self.service.answered_user(self.bounds, self.state, self.user, self.answer)?;
+        let password_hash = self.password_hash(input.password.take(), input.password_kind).await?;
+        let filesystem = input.filesystem.clone();
+        let WithSecret { record: mut given, sealed } = self.service.spec(self.username(), input).await?;
+        given.password_hash = password_hash;
+        let credentials = self.hook_credentials(&mut given.public_keys);
+        let checked_by = if self.bounds.new_users_only { String::new() } else { self.bounds.name.clone() };
+        given.rules.extend([Rule::CheckedBy(checked_by)]);
+        let merged = self.user.map_or_else(|| given.clone(), |user| self.state.merge_answer(user, given.clone()).spec);
+        let unsaved = self.unsaved(&merged);
+        if let Some(why) = self.credential_refusal(&unsaved).await? {
+            return Ok(self.bounds.refused(&format!("knows the user, but {why}")));
+        }
+        let (before, sealed) = (self.user.map(|user| user.spec()), sealed.filter(|_| merged.home == given.home));
+        self.bounds.check(self.service, before.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
+        self.check_undecided_groups()?;
+        if self.user.is_none_or(|user| user.home != unsaved.home)
+            && let Some(other) = other_tenant(self.state, &unsaved.home, unsaved.role.as_ref())
+        {
+            let why = format!("it lies in the home of {}, who has another role", other.username);
+            return Err(ApiError::field("home_dir", why));
+        }
+        let is_stored = sealed.is_none() && before.as_ref() == Some(&merged) && self.is_linked();
+        let is_remembered =
+            |user: &User| self.state.last_answer(user).is_some_and(|row| row.credentials == credentials);
+        let user = match self.user {
+            Some(user) if is_stored && is_remembered(user) => Arc::clone(user),
+            _ if self.question.is_trial || matches!(self.question.credential, Credential::PublicKeyOffer(_)) => unsaved,
+            _ => self.store(given, sealed, credentials, &merged).await?,
+        };
+        Ok(DirectoryVerdict::Accepted(user))
+    }
+
+    /// Decides about a user whom this directory does not check. If the directory only adds users, then a parallel login
+    /// or an import has just added this one, and its stored credentials count.
+    async fn of_foreign_user(&self, user: &Arc<User>) -> Result<DirectoryVerdict, ApiError> {
+        let is_added = self.bounds.new_users_only && user.rules.checked_by.is_empty();
+        if is_added && self.credential_refusal(user).await?.is_none() {
+            return Ok(DirectoryVerdict::Accepted(Arc::clone(user)));
+        }
+        Ok(self.bounds.refused(&format!("names {}, who is not one of its users", user.username)))
+    }
+
+    pub fn username(&self) -> &Username {
+        &self.answer.username
+    }
+
+    pub fn has_links(&self) -> bool {
+        self.state.feature_level() >= DIRECTORY_LINKS
+    }
+
+    /// Returns whether the answer adds nothing to the user's link.
+    fn is_linked(&self) -> bool {
+        let linked = self.state.linked_entry(&self.bounds.name, self.username());
+        !self.has_links() || self.answer.entry_id().is_none_or(|id| id == linked.unwrap_or_default())
+    }
+
+    /// Fails if the user may be a member of a group that could restrict it. A group with only folders cannot.
+    fn check_undecided_groups(&self) -> Result<(), ApiError> {
+        let may_restrict = |name: &str| {
+            let group = name::record_name(name).ok().and_then(|name| self.state.record::<GroupSpec>(&name));
+            group.is_some_and(|row| GroupSpec { virtual_folders: Vec::new(), ..row.spec.clone() }.has_settings())
+        };
+        let mut undecided = self.answer.entry.iter().flat_map(|entry| &entry.undecided_groups);
+        undecided.find(|(name, _)| may_restrict(name)).map_or(Ok(()), |(name, why)| {
+            Err(ApiError::field(
+                "groups",
+                format_args!("{why}, and {name} may restrict the user: correct member_of, or set optional"),
+            ))
+        })
+    }
+
+    /// Returns the user with its groups merged in. The state machine refuses a user for whom that fails.
+    fn unsaved(&self, own: &UserSpec) -> Arc<User> {
+        let created_at = self.user.map_or_else(wall_ms, |user| user.created_at);
+        let group = |name: &_| Some(&self.state.record::<GroupSpec>(name)?.spec);
+        let in_force = merge::merge(self.username(), created_at, own, group).unwrap_or_else(|_| own.clone());
+        Arc::new(User::create(self.username().clone(), in_force, AccountId(0), 0, WallTime(wall_ms())))
+    }
+
+    /// Writes the answer. Returns the user only if it still has the credentials of `verified`.
+    async fn store(
+        &self,
+        spec: UserSpec,
+        sealed: Option<Vec<u8>>,
+        credentials: HookCredentials,
+        verified: &UserSpec,
+    ) -> Result<Arc<User>, ApiError> {
+        let (username, expected_revision) = (self.username().clone(), self.user.map(|user| user.revision));
+        let answer = DirectoryAnswer { directory: self.bounds.name.clone(), username, expected_revision, spec, sealed };
+        let command = if self.has_links() {
+            let (entry, cases) = (self.answer.entry_id().map(String::from), name::cases(self.username()));
+            DirectoryCommand::Identified(Box::new(IdentifiedAnswer { answer, entry, cases, credentials }))
+        } else {
+            DirectoryCommand::Answer(Box::new(answer))
+        };
+        self.service.change(&Caller::of_directory(&self.bounds.name), None, Command::Directory(command)).await?;
+        let is_verified = |user: &Arc<User>| {
+            (&user.password_hash, &user.public_keys, &user.rules.checked_by)
+                == (&verified.password_hash, &verified.public_keys, &verified.rules.checked_by)
+        };
+        self.service.local_state().user(self.username()).cloned().filter(is_verified).ok_or_else(user_changed)
+    }
+}
+
+fn user_changed() -> ApiError {
+    ApiError::new(Code::RevisionMismatch, "the user keeps changing")
+}
