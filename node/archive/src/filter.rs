@@ -3,10 +3,13 @@
 use std::net::{IpAddr, SocketAddr};
 
 use flotilla_model::event::{Detail, EventKind};
-use flotilla_model::{Event, FileStatus, rights};
+use flotilla_model::{Event, FileEvent, FileStatus, FileVerb, rights};
 use serde::{Deserialize, Serialize};
 
 use crate::{place, text};
+
+/// The operations that give an uploaded file its final name.
+const NAMING_VERBS: [FileVerb; 2] = [FileVerb::Rename, FileVerb::Hardlink];
 
 /// An event filter. An event must meet all conditions, and a field at its default sets none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +22,9 @@ pub struct EventFilter {
     /// A file's name without its folder. `*`, `?` and `[…]` make it a pattern.
     pub name: String,
     /// Any of these kinds. A file operation's kind, such as `upload`, includes its failures and refusals.
+    ///
+    /// With a name or a path, `upload` also includes an operation that brings a file to that name or path. Many clients
+    /// upload under a temporary name.
     pub kinds: Vec<String>,
     pub outcome: Option<Outcome>,
     /// The address of the client or admin.
@@ -68,7 +74,23 @@ impl EventFilter {
             && self.outcome.is_none_or(|outcome| outcome.matches(event))
             && self.address.is_none_or(|wanted| address(event) == Some(wanted.to_canonical()))
             && self.matches_file(event)
-            && (self.kinds.is_empty() || kinds(event).any(|kind| self.kinds.contains(&kind)))
+            && (self.kinds.is_empty() || kinds(event).any(|kind| self.kinds.contains(&kind)) || self.is_arrival(event))
+    }
+
+    /// Returns the operations that match as arrivals, although they may not be among the filter's kinds.
+    pub(crate) fn arrival_verbs(&self) -> &'static [FileVerb] {
+        let names_files = !self.name.is_empty() || !self.path.is_empty();
+        if names_files && self.kinds.iter().any(|kind| kind == FileVerb::Upload.name()) { &NAMING_VERBS } else { &[] }
+    }
+
+    /// Returns whether the event brings a file to the filter's name and path from elsewhere.
+    fn is_arrival(&self, event: &Event) -> bool {
+        event.file().is_some_and(|file| {
+            self.arrival_verbs().contains(&file.verb)
+                && file.status == FileStatus::Ok
+                && self.matches_path(file, &file.target)
+                && !self.matches_path(file, &file.path)
+        })
     }
 
     /// Returns whether the time range includes any moment from `earliest` through `latest`.
@@ -91,11 +113,13 @@ impl EventFilter {
             return true;
         }
         let Some(file) = event.file() else { return false };
-        [&file.path, &file.target].into_iter().any(|path| {
-            self.is_below(path)
-                && (self.name.is_empty() || place::names(path).last().is_some_and(|name| self.is_named(name)))
-                && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::in_event(file, path)))
-        })
+        [&file.path, &file.target].into_iter().any(|path| self.matches_path(file, path))
+    }
+
+    fn matches_path(&self, file: &FileEvent, path: &[u8]) -> bool {
+        self.is_below(path)
+            && (self.name.is_empty() || place::names(path).last().is_some_and(|name| self.is_named(name)))
+            && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::in_event(file, path)))
     }
 
     fn is_below(&self, path: &[u8]) -> bool {

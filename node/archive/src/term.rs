@@ -61,6 +61,7 @@ pub(crate) fn of_filter(filter: &EventFilter) -> Vec<Vec<Term>> {
     let of_text = |field: Field, text: &str| Vec::from_iter((!text.is_empty()).then(|| field.term(text)));
     let of_flag = |field: Field, is_set: bool| Vec::from_iter(is_set.then(|| field.term("")));
     let of_name = |typed: &[u8]| vec![Field::Name.term(typed), Field::Name.term(text::path_bytes(typed))];
+    let kinds = filter.kinds.iter().map(String::as_str).chain(filter.arrival_verbs().iter().map(|verb| verb.name()));
     let groups = [
         filter.places.iter().map(|place| Field::Place.term(place)).collect(),
         if filter.name.is_empty() || filter.has_pattern() { Vec::new() } else { of_name(filter.name.as_bytes()) },
@@ -70,7 +71,7 @@ pub(crate) fn of_filter(filter: &EventFilter) -> Vec<Vec<Term>> {
         filter.address.iter().map(|address| Field::Address.term(address.to_canonical().to_string())).collect(),
         place::names(filter.path.as_bytes()).take(INDEXED_DEPTH).last().map(of_name).unwrap_or_default(),
         of_text(Field::Role, &filter.role),
-        filter.kinds.iter().map(|kind| Field::Kind.term(kind)).collect(),
+        kinds.map(|kind| Field::Kind.term(kind)).collect(),
     ];
     groups.into_iter().filter(|group| !group.is_empty()).collect()
 }

@@ -69,6 +69,19 @@ async fn files_fold_unfold_and_add_up_for_those_who_may_see_them() {
 }
 
 #[tokio::test]
+async fn a_search_for_an_upload_finds_a_file_that_came_under_a_temporary_name() {
+    let site = Site::start();
+    let root = site.root();
+    site.add_user("acme", |_| {});
+    upload(&site, site.open_session("acme"), FileStatus::Ok, &["/a.part"]);
+    let state = site.cluster.state();
+    let uploaded = state.events_in(1..=u64::MAX).find_map(|event| event.file()).expect("an upload").clone();
+    let events = vec![FileEvent { verb: FileVerb::Rename, target: "/a.csv".into(), ..uploaded }];
+    site.apply(Command::Files(FilesCommand::Tell { events, lost: 0 }));
+    root.get("/history?name=a.csv&kind=upload").await.shows("renamed /a.part to /a.csv");
+}
+
+#[tokio::test]
 async fn a_file_is_called_absent_only_with_proof() {
     let site = Site::start();
     let root = site.root();

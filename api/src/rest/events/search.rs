@@ -16,6 +16,7 @@ pub(crate) struct SearchQuery {
     /// Only events for files of this name, in any folder. `*`, `?` and `[a-z]` make it a pattern.
     name: Option<String>,
     /// Only events of these kinds, separated by commas. A kind such as `upload` includes its failures and refusals.
+    /// With `name` or `path`, `upload` also finds the rename or hard link that brought a file there.
     kind: Option<String>,
     /// Only file operations and logins that ended like this. `failed` includes `refused` and `quota_exceeded`.
     #[schemars(extend("enum" = ["ok", "failed", "refused", "quota_exceeded"]))]

@@ -104,6 +104,7 @@ async fn readers_reach_beyond_the_window_and_never_skip_a_gap_silently() {
         (format!("since={kept}&limit=2&allow_missing=true"), vec![kept + 1, lost + 1], true),
         (format!("newest_first=true&before={kept}&limit=2"), vec![first + 1, first], false),
         ("username=ann&name=*.csv&kind=upload,delete&from=yesterday".into(), vec![first, kept], true),
+        ("name=b.txt&kind=upload".into(), vec![first + 1], true),
         ("status=quota_exceeded&address=192.0.2.9".into(), vec![kept], true),
         ("username=bob&limit=1".into(), vec![lost + 1], true),
         ("username=bob&resume_token=changes".into(), vec![kept + 1], false),

@@ -56,6 +56,34 @@ async fn each_condition_selects_the_expected_events() {
     }
 }
 
+#[tokio::test]
+async fn a_search_for_an_upload_finds_the_operation_that_gave_the_file_its_name() {
+    let mut log = Log::new(1, 1);
+    let upload = log.record(report("ann upload /tmp/a.csv.filepart"));
+    let named = log.record(report("ann rename /tmp/a.csv.filepart /tmp/a.csv"));
+    let moved = log.record(report("ann rename /tmp/a.csv /in/a.csv"));
+    log.record(report("ann rename /in/a.csv /in/done.txt"));
+    log.record(refusal("ann rename /tmp/b.part /in/b.csv", FileStatus::Failed));
+    let mut link = report("ann rename /tmp/c.part /out/c.csv");
+    link.event.verb = flotilla_model::FileVerb::Hardlink;
+    let linked = log.record(link);
+    log.record(report("cy mkdir /last"));
+    let node = Node::new(&log, &log.events);
+    for (name, path, expected) in [
+        ("a.csv", "", vec![named]),
+        ("*.csv", "", vec![named, linked]),
+        ("a.*", "", vec![upload]),
+        ("b.csv", "", vec![]),
+        ("", "/in", vec![moved]),
+        ("", "/in/a.csv", vec![moved]),
+        ("", "", vec![upload]),
+    ] {
+        let (name, path, kinds) = (name.into(), path.into(), vec!["upload".into()]);
+        let filter = EventFilter { name, path, kinds, ..EventFilter::default() };
+        assert_eq!(numbers(&node.find(filter.clone()).await.events), expected, "{filter:?}");
+    }
+}
+
 #[test]
 fn only_invalid_bytes_and_their_lookalikes_are_escaped() {
     assert_eq!(text::path(b"/\xc3\xa9\\n/\xff/\\xff"), r"/é\n/\xff/\x5cxff");

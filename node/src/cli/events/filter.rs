@@ -30,7 +30,8 @@ pub struct Filter {
     /// Only events of files with this name, in any folder. *, ? and [a-z] make it a pattern.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub name: Option<String>,
-    /// Only events of this kind, such as upload, download, delete or session_opened. Can be repeated.
+    /// Only events of this kind, such as upload, download, delete or session_opened. Can be repeated. With --name
+    /// or --path, upload also finds the rename that brought a file there.
     #[arg(long)]
     pub kind: Vec<String>,
     /// Only file operations and logins that ended like this. failed includes refused and quota_exceeded.

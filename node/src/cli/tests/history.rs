@@ -88,6 +88,7 @@ async fn searches_select_and_order_events_and_the_table_has_the_answer() {
         ("--user partner --newest-first --from yesterday", "rename upload"),
         ("--user partner --until 2h", ""),
         ("--name *.csv", "download rename"),
+        ("--name a.csv --kind upload", "rename"),
         ("--kind upload --kind download --status ok", "download upload"),
         ("--address 192.0.2.9", "upload_refused"),
         ("--limit 2", "upload_refused download"),
