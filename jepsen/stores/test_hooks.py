@@ -60,6 +60,25 @@ def test_a_refused_upload_is_never_seen_and_leaves_the_old_file(name, request, c
     user.assert_holds({"f": len(data)})
 
 
+@pytest.mark.parametrize("name", ["vault", "s3"])
+def test_events_follow_the_bytes_where_a_change_is_a_new_version(name, request, cluster, user_on):
+    user = user_on(getattr(cluster, name, None) or request.getfixturevalue(name))
+    sftp, heard = user.client(), on("upload")
+    sftp.write("f", b"content")
+    for use in [lambda file: None, lambda file: file.read(), lambda file: file.truncate(4)]:
+        use(file := sftp.open("f", "r+"))
+        sftp.finish(file)
+    sftp.truncate("f", 2)
+    user.leave()
+
+    def recorded():
+        events = json.loads(cluster.cli("events", "--user", user.name, "--name", "f"))
+        return [(event["kind"], event["details"]["size"]) for event in events]
+    soon(lambda: len(recorded()) >= 5)
+    assert recorded() == [("upload", "7"), ("download", "7"), ("truncate", "4"), ("upload", "4"), ("truncate", "2")]
+    assert [facts["file_size"] for facts in heard] == [7, 4]
+
+
 def test_a_hook_moves_renames_and_rewrites_its_file(cluster, user_on, tmp_path):
     user = user_on(cluster.files, quota_size=MIB)
     sftp = user.client()

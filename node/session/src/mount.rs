@@ -14,6 +14,7 @@ mod notes;
 mod operation;
 mod points;
 mod quota;
+mod refusal;
 mod route;
 mod series;
 mod uploads;

@@ -1,4 +1,4 @@
-//! Slows a user whose opens are refused at a high rate. Each refusal costs a log line and an event.
+//! Slows a user whose requests are refused at a high rate. Each refusal costs a log line and an event.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use flotilla_model::Username;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The time between the answers to one user's refused opens, once the user has had a [`BURST`] of them.
+/// The time between the answers to one user's refused requests, once the user has had a [`BURST`] of them.
 const INTERVAL: Duration = Duration::from_millis(10);
 const BURST: u32 = 1_000;
 const MAX_DELAY: Duration = Duration::from_secs(30);

@@ -28,6 +28,7 @@ mod version;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flotilla_model::FileVerb;
 
 pub(crate) use self::make_dir::NEW_FOLDER_MODE;
 pub(crate) use self::rename_guard::RenameGuard;
@@ -49,7 +50,12 @@ impl Files for Session {
         stat::run(self, path, false).await
     }
     async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
-        set_stat::run(self, path, wanted).await
+        let outcome = set_stat::run(self, path, wanted).await;
+        if wanted.size.is_some() {
+            self.report_if_failed(FileVerb::Truncate, path, None, outcome).await
+        } else {
+            outcome
+        }
     }
     async fn set_link_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
         set_stat::of_link(self, path, wanted).await
@@ -68,22 +74,26 @@ impl Files for Session {
         self.username().as_str()
     }
     async fn remove(&self, path: &[u8]) -> Result<(), FileError> {
-        remove::run(self, path).await
+        let outcome = remove::run(self, path).await;
+        self.report_if_failed(FileVerb::Delete, path, None, outcome).await
     }
     async fn make_dir(&self, path: &[u8], attributes: SetStat) -> Result<(), FileError> {
         make_dir::run(self, path, attributes).await
     }
     async fn remove_dir(&self, path: &[u8]) -> Result<(), FileError> {
-        remove_dir::run(self, path).await
+        let outcome = remove_dir::run(self, path).await;
+        self.report_if_failed(FileVerb::Rmdir, path, None, outcome).await
     }
     async fn real_path(&self, path: &[u8]) -> Result<Vec<u8>, FileError> {
         real_path::run(self, path).await
     }
     async fn rename(&self, from: &[u8], to: &[u8]) -> Result<(), FileError> {
-        rename::run(self, from, to).await
+        let outcome = rename::run(self, from, to).await;
+        self.report_if_failed(FileVerb::Rename, from, Some(to), outcome).await
     }
     async fn posix_rename(&self, from: &[u8], to: &[u8]) -> Result<(), FileError> {
-        posix_rename::run(self, from, to).await
+        let outcome = posix_rename::run(self, from, to).await;
+        self.report_if_failed(FileVerb::Rename, from, Some(to), outcome).await
     }
     async fn read_link(&self, path: &[u8]) -> Result<Vec<u8>, FileError> {
         read_link::run(self, path).await

@@ -67,3 +67,5 @@ pub const MERGES_IMPORTS: u32 = 11;
 /// A directory's user is linked to the id of its entry, and an answer cannot add another spelling of a user's name. The
 /// log records which credentials a hook's last whole answer gave.
 pub const DIRECTORY_LINKS: u32 = 11;
+/// The history records changes of a stored file's size (`FileVerb::Truncate`).
+pub const TRUNCATIONS: u32 = 11;

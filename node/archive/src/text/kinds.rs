@@ -2,7 +2,8 @@
 
 const KINDS: &str = "
     upload upload_failed upload_refused download download_failed download_refused
-    delete delete_failed rename rename_failed mkdir mkdir_failed rmdir rmdir_failed
+    delete delete_failed delete_refused rename rename_failed rename_refused truncate truncate_failed truncate_refused
+    mkdir mkdir_failed rmdir rmdir_failed rmdir_refused
     symlink symlink_failed hardlink hardlink_failed ssh_cmd ssh_cmd_failed file_events_in_doubt file_events_lost
     session_opened session_refused session_cut session_closed
     user_created user_updated user_deleted user_imported user_import_undone

@@ -110,6 +110,9 @@ impl InPlaceFile {
 
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         let writer = self.writer()?;
+        if !data.is_empty() {
+            self.transfer.note_change();
+        }
         self.mount.session.charge_transfer(crate::Direction::Upload, data.len()).await?;
         let work = self.mount.begin().await?;
         let change = self.mount.begin_change(&work).await?;
@@ -134,8 +137,16 @@ impl InPlaceFile {
         let writer = self.writer()?;
         self.mount.check_size(size)?;
         let change = self.mount.begin_change(work).await?;
+        let old_size = self.file.fstat(&work.guard).await.ok().map(|found| found.size);
         self.changed.store(true, Ordering::Release);
-        resize(&self.mount, &change, self.file.writable(&change), &writer.inode, size).await
+        resize(&self.mount, &change, self.file.writable(&change), &writer.inode, size).await?;
+        drop(change);
+        if old_size == Some(size) {
+            return Ok(());
+        }
+        self.transfer.note_change();
+        // The size of a file that this handle has created is only a part of its upload.
+        if self.transfer.is_edit() { self.mount.report_truncation(self.transfer.path(), size).await } else { Ok(()) }
     }
 
     async fn finish(&self) -> Result<(), FileError> {
@@ -158,7 +169,8 @@ impl InPlaceFile {
             self.removed.store(removed, Ordering::Release);
         }
         self.mount.session.note_closed(self.number);
-        let written = self.writer.as_ref().map(|_| (&self.file, self.transfer.path()));
+        let is_failed_writer = self.writer.is_some() && outcome.is_err() && !self.transfer.has_read();
+        let written = (self.transfer.has_changed() || is_failed_writer).then(|| (&self.file, self.transfer.path()));
         self.transfer.end(&self.mount, written, self.state.status(&outcome), outcome).await
     }
 }

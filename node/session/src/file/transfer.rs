@@ -1,4 +1,7 @@
 //! Counts and logs the bytes, duration and outcome of a transfer.
+//!
+//! A handle's events follow what happened to the bytes, not the flags of its OPEN. It reports a download if it has sent
+//! bytes, and an upload if it has created or changed the file. So it can report both, or nothing.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -25,8 +28,12 @@ pub(crate) struct Transfer {
     is_edit: bool,
     via: RequestSource,
     started: Instant,
-    /// The size of a stored file when it was opened for a download.
+    /// The size of a stored file when it was opened.
     size: Option<u64>,
+    /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
+    fetches_empty_file: bool,
+    /// Whether the handle has created the file, or has tried to change its content.
+    has_changed: AtomicBool,
     /// The offset after the last byte that was sent.
     read_through: AtomicU64,
     read: AtomicU64,
@@ -46,6 +53,8 @@ impl Transfer {
             via: RequestSource::current(),
             started: Instant::now(),
             size: None,
+            fetches_empty_file: false,
+            has_changed: AtomicBool::new(false),
             read_through: AtomicU64::new(0),
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
@@ -58,8 +67,35 @@ impl Transfer {
         Transfer { is_edit, ..self }
     }
 
+    pub fn is_edit(&self) -> bool {
+        self.is_edit
+    }
+
     pub fn of_size(self, size: u64) -> Self {
         Transfer { size: Some(size), ..self }
+    }
+
+    /// Like [`Self::of_size`], for a handle that cannot write.
+    pub fn fetching(self, size: u64) -> Self {
+        Transfer { fetches_empty_file: size == 0, ..self.of_size(size) }
+    }
+
+    /// Records that the OPEN has created the file.
+    pub fn creating(self) -> Self {
+        self.note_change();
+        self
+    }
+
+    pub fn note_change(&self) {
+        self.has_changed.store(true, Ordering::Relaxed);
+    }
+
+    pub fn has_changed(&self) -> bool {
+        self.has_changed.load(Ordering::Relaxed)
+    }
+
+    pub fn has_read(&self) -> bool {
+        self.read.load(Ordering::Relaxed) > 0 || self.read_error.get().is_some()
     }
 
     pub fn note_read(&self, mount: &Mount, offset: u64, bytes: usize) {
@@ -119,8 +155,8 @@ impl Transfer {
         }
     }
 
-    /// Reports the end of the transfer, and returns the result for the client. `written` is the file and path of an
-    /// upload, and `None` for a download.
+    /// Reports the end of the handle, and returns the result for the client. `written` is the file and its path if an
+    /// upload must be reported.
     pub async fn end(
         &self,
         mount: &Mount,
@@ -131,34 +167,58 @@ impl Transfer {
         if self.via == RequestSource::Command {
             return outcome;
         }
-        let mut event = match written {
-            Some((_, path)) => mount.event(FileVerb::Upload, self.via, Some(path)),
-            None => mount.event(FileVerb::Download, self.via, Some(&self.path)),
-        };
-        event.size = if written.is_some() { &self.written } else { &self.read }.load(Ordering::Relaxed);
-        (event.status, event.elapsed_ms) = (status, self.started.elapsed().as_millis() as u64);
-        let (logged, read_error) = (event.clone(), self.read_error.get().filter(|_| written.is_none()));
-        if read_error.is_some() {
-            event.status = FileStatus::Failed;
+        // The failure of an upload is not that of the handle's reads, unless the session has ended.
+        let failure = outcome.as_ref().err();
+        let read_failure = failure.filter(|failure| written.is_none() || matches!(failure, FileError::SessionOver(_)));
+        let is_download = self.has_read() || written.is_none() && (self.fetches_empty_file || failure.is_some());
+        let mut reported = if is_download { self.report_download(mount, read_failure).await } else { Ok(()) };
+        if let Some((file, path)) = written {
+            reported = self.report_upload(mount, file, path, status, failure).await.and(reported);
         }
-        if let Some((file, _)) = written.filter(|_| outcome.is_ok()) {
+        outcome.and(reported)
+    }
+
+    async fn report_download(&self, mount: &Mount, failure: Option<&FileError>) -> Result<(), FileError> {
+        let error = self.read_error.get().cloned().or_else(|| failure.map(ToString::to_string));
+        let status = if error.is_some() { FileStatus::Failed } else { FileStatus::Ok };
+        let event = FileEvent { status, ..self.event(mount, FileVerb::Download, &self.path, &self.read) };
+        let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
+        let details = error.iter().map(Detail::reason).chain(reached_end).collect();
+        let reported = mount.session.report(event.clone(), details).await;
+        self.log(mount, &event, error.or_else(|| reported.as_ref().err().map(ToString::to_string)));
+        reported
+    }
+
+    async fn report_upload(
+        &self,
+        mount: &Mount,
+        file: &ReadOnly<impl File + ?Sized>,
+        path: &VPath,
+        status: FileStatus,
+        failure: Option<&FileError>,
+    ) -> Result<(), FileError> {
+        let logged = FileEvent { status, ..self.event(mount, FileVerb::Upload, path, &self.written) };
+        let mut event = logged.clone();
+        if failure.is_none() {
             event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
         }
-        let reason = read_error.map(Detail::reason).or_else(|| outcome.as_ref().err().map(Detail::reason));
-        let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
-        let details = reason.into_iter().chain(reached_end).collect();
+        let details = Vec::from_iter(failure.map(Detail::reason));
         let reported = if self.skips_hook.load(Ordering::Relaxed) {
             mount.session.record(event, details).await
         } else {
             mount.session.report(event, details).await
         };
-        let error = outcome.as_ref().and(reported.as_ref()).err().map(ToString::to_string);
-        self.log(mount, &logged, read_error.cloned().or(error));
-        if let (Err(FileError::RefusedByHook), Some((file, path))) = (&reported, written.filter(|_| !self.is_edit)) {
+        self.log(mount, &logged, failure.or(reported.as_ref().err()).map(ToString::to_string));
+        if matches!(reported, Err(FileError::RefusedByHook)) && !self.is_edit {
             // Errors are ignored, because the hook may have moved the file away.
             let _ = mount.remove_refused_upload(path, file.inode()).await;
         }
-        outcome.and(reported)
+        reported
+    }
+
+    fn event(&self, mount: &Mount, verb: FileVerb, path: &VPath, moved: &AtomicU64) -> FileEvent {
+        let (size, elapsed_ms) = (moved.load(Ordering::Relaxed), self.started.elapsed().as_millis() as u64);
+        FileEvent { size, elapsed_ms, ..mount.event(verb, self.via, Some(path)) }
     }
 
     /// Logs the transfer and counts it in the metrics. The `sender` field gives its direction.

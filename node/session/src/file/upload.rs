@@ -82,8 +82,8 @@ pub(crate) struct Upload {
     appending: AsyncMutex<()>,
     pub(super) state: UploadState,
     review: OnceLock<review::Review>,
-    /// Whether the content or size was changed while the upload was staged.
-    is_written: AtomicBool,
+    /// Whether the upload has content that neither the stored file had, nor an `upload` event has reported.
+    has_new_content: AtomicBool,
     /// The number of open handles, initially one.
     handles: AtomicUsize,
     /// Whether the file was changed after it was published.
@@ -117,7 +117,7 @@ impl Upload {
             appending: AsyncMutex::new(()),
             state: UploadState::default(),
             review: OnceLock::new(),
-            is_written: AtomicBool::new(false),
+            has_new_content: AtomicBool::new(true),
             handles: AtomicUsize::new(1),
             changed: AtomicBool::new(false),
             removed: AtomicBool::new(false),
@@ -129,6 +129,16 @@ impl Upload {
     pub fn inherit(&self, size: u64) {
         self.size.store(size, Ordering::Release);
         self.is_version.store(size > 0, Ordering::Release);
+        self.has_new_content.store(false, Ordering::Release);
+    }
+
+    pub fn note_new_content(&self) {
+        self.has_new_content.store(true, Ordering::Release);
+    }
+
+    /// Returns whether the upload has new content, which the caller must then report.
+    pub fn take_new_content(&self) -> bool {
+        self.has_new_content.swap(false, Ordering::AcqRel)
     }
 
     /// Returns the target's parent inode and its path relative to the root.
@@ -186,6 +196,7 @@ impl Upload {
             let _no_write_runs = self.phase.write().await;
             self.give_back_old_room().await;
         };
+        self.note_new_content();
         match &*phase {
             Phase::Discarded => self.state.check(),
             Phase::Staged => {
@@ -253,7 +264,6 @@ impl Upload {
     }
 
     async fn charge_to(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), FileError> {
-        self.is_written.store(true, Ordering::Release);
         self.room.raise_to(mount, work, size, PublishTarget::Staged(&self.staged)).await?;
         // After a loan, the quota cannot hold both a part and the old file.
         if self.room.has_borrowed() { self.give_up_part(mount).await } else { Ok(()) }
@@ -282,6 +292,7 @@ impl Upload {
                 Phase::Published(_) if self.review.get().is_some() => return Err(AFTER_REVIEW),
                 Phase::Published(inode) => {
                     self.changed.store(true, Ordering::Release);
+                    self.note_new_content();
                     resize(mount, &change, self.staged.writable(&change), inode, size).await?;
                 }
             }
@@ -294,6 +305,9 @@ impl Upload {
     }
 
     async fn resize_staged(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), FileError> {
+        if size != self.size.load(Ordering::Acquire) {
+            self.note_new_content();
+        }
         let largest = size.max(self.size.load(Ordering::Acquire));
         if self.holds_old_room(largest) {
             self.give_back_old_room().await;

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
 use flotilla_vfs::{FileStat, SetStat};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::{Transfer, Upload};
@@ -21,6 +22,8 @@ pub(crate) struct UploadHandle {
     flags: OpenFlags,
     closed: AtomicBool,
     transfer: Transfer,
+    /// The last new size that the client gave a stored file. It is reported at CLOSE, when it takes effect.
+    truncated_to: Mutex<Option<u64>>,
     _handle: OwnedSemaphorePermit,
 }
 
@@ -42,6 +45,7 @@ impl UploadHandle {
             flags,
             closed: AtomicBool::new(false),
             transfer,
+            truncated_to: Mutex::default(),
             _handle: handle,
         });
         mount.session.note_open(number, Arc::clone(&open));
@@ -69,12 +73,27 @@ impl UploadHandle {
         self.mount.session.note_closed(self.number);
         self.upload.remove_handle(&self.mount).await;
         let path = crate::VPath::from_storage(self.upload.target().1);
-        let written = self.flags.write.then(|| (self.upload.staged(), &path));
+        let written = self.is_upload(outcome.is_ok()).then(|| (self.upload.staged(), &path));
+        let truncated_to = self.truncated_to.lock().filter(|_| outcome.is_ok());
+        let reported = match truncated_to {
+            Some(size) => self.mount.report_truncation(&path, size).await,
+            None => Ok(()),
+        };
         // A hook that has accepted the file is called again if publishing fails.
         if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(FileError::RefusedByHook)) {
             self.transfer.skip_hook();
         }
-        self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await
+        self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await.and(reported)
+    }
+
+    /// Returns whether the handle's end is reported as an upload. Of several handles, the one whose CLOSE stores new
+    /// content reports it.
+    fn is_upload(&self, is_ok: bool) -> bool {
+        match (self.flags.write, is_ok) {
+            (false, _) => false,
+            (true, true) => self.upload.take_new_content(),
+            (true, false) => self.transfer.has_changed() || !self.transfer.has_read(),
+        }
     }
 }
 
@@ -111,6 +130,7 @@ impl OpenFile for UploadHandle {
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.demand(self.flags.write, "writing")?;
         let len = data.len();
+        self.transfer.note_change();
         if self.upload.state.check().is_ok() {
             let charged =
                 self.upload.state.note(self.mount.session.charge_transfer(crate::Direction::Upload, len).await);
@@ -135,7 +155,13 @@ impl OpenFile for UploadHandle {
         self.demand(self.flags.write, "writing")?;
         let work = self.mount.begin().await?;
         self.mount.authorize_attributes(&self.transfer, &wanted)?;
+        let resizes_stored_file = wanted.size.is_some()
+            && self.transfer.is_edit()
+            && self.upload.staged().fstat(&work.guard).await.ok().map(|found| found.size) != wanted.size;
         self.upload.set_stat(&self.mount, &work, wanted).await?;
+        if resizes_stored_file {
+            *self.truncated_to.lock() = wanted.size;
+        }
         // A version that is emptied replaces its base as a whole.
         if wanted.size == Some(0)
             && self.upload.is_version.load(Ordering::Acquire)

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use flotilla_model::event::Detail;
+use flotilla_model::level::TRUNCATIONS;
 use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
 use flotilla_vfs::InodeName;
 
@@ -12,7 +12,7 @@ use crate::actions::HookCall;
 use crate::files::{FileError, OpenFlags};
 use crate::path::VPath;
 use crate::rights;
-use crate::session::RequestSource;
+use crate::session::{RequestSource, Work};
 
 impl Mount {
     pub(crate) fn event(&self, verb: FileVerb, via: RequestSource, path: Option<&VPath>) -> FileEvent {
@@ -53,7 +53,7 @@ impl Mount {
         if !any.is_empty() && !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
             return Ok(None);
         }
-        let size = self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size);
+        let size = self.stored_size(&work, path).await;
         let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, RequestSource::current(), Some(path)) };
         let call = HookCall { action, event, id: None, flags, staged: None };
         tokio::select! {
@@ -69,39 +69,18 @@ impl Mount {
         config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
     }
 
-    /// Logs a refused OPEN, and adds it to the history. The hook is not called, because no transfer has begun.
-    ///
-    /// `path` holds the client's bytes if they lead to no mount.
-    pub(crate) async fn report_refusal(&self, verb: FileVerb, path: Result<VPath, Vec<u8>>, error: &FileError) {
-        let (session, via) = (&self.session, RequestSource::current());
-        // The job keeps the session open until the event is queued.
-        let job = session.connection.job();
-        if via == RequestSource::Command || session.check().is_err() {
-            return;
+    /// Returns the size of the stored file at `path`, if it can be found.
+    pub(crate) async fn stored_size(&self, work: &Work, path: &VPath) -> Option<u64> {
+        self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size)
+    }
+
+    /// Reports that a stored file was given another size.
+    pub(crate) async fn report_truncation(&self, path: &VPath, size: u64) -> Result<(), FileError> {
+        if self.session.state().feature_level() < TRUNCATIONS {
+            return Ok(());
         }
-        let client_path = path.as_ref().map(|path| self.client_path(path));
-        let sent = client_path.as_ref().map_or_else(|sent| sent[..sent.len().min(256)].to_vec(), VPath::absolute);
-        tracing::info!(
-            sender = "open_refused",
-            operation = verb.name(),
-            remote_addr = %session.connection.remote(),
-            username = %session.username,
-            file_path = path.as_ref().ok().map(|path| self.file_path(path)),
-            virtual_path = flotilla_archive::text::path(&sent[..sent.len().min(256)]),
-            connection_id = %session.id,
-            protocol = session.protocol(via),
-            %error,
-            "open refused"
-        );
-        metrics::counter!("flotilla_opens_refused_total", "operation" => verb.name()).increment(1);
-        let event = FileEvent { status: error.status(), path: sent, ..self.event(verb, via, None) };
-        // The client gets the refusal even if the session ends meanwhile.
-        let _ = session.record(event, vec![Detail::Refused, Detail::reason(error)]).await;
-        drop(job);
-        let delay = session.services.refusals.delay(&session.username);
-        if !delay.is_zero() {
-            let _ = tokio::time::timeout(delay, session.connection.gate().closed()).await;
-        }
+        let event = FileEvent { size, ..self.event(FileVerb::Truncate, RequestSource::current(), Some(path)) };
+        self.session.report(event, Vec::new()).await
     }
 
     pub(crate) async fn report_removal(&self, path: &VPath, size: u64) -> Result<(), FileError> {

@@ -34,7 +34,7 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
         Err(error) => return Err(mount.explain(work, &path, mount.failure(error)).await),
     };
     let (file, size) = mount.note_inode_and_size(work, file).await?;
-    Ok(InPlaceFile::open(mount.clone(), file, Transfer::new(path, rights.reached()).of_size(size), true, None, handle))
+    Ok(InPlaceFile::open(mount.clone(), file, Transfer::new(path, rights.reached()).fetching(size), true, None, handle))
 }
 
 /// Opens a file for reading, and creates it if it is missing, as OpenSSH's server does. flock(1) opens its lock files

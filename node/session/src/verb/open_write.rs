@@ -182,7 +182,7 @@ async fn exclusive(
         return version::open(mount, change, &rights, path, flags, Some(empty)).await;
     }
     let file = mount.note_inode(change, file).await?;
-    let transfer = Transfer::new(path, rights.reached());
+    let transfer = Transfer::new(path, rights.reached()).creating();
     Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
 }
 
@@ -209,7 +209,7 @@ async fn in_place(
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
     let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| mount.failure(error))?;
-    let file = mount.note_inode(change, file).await?;
-    let transfer = Transfer::new(path, rights.reached()).editing(true);
+    let (file, size) = mount.note_inode_and_size(change, file).await?;
+    let transfer = Transfer::new(path, rights.reached()).editing(true).of_size(size);
     Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
 }

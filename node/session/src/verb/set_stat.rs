@@ -31,14 +31,17 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         mount.authorize_resolved(&work, &path.parent(), &attributes::needed(&wanted)).await?;
         return upload.set_stat(mount, &work, wanted).await;
     }
+    let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
     if mount.root.has_objects() {
-        return version::set_stat(mount, &work, &rights, path, wanted).await;
-    }
-    if let Some(size) = wanted.size {
+        version::set_stat(mount, &work, &rights, path, wanted).await?;
+    } else if let Some(size) = wanted.size {
         change_size(mount, &work, path, size).await?;
     }
+    if let Some(size) = wanted.size.filter(|size| old_size != Some(*size)) {
+        mount.report_truncation(path, size).await?;
+    }
     let others = SetStat { size: None, ..wanted };
-    if others == SetStat::default() {
+    if mount.root.has_objects() || others == SetStat::default() {
         return Ok(());
     }
     let change = mount.begin_change(&work).await?;

@@ -46,10 +46,14 @@ pub(super) async fn open(
     } else {
         target.stored().await?
     };
-    let transfer = Transfer::new(path.clone(), rights.reached());
+    let (transfer, is_new) = (Transfer::new(path.clone(), rights.reached()), flags.create && flags.exclusive);
+    let transfer = if is_new { transfer.creating() } else { transfer.of_size(base.size) };
     if flags.write {
         let upload = target.version(&base).await?;
-        upload.plan_review(mount, change, Some(base), flags.create && flags.exclusive).await;
+        if is_new {
+            upload.note_new_content();
+        }
+        upload.plan_review(mount, change, Some(base), is_new).await;
         return Ok(UploadHandle::open(mount.clone(), upload, transfer, flags, handle));
     }
     let file = mount.root.open(path.as_bytes(), &change.guard).await.map_err(|error| mount.failure(error))?;

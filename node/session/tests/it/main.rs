@@ -5,6 +5,7 @@
 mod between;
 mod cuts;
 mod evasion;
+mod events;
 mod fleet;
 mod ghosts;
 mod house;

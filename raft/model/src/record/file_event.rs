@@ -16,6 +16,8 @@ pub enum FileVerb {
     Symlink,
     Hardlink,
     SshCommand,
+    /// A stored file was given another size. Nodes report it from feature level `TRUNCATIONS` on.
+    Truncate,
 }
 
 impl FileVerb {
@@ -31,6 +33,7 @@ impl FileVerb {
             FileVerb::Symlink => "symlink",
             FileVerb::Hardlink => "hardlink",
             FileVerb::SshCommand => "ssh_cmd",
+            FileVerb::Truncate => "truncate",
         }
     }
 }
@@ -59,7 +62,7 @@ pub struct FileEvent {
     pub path: Vec<u8>,
     pub target: Vec<u8>,
     pub command: String,
-    /// The file's size after an upload, and the bytes sent in a download.
+    /// The file's size after an upload or a truncation, and the bytes sent in a download.
     pub size: u64,
     pub elapsed_ms: u64,
     /// Unix milliseconds, by the node's clock.

@@ -10,11 +10,12 @@ use crate::context::Context;
 use crate::ui::{self, Icon, Tone};
 
 /// Each operation with its words for a success and for a failure.
-const VERBS: [(&str, &str, &str); 9] = [
+const VERBS: [(&str, &str, &str); 10] = [
     ("upload", "uploaded", "could not upload"),
     ("download", "downloaded", "could not download"),
     ("delete", "deleted", "could not delete"),
     ("rename", "renamed", "could not rename"),
+    ("truncate", "changed the size of", "could not change the size of"),
     ("mkdir", "made the folder", "could not make the folder"),
     ("rmdir", "removed the folder", "could not remove the folder"),
     ("symlink", "linked", "could not link"),
@@ -40,6 +41,7 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
             @match event.kind.as_str() {
                 "download" if detail(event, "reached_end") == "false" => { (bytes) ", not to the file's end. " },
                 "upload" | "download" => { (bytes) ". " },
+                "truncate" => { "It now has " (bytes) ". " },
                 "upload_failed" | "download_failed" => { "It stopped after " (bytes) ". " },
                 _ => {},
             }

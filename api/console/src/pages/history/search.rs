@@ -12,7 +12,7 @@ use crate::ui;
 /// The values of `kind` that stand for several kinds, with their labels.
 pub const KIND_GROUPS: [(&str, &str); 4] =
     [("", "All"), ("files", "Files"), ("logins", "Logins"), ("changes", "Changes")];
-const FILE_KINDS: &str = "upload,download,delete,rename,mkdir,rmdir,symlink,hardlink,ssh_cmd";
+const FILE_KINDS: &str = "upload,download,delete,rename,truncate,mkdir,rmdir,symlink,hardlink,ssh_cmd";
 const LOGIN_KINDS: &str = "session_opened,session_refused,session_cut,session_closed";
 const IN_DOUBT: &str = "file_events_in_doubt";
 const MAX_DOUBTS: usize = 1_000;

@@ -60,7 +60,11 @@ impl Upload {
         let Some((review, actions)) = self.review.get().zip(mount.config().actions.as_ref()) else {
             return Ok(true);
         };
-        if self.is_version.load(Ordering::Acquire) && !self.is_written.load(Ordering::Acquire) {
+        if !self.has_new_content.load(Ordering::Acquire) {
+            // A storage with versions checks by itself that the copy replaces only its base.
+            if let Some(base) = review.base.as_ref().filter(|_| !mount.root.has_versions()) {
+                self.check_base(mount, base, guard).await?;
+            }
             return Ok(true);
         }
         let (staged, path, failure) =
