@@ -125,6 +125,17 @@ class FtpUser(User):
         """Returns the causes of the user's refused logins."""
         return {one["cause"] for one in self.cluster.get("logins/refused")["logins"] if one["username"] == self.name}
 
+    def events(self, query=""):
+        """Returns the details of the user's events, each with its kind."""
+        events = self.cluster.get(f"events?username={self.name}&{query}")["events"]
+        return [event["details"] | {"kind": event["kind"]} for event in events]
+
+    def failure(self):
+        """Ends the user's sessions, and returns the reason of its only failed transfer."""
+        self.await_logout()
+        (event,) = self.events("status=failed")
+        return event["reason"]
+
     def await_bytes(self):
         """Waits until a running transfer has moved some bytes."""
         soon(lambda: any(one["size"] for session in self.sessions() for one in session.get("active_transfers", [])))

@@ -16,7 +16,7 @@ def cluster(tmp_path, request):
 
 
 @pytest.mark.parametrize("cluster", [1], indirect=True)
-def test_a_full_disk_fails_the_upload_and_leaves_the_old_file(cluster, user):
+def test_a_full_disk_fails_the_upload_and_leaves_the_old_file(cluster, user, tmp_path):
     # The working folder stays on the covered disk, from which the storage's marker is copied.
     script = 'cd "$0" && mount -t tmpfs -o size=1m none "$0" && cp -a . "$0" && exec "$@"'
     small_disk = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, cluster.files.folder]
@@ -29,6 +29,12 @@ def test_a_full_disk_fails_the_upload_and_leaves_the_old_file(cluster, user):
     ftp.write("f", b"old")
     refused(452, ftp.write, "f", bytes(2 * MIB))
     assert ftp.read("f") == b"old"
+    (tmp_path / "large").write_bytes(bytes(2 * MIB))
+    with pytest.raises(CommandFailed):
+        run("scp", "-O", *cluster.ssh_options(), tmp_path / "large", f"{user.name}@127.0.0.1:f")
+    user.await_logout()
+    failures = [(event["protocol"], "storage is full" in event["reason"]) for event in user.events("status=failed")]
+    assert failures == [("FTP", True), ("SCP", True)]
 
 
 @pytest.mark.parametrize("cluster", [3], indirect=True)

@@ -40,6 +40,11 @@ impl Reply {
         Reply { bytes: above.chain(self.bytes).collect(), ..self }
     }
 
+    /// Returns the text of a reply of one line, without its code.
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(self.bytes.get("000 ".len()..).unwrap_or_default().trim_ascii()).into_owned()
+    }
+
     pub fn then_close(self) -> Self {
         Reply { is_last: true, ..self }
     }

@@ -171,6 +171,9 @@ pub trait OpenFile: Send + Sync + 'static {
     fn active(&self) -> Option<ActiveTransfer> {
         None
     }
+    /// Gives the reason for the [`Self::abandon`] that follows. The history shows it, unless a write has failed or the
+    /// session was ended by force.
+    fn note_interruption(&self, _reason: &str) {}
     /// Ends a handle whose connection ended without a CLOSE. An unpublished upload is either kept for resuming, or
     /// discarded and its quota released.
     async fn abandon(&self);

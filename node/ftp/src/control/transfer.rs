@@ -99,9 +99,12 @@ impl<'a> Client<'a, '_> {
 
 /// Closes the file of a transfer that has succeeded, and abandons any other.
 pub(super) async fn end(file: &dyn OpenFile, transferred: Outcome<()>) -> Outcome {
-    match transferred {
+    match &transferred {
         Ok(()) => file.close().await?,
-        Err(_) => file.abandon().await,
+        Err(reply) => {
+            file.note_interruption(&reply.text());
+            file.abandon().await;
+        }
     }
     transferred.map(|()| Reply::new(226, "transfer complete"))
 }

@@ -300,10 +300,15 @@ impl OpenFile for InPlaceFile {
         self.removed.load(Ordering::Acquire)
     }
 
+    fn note_interruption(&self, reason: &str) {
+        self.transfer.note_interruption(reason);
+    }
+
     async fn abandon(&self) {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
-            let _ = self.end(Err(FileError::SessionOver("ended without CLOSE".into()))).await;
+            let reason = self.state.check().err().unwrap_or_else(|| self.transfer.interruption(&self.mount));
+            let _ = self.end(Err(reason)).await;
         }
     }
 }

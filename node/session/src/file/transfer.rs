@@ -14,6 +14,7 @@ use flotilla_vfs::{File, NoGuard};
 use tokio::time::Instant;
 
 use crate::files::FileError;
+use crate::gate::EndReason;
 use crate::mount::{Mount, ReadOnly};
 use crate::path::VPath;
 use crate::session::RequestSource;
@@ -41,6 +42,8 @@ pub(crate) struct Transfer {
     /// The error of the first failed READ. It is saved for the transfer's report, because the client's CLOSE still
     /// succeeds.
     read_error: OnceLock<String>,
+    /// The front end's reason for abandoning the handle.
+    interruption: OnceLock<String>,
     skips_hook: AtomicBool,
 }
 
@@ -59,6 +62,7 @@ impl Transfer {
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
             read_error: OnceLock::new(),
+            interruption: OnceLock::new(),
             skips_hook: AtomicBool::new(false),
         }
     }
@@ -121,6 +125,19 @@ impl Transfer {
     pub fn read_failed(&self, failure: FileError) -> FileError {
         self.read_error.get_or_init(|| failure.to_string());
         failure
+    }
+
+    pub fn note_interruption(&self, reason: &str) {
+        self.interruption.get_or_init(|| reason.to_owned());
+    }
+
+    /// Returns the reason why the handle ends without a CLOSE, if no write has failed.
+    pub fn interruption(&self, mount: &Mount) -> FileError {
+        match (mount.session.connection().gate().check(), self.interruption.get()) {
+            (Ok(()) | Err(EndReason::Other(_)), Some(reason)) => FileError::Invalid(reason.clone()),
+            (Ok(()) | Err(EndReason::Other(_)), None) => FileError::SessionOver("ended without CLOSE".into()),
+            (Err(forced), _) => FileError::SessionOver(forced.to_string()),
+        }
     }
 
     /// Suppresses the hook call at the end of the transfer. Used if the hook was already called before the upload got

@@ -160,6 +160,7 @@ impl OpenFile for UploadHandle {
             && self.upload.staged().fstat(&work.guard).await.ok().map(|found| found.size) != wanted.size;
         self.upload.set_stat(&self.mount, &work, wanted).await?;
         if resizes_stored_file {
+            self.transfer.note_change();
             *self.truncated_to.lock() = wanted.size;
         }
         // A version that is emptied replaces its base as a whole.
@@ -194,13 +195,19 @@ impl OpenFile for UploadHandle {
         self.upload.is_removed()
     }
 
+    fn note_interruption(&self, reason: &str) {
+        self.transfer.note_interruption(reason);
+    }
+
     async fn abandon(&self) {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
+            let failure = self.upload.state.check().err().filter(|_| self.flags.write);
+            let reason = failure.unwrap_or_else(|| self.transfer.interruption(&self.mount));
             if self.flags.write {
                 self.upload.abandon(&self.mount).await;
             }
-            let _ = self.end(Err(FileError::SessionOver("ended without CLOSE".into()))).await;
+            let _ = self.end(Err(reason)).await;
         }
     }
 }

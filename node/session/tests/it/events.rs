@@ -186,6 +186,25 @@ async fn a_truncation_by_path_is_reported_from_its_level_on() {
 }
 
 #[tokio::test]
+async fn an_abandoned_upload_is_recorded_with_its_first_cause() {
+    let mut node = Node::start(TRUNCATIONS, CoreConfig::default(), UserSpec { quota_size: 5, ..spec("demo") }).await;
+    let session = node.session();
+    for (content, forced, reason) in
+        [(OLD, None, "quota"), (b"x", None, "the line broke"), (b"x", Some(EndReason::Idle), "idle for too long")]
+    {
+        let handle = session.open(b"f", WRITE, SetStat::default()).await.unwrap();
+        let _ = handle.write(0, content.to_vec().into()).await;
+        if let Some(forced) = forced {
+            session.connection().gate().cut(forced);
+        }
+        handle.note_interruption("the line broke");
+        handle.abandon().await;
+        let events = node.events();
+        assert!(matches!(&events[..], [event] if detail(event, "reason").contains(reason)), "{reason}");
+    }
+}
+
+#[tokio::test]
 async fn refused_commands_are_recorded_without_a_hook_call() {
     let permissions = [("/".to_owned(), vec![Permission::List, Permission::Upload])].into();
     let mut node = Node::start(TRUNCATIONS, CoreConfig::default(), UserSpec { permissions, ..spec("demo") }).await;

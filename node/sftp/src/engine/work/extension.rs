@@ -35,6 +35,7 @@ pub(super) async fn copy(
             Ok(None) if range.start < end => return Ok(reply::end_of_file(id)),
             Ok(None) => return Ok(reply::ok(id)),
             Err(failure) => {
+                to.note_interruption(&format!("the source of the copy cannot be read: {failure}"));
                 to.abandon().await;
                 return Err(failure);
             }

@@ -80,7 +80,12 @@ impl Scp<'_> {
             Err(failure) => return self.answer(&path, Err(failure)).await,
         };
         let taken = self.receive_data(&*file, &path, size).await;
-        if !matches!(taken, Ok(Ok(()))) {
+        let failure = match &taken {
+            Ok(written) => written.as_ref().err().map(ToString::to_string),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(failure) = failure {
+            file.note_interruption(&failure);
             file.abandon().await;
             return self.answer(&path, taken?).await;
         }

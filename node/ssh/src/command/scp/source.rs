@@ -91,9 +91,15 @@ impl Scp<'_> {
                 Err(failure) => return self.answer(path, Err(failure)).await,
             };
         let sent = self.send_data(&*file, path, name).await;
-        match sent {
-            Ok(true) => _ = file.close().await,
-            _ => file.abandon().await,
+        let failure = match &sent {
+            Ok(is_confirmed) => (!is_confirmed).then(|| "the client did not accept the file".to_owned()),
+            Err(error) => Some(error.to_string()),
+        };
+        if let Some(failure) = failure {
+            file.note_interruption(&failure);
+            file.abandon().await;
+        } else {
+            _ = file.close().await;
         }
         sent.map(drop)
     }

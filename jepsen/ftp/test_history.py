@@ -1,0 +1,48 @@
+"""Tests what the history, the log and the hook say about FTP sessions and transfers."""
+
+import pytest
+from cluster import MIB
+from ftp_clients import await_reset, refused, reset
+from servers import ok
+
+
+@pytest.mark.parametrize(
+    ("via", "end", "reason"),
+    [
+        ("required", lambda ftp, data: data.close(), "without TLS close_notify"),
+        ("off", lambda ftp, data: ftp.putcmd("QUIT"), "QUIT before the reply"),
+        ("off", lambda ftp, data: ftp.putcmd("ABOR"), "ABOR"),
+        ("off", lambda ftp, data: reset(data), "the data connection broke"),
+    ],
+    ids=["no close_notify", "QUIT", "ABOR", "reset"],
+)
+def test_a_failed_upload_has_its_reason(user, via, end, reason):
+    ftp = user.ftp(via=via)
+    data = ftp.transfercmd("STOR f")
+    data.sendall(b"x")
+    end(ftp, data)
+    assert ftp.codes(1) == [426]
+    assert reason in user.failure()
+
+
+def test_a_dropped_line_is_the_reason(user):
+    ftp = user.ftp(via="off")
+    with ftp.transfercmd("STOR f") as data:
+        ftp.close()
+        await_reset(data)
+    assert user.failure() == "transfer aborted: connection closed"
+
+
+def test_the_quota_is_the_reason(user_with):
+    user = user_with(quota_size=1000)
+    refused(552, user.ftp().write, "f", bytes(MIB // 8))
+    assert "quota" in user.failure()
+    assert len(user.events("status=quota_exceeded")) == 1
+
+
+@pytest.mark.parametrize("command", ["STOR f", "RETR endless"])
+def test_a_revocation_is_the_reason(cluster, user, endless, command):
+    with user.ftp(via="off").transfercmd(command) as data:
+        ok(cluster.rest("DELETE", f"connections/{user.sessions()[0]['connection_id']}"))
+        await_reset(data)
+    assert user.failure() == "session ended: an administrator ended the session"
