@@ -1,8 +1,12 @@
 """Tests what the history, the log and the hook say about FTP sessions and transfers."""
 
+import dataclasses
+import json
+
 import pytest
 from cluster import MIB
 from ftp_clients import await_reset, refused, reset
+from ftp_cluster import STRICT
 from servers import ok
 
 
@@ -46,3 +50,28 @@ def test_a_revocation_is_the_reason(cluster, user, endless, command):
         ok(cluster.rest("DELETE", f"connections/{user.sessions()[0]['connection_id']}"))
         await_reset(data)
     assert user.failure() == "session ended: an administrator ended the session"
+
+
+@pytest.mark.parametrize(("control", "data"), [(True, True), (True, False), (False, False)])
+def test_sessions_events_the_log_and_the_hook_say_whether_tls_was_used(cluster, user, hook, monkeypatch, control, data):
+    heard = []
+    monkeypatch.setattr(hook, "usual", lambda request: heard.append(json.loads(request.body)) or (200, {}, b""))
+    listener = cluster.listeners[STRICT]["optional"]
+    ftp = (listener if control else dataclasses.replace(listener, tls="off")).log_in(user.name, reuse=control)
+    user.clients.append(ftp)
+    if control and not data:
+        ftp.prot_c()
+    ftp.write("f", b"x")
+    ftp.delete("f")
+    listed = json.loads(cluster.cli("session", "list", "--user", user.name))
+    sessions = user.sessions()
+    user.await_logout()
+    logins = [line for line in cluster.log(STRICT) if line.get("username") == user.name and line["sender"] == "login"]
+
+    def told(rows):
+        return [(row["protocol"], row["tls"]) for row in rows]
+
+    assert told(listed) == told(sessions) == told(logins) == [("FTP", control)]
+    assert told(heard) == [("FTP", data), ("FTP", data), ("FTP", control)]
+    events = user.events("kind=session_opened,upload,delete")
+    assert told(events) == [("FTP", json.dumps(tls)) for tls in [control, data, control]]

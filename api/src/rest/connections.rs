@@ -31,6 +31,9 @@ pub(super) struct ConnectionShown {
     last_activity: u64,
     current_time: u64,
     protocol: String,
+    /// Whether an FTP session's control connection uses TLS. Omitted for other protocols, and below feature level 11.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tls: Option<bool>,
     login_method: String,
     /// How much of the user's `max_sessions` this session uses. Additional concurrent transfer channels count too.
     slots: u32,
@@ -91,7 +94,8 @@ pub(super) async fn list(
             connection_time: session.opened_wall.0,
             last_activity: last_request.unwrap_or(now).min(now).max(session.opened_wall.0),
             current_time: now,
-            protocol: session.protocol.clone(),
+            protocol: session.protocol().name.into(),
+            tls: session.protocol().tls,
             login_method: session.login_method().into(),
             slots: session.slots,
             node: session.id.node.to_string(),

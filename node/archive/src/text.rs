@@ -1,6 +1,6 @@
 //! Renders events as text.
 
-use flotilla_model::{Event, FieldChange, FileStatus};
+use flotilla_model::{Event, FieldChange, FileStatus, StoredProtocol};
 mod kinds;
 mod login;
 mod path;
@@ -29,7 +29,11 @@ impl EventText {
             match detail {
                 Detail::Role(_) => {}
                 Detail::Method(method) => text.add("method", method),
-                Detail::Protocol(protocol) => text.add("protocol", protocol),
+                Detail::Protocol(stored) => {
+                    let StoredProtocol { name, tls } = StoredProtocol::parse(stored);
+                    text.add("protocol", &name);
+                    text.details.extend(tls.map(|tls| ("tls", tls.to_string())));
+                }
                 Detail::Key(key) => text.add("key", key),
                 Detail::KeyAdded(key) => text.add("keys_added", key),
                 Detail::KeyRemoved(key) => text.add("keys_removed", key),
@@ -173,7 +177,8 @@ impl EventText {
                     ("command", event.command.clone()),
                     ("size", event.size.to_string()),
                     ("elapsed_ms", event.elapsed_ms.to_string()),
-                    ("protocol", event.protocol.clone()),
+                    ("protocol", event.protocol().name.to_owned()),
+                    ("tls", event.protocol().tls.map(|tls| tls.to_string()).unwrap_or_default()),
                     ("address", event.address.clone()),
                     ("session", event.session.to_string()),
                     ("home", event.home.to_string()),

@@ -7,6 +7,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_cluster::login_monitor::FTP_CLIENT;
+use flotilla_model::level::RECORDS_TLS;
+use flotilla_model::{State, StoredProtocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -118,6 +120,17 @@ impl Connection {
     }
     pub fn protocol(&self) -> Protocol {
         self.protocol
+    }
+
+    /// Returns whether an FTP client uses TLS, and `None` for other protocols.
+    pub(crate) fn tls(&self, is_transfer: bool) -> Option<bool> {
+        (self.protocol == Protocol::Ftp).then(|| self.login.uses_tls(is_transfer))
+    }
+
+    /// Returns the `protocol` to store in a session or a file event.
+    pub(crate) fn stored_protocol(&self, state: &State, name: &str, is_transfer: bool) -> String {
+        let tls = self.tls(is_transfer).filter(|_| state.feature_level() >= RECORDS_TLS);
+        StoredProtocol { name, tls }.to_string()
     }
 
     /// Sets the client's version string. Later calls are ignored.

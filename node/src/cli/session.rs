@@ -39,6 +39,7 @@ const COLUMNS: &[&str] = &[
     "slots",
     "cut_reason",
     "activity",
+    "tls",
 ];
 
 pub(super) async fn run(client: &Client, command: SessionCommand) -> Result<Output, CliError> {
@@ -84,6 +85,7 @@ fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
         "node_name": names.get(&session.node),
         "remote_address": session.remote_address,
         "protocol": session.protocol,
+        "tls": session.tls,
         "login_method": session.login_method,
         "opened_at": session.opened_at,
         "slots": session.slots,

@@ -17,6 +17,8 @@ use crate::stores::Location;
 pub(super) struct HookPayload {
     texts: [(&'static str, OsString); 18],
     numbers: [(&'static str, u64); 7],
+    /// Whether FTP used TLS. Other protocols lack this field.
+    tls: Option<bool>,
 }
 
 impl HookPayload {
@@ -54,7 +56,7 @@ impl HookPayload {
             ("endpoint", store.endpoint.into()),
             ("target_bucket", target_store.bucket.into()),
             ("target_endpoint", target_store.endpoint.into()),
-            ("protocol", event.protocol.as_str().into()),
+            ("protocol", event.protocol().name.into()),
             ("ip", event.address.as_str().into()),
             ("session_id", event.session.to_string().into()),
             ("role", event.role.as_ref().map_or("", |role| role.as_str()).into()),
@@ -68,18 +70,20 @@ impl HookPayload {
             ("timestamp", event.at_ms.saturating_mul(1_000_000)),
             ("id", id.unwrap_or_default()),
         ];
-        HookPayload { texts, numbers }
+        HookPayload { texts, numbers, tls: event.protocol().tls }
     }
 
     pub fn json(&self) -> String {
         let texts = self.texts.iter().filter(|(_, text)| !text.is_empty());
         let texts = texts.flat_map(|(name, text)| json_fields(name, text));
+        let texts = texts.chain(self.tls.map(|tls| ("tls".into(), tls.into())));
         texts.chain(self.numbers.map(|(name, number)| (name.into(), number.into()))).collect::<Value>().to_string()
     }
 
     pub fn variables(&self, product: &str) -> impl Iterator<Item = (String, OsString)> {
         let numbers = self.numbers.map(|(name, number)| (name, number.to_string().into()));
-        self.texts.iter().cloned().chain(numbers).map(move |(name, value)| match name {
+        let tls = self.tls.map(|tls| ("tls", tls.to_string().into()));
+        self.texts.iter().cloned().chain(tls).chain(numbers).map(move |(name, value)| match name {
             "action" => (format!("{product}_ACTION"), value),
             _ => (format!("{product}_ACTION_{}", name.replace("target_path", "target").to_uppercase()), value),
         })

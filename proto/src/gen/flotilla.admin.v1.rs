@@ -14601,6 +14601,9 @@ pub struct Session {
     /// What the session is doing. Set only by ListSessions with `with_activity`, if the session's node responds in time.
     #[prost(message, optional, tag = "10")]
     pub activity: ::core::option::Option<SessionActivity>,
+    /// Whether an FTP session's control connection uses TLS. Unset for other protocols, and below feature level 11.
+    #[prost(bool, optional, tag = "11")]
+    pub tls: ::core::option::Option<bool>,
 }
 /// A session's activity, as reported by its node.
 #[derive(Clone, PartialEq, ::prost::Message)]

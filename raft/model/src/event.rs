@@ -55,7 +55,7 @@ pub enum Detail {
     Refused,
     /// Whether a download was sent the last byte of its file.
     ReachedEnd(bool),
-    /// The protocol of a login. Logins over SSH lack this detail.
+    /// The [protocol](crate::StoredProtocol) of a login. Logins over SSH lack this detail.
     Protocol(String),
 }
 

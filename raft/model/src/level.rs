@@ -69,3 +69,5 @@ pub const MERGES_IMPORTS: u32 = 11;
 pub const DIRECTORY_LINKS: u32 = 11;
 /// The history records changes of a stored file's size (`FileVerb::Truncate`).
 pub const TRUNCATIONS: u32 = 11;
+/// Sessions and file events over FTP record whether they use TLS (`StoredProtocol`).
+pub const RECORDS_TLS: u32 = 11;

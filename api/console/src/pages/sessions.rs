@@ -100,15 +100,16 @@ fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Markup {
 
 fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Markup {
     let (session, id) = (&row.session, row.session.id.to_string());
+    let protocol = super::history::protocol(session.protocol().name, session.protocol().tls);
     let label = html! { "End…" span.unseen { " session " (id) " of " (ui::text(&session.username)) } };
     html! {
         tr {
             @if is_full {
                 td { (cx.user_link(session.username.as_str())) }
-                td.wide { (ui::text(&session.protocol)) }
+                td.wide { (protocol) }
                 td.wide { (ui::time(session.opened_wall.0)) }
             }
-            td.wide { (ui::code(&session.remote)) @if !is_full { " " small { (ui::text(&session.protocol)) } } }
+            td.wide { (ui::code(&session.remote)) @if !is_full { " " small { (protocol) } } }
             td.wide { (ui::text(&row.node_name)) }
             (transfer_cells(row.transfers.as_deref()))
             td.n.wide { @if let Some(idle) = row.idle_ms { (ui::duration(idle)) } @else { (ui::unknown()) } }

@@ -15,7 +15,7 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 const FIELDS: [&str; 10] =
     ["number", "log_index", "timestamp", "kind", "actor", "source", "object_type", "object_name", "changes", "hash"];
 /// The details that a line may have only if its proof does. Other extra details may come from a later version.
-const DETAILS: [&str; 12] = [
+const DETAILS: [&str; 13] = [
     "username",
     "role",
     "status",
@@ -28,6 +28,7 @@ const DETAILS: [&str; 12] = [
     "keys_added",
     "keys_removed",
     "reached_end",
+    "tls",
 ];
 
 #[derive(Debug, thiserror::Error)]

@@ -54,6 +54,7 @@ impl<'a> Client<'a, '_> {
         let announced = std::mem::take(&mut self.announced);
         let is_protected = self.control.protects_data || !self.control.requires_tls();
         require(is_protected, 521, "data connections must use TLS: send PROT P")?;
+        self.control.connection.login.note_data_tls(self.control.protects_data);
         self.endpoint.as_ref().map(|_| announced).ok_or_else(no_endpoint)
     }
 

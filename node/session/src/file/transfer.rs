@@ -251,7 +251,8 @@ impl Transfer {
             file_path = mount.file_path(&self.path),
             virtual_path = mount.client_path(&self.path).to_log_string(),
             connection_id = %mount.session.id(),
-            protocol = event.protocol,
+            protocol = event.protocol().name,
+            tls = connection.tls(true),
             error,
             "transfer"
         );

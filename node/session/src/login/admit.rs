@@ -130,12 +130,13 @@ async fn propose(
     proof: &Proof,
     lease: &Arc<Lease>,
 ) -> Result<(PendingLogin, OpenReport), String> {
+    let protocol = login.connection.protocol().name();
     let open = OpenSession {
         username: user.username.clone(),
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
         remote: login.connection.remote().to_string(),
-        protocol: login.connection.protocol().name().into(),
+        protocol: login.connection.stored_protocol(&login.core.services.cluster.state(), protocol, false),
         method: proof.method(),
         ahead: login.core.services.ledger.wanted_at_open(user),
     };

@@ -223,6 +223,7 @@ fn log_success(login: &Login<'_>, admitted: &AdmittedSession) {
         username = login.username,
         method = login.method,
         protocol = login.connection.protocol().name(),
+        tls = login.connection.tls(false),
         connection_id = %admitted.session().id(),
         "login"
     );

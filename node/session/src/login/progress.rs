@@ -55,6 +55,7 @@ impl Proof {
 pub struct LoginProgress {
     pub(super) partial: Mutex<Option<(Proof, NextStep)>>,
     pub(super) has_tls: AtomicBool,
+    has_data_tls: AtomicBool,
     pub(super) requires_tls: AtomicBool,
     pub(super) is_banned: AtomicBool,
     /// The uid and gid of a system user behind sshd.
@@ -95,6 +96,16 @@ impl LoginProgress {
     /// Records that an FTP control connection uses TLS.
     pub fn note_tls(&self) {
         self.has_tls.store(true, Ordering::Relaxed);
+    }
+
+    /// Records whether the next FTP data connection uses TLS.
+    pub fn note_data_tls(&self, has_tls: bool) {
+        self.has_data_tls.store(has_tls, Ordering::Relaxed);
+    }
+
+    /// Returns whether an FTP control connection uses TLS. For a transfer, its data connection must use TLS too.
+    pub(crate) fn uses_tls(&self, is_transfer: bool) -> bool {
+        self.has_tls.load(Ordering::Relaxed) && (!is_transfer || self.has_data_tls.load(Ordering::Relaxed))
     }
 
     /// Returns whether the logged-in user's FTP data connections must use TLS.

@@ -16,6 +16,7 @@ use crate::session::{RequestSource, Work};
 
 impl Mount {
     pub(crate) fn event(&self, verb: FileVerb, via: RequestSource, path: Option<&VPath>) -> FileEvent {
+        let (name, is_transfer) = (self.session.protocol(via), matches!(verb, FileVerb::Upload | FileVerb::Download));
         FileEvent {
             verb,
             status: FileStatus::Ok,
@@ -23,7 +24,7 @@ impl Mount {
             username: self.session.username.clone(),
             role: self.user().ok().and_then(|user| user.role.clone()),
             address: self.session.connection.remote().ip().to_string(),
-            protocol: self.session.protocol(via).to_owned(),
+            protocol: self.session.connection.stored_protocol(&self.session.state(), name, is_transfer),
             home: self.session.home.location.clone(),
             mounts: Vec::from_iter(self.folder.clone()),
             path: path.map(|path| self.client_path(path).absolute()).unwrap_or_default(),

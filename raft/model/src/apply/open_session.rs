@@ -104,7 +104,7 @@ pub(super) fn new_row(scope: &Scope<'_>, id: SessionId, command: &OpenSession, u
 fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User) {
     let mut session = new_row(scope, id, command, user);
     session.first_grant = account::session_opened(scope, &session, command.ahead);
-    let details = [super::activity::logged_in(scope, user, &session), protocol_details(command)].concat();
+    let details = [super::activity::logged_in(scope, user, &session), protocol_details(scope, command)].concat();
     scope.put(session);
     debug_assert!(user.max_sessions == 0 || scope.state.slots_in_use(&user.username) <= user.max_sessions);
     let (username, remote) = (command.username.clone(), command.remote.clone());
@@ -123,11 +123,14 @@ fn refused(scope: &mut Scope<'_>, command: &OpenSession, refusal: Refusal) -> Re
     };
     let (username, remote) = (command.username.clone(), command.remote.clone());
     let role = scope.state.user(&username).and_then(|user| user.role.clone());
-    scope.event_with(EventKind::SessionRefused { username, remote, reason }, role.as_ref(), protocol_details(command));
+    let details = protocol_details(scope, command);
+    scope.event_with(EventKind::SessionRefused { username, remote, reason }, role.as_ref(), details);
     refusal
 }
 
 /// Names the protocol only for FTP, so that older log entries replay to the same events.
-fn protocol_details(command: &OpenSession) -> Vec<Detail> {
-    Vec::from_iter((command.protocol == "FTP").then(|| Detail::Protocol(command.protocol.clone())))
+fn protocol_details(scope: &Scope<'_>, command: &OpenSession) -> Vec<Detail> {
+    let may_have_suffix = scope.state.feature_level() >= crate::level::RECORDS_TLS;
+    let name = if may_have_suffix { crate::StoredProtocol::parse(&command.protocol).name } else { &command.protocol };
+    Vec::from_iter((name == "FTP").then(|| Detail::Protocol(command.protocol.clone())))
 }

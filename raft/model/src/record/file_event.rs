@@ -55,6 +55,7 @@ pub struct FileEvent {
     pub username: Username,
     pub role: Option<Name>,
     pub address: String,
+    /// The protocol as stored. [`FileEvent::protocol()`] gives the parts to show.
     pub protocol: String,
     pub home: Root,
     /// The file's absolute path as the client sees it. `target` has the same form. Each is empty if the operation has
@@ -84,6 +85,10 @@ pub struct EventMount {
 }
 
 impl FileEvent {
+    pub fn protocol(&self) -> crate::StoredProtocol<'_> {
+        crate::StoredProtocol::parse(&self.protocol)
+    }
+
     /// Returns the virtual folder that holds a client's absolute path.
     pub fn mount_of(&self, path: &[u8]) -> Option<&EventMount> {
         self.mounts

@@ -33,7 +33,7 @@ pub struct Session {
     pub opened_wall: WallTime,
     /// `address:port` of the client.
     pub remote: String,
-    /// `SFTP`, `SCP` …
+    /// `SFTP` or `FTP`, as stored. [`Session::protocol()`] gives the parts to show.
     pub protocol: String,
     /// The login method: `password` or `publickey`. From feature level [`PRECISE_CUTS`] on, a key login is
     /// `publickey:SUFFIX`, where the end of the key's base64 text identifies the key. See [`Session::login_method`].
@@ -61,6 +61,10 @@ pub struct FirstGrant {
 const KEY_SUFFIX_LEN: usize = 43;
 
 impl Session {
+    pub fn protocol(&self) -> crate::StoredProtocol<'_> {
+        crate::StoredProtocol::parse(&self.protocol)
+    }
+
     /// Returns the login method, such as `publickey+password`, without the suffix that identifies the key.
     pub fn login_method(&self) -> &str {
         self.method.split_once(':').map_or(&self.method, |(method, _)| method)

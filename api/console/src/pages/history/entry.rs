@@ -81,8 +81,14 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
 
 /// Renders the client's address and protocol, if the event has an address. Only logins over SSH name no protocol.
 pub fn origin(event: &EventView) -> Option<Markup> {
-    let protocol = event.details.get("protocol").map_or("SFTP", String::as_str);
-    address(event).map(|address| html! { "From " (ui::code(address)) " over " (ui::text(protocol)) })
+    let name = event.details.get("protocol").map_or("SFTP", String::as_str);
+    let protocol = protocol(name, detail(event, "tls").parse().ok());
+    address(event).map(|address| html! { "From " (ui::code(address)) " over " (protocol) })
+}
+
+/// Renders a protocol's name, and whether FTP used TLS if that is known.
+pub fn protocol(name: &str, tls: Option<bool>) -> Markup {
+    html! { (ui::text(name)) @if let Some(tls) = tls { @if tls { " with TLS" } @else { " without TLS" } } }
 }
 
 /// Renders enough of a fingerprint to tell a user's keys apart.
