@@ -10,6 +10,7 @@ mod log;
 mod page;
 mod render;
 mod reports;
+mod scope;
 mod search;
 mod token;
 mod verify;
@@ -22,8 +23,9 @@ pub(crate) use self::page::page_too_large;
 pub use self::page::{EventPage, PageOptions};
 pub(crate) use self::render::ExportFormat;
 pub use self::reports::{DayTotal, FileLife, Totals};
+pub use self::scope::{ExportFilter, ExportScope};
 pub use self::search::EventSearch;
-pub use self::verify::{ExportError, verify_export};
+pub use self::verify::{CheckedExport, EventsDigest, ExportError, verify_export};
 pub use self::view::{ChangeView, EventView, MissingEvents};
 
 /// The maximum number of events that a stream reads at once.

@@ -1,5 +1,6 @@
 //! `flotilla events`: searches, follows, sums up, exports and verifies the history.
 
+mod compare;
 mod filter;
 mod gaps;
 mod list;
@@ -66,8 +67,8 @@ enum EventsCommand {
         #[arg(long, default_value = "jsonl", value_parser = ["jsonl", "csv"])]
         format: String,
     },
-    /// Checks an export or a node's archive against its hash chain. Needs no cluster.
-    #[command(after_help = "Example:\n  flotilla events verify january.jsonl")]
+    /// Checks an export or a node's archive against its hash chain. Needs a cluster only with --compare.
+    #[command(after_help = "Example:\n  flotilla events verify partner.jsonl --compare")]
     Verify(verify::VerifyArgs),
 }
 
@@ -85,7 +86,7 @@ pub(super) async fn run(arguments: EventsArgs, globals: &Globals, out: &mut impl
         }
         Some(EventsCommand::Totals { user, times, stale }) => reports::totals(&client.await?, user, times, stale).await,
         Some(EventsCommand::Export { filter, format }) => reports::export(&client.await?, &filter, format, out).await,
-        Some(EventsCommand::Verify(arguments)) => verify::run(&arguments, format, out),
+        Some(EventsCommand::Verify(arguments)) => verify::run(&arguments, globals, out).await,
     }
 }
 

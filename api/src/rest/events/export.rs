@@ -25,6 +25,7 @@ const CSV: &str = "text/csv";
 #[derive(Deserialize, JsonSchema)]
 pub(crate) struct ExportQuery {
     /// The default is `jsonl`. In both, the last line of a complete export has the kind `export_end`.
+    /// That line states the export's filter and range.
     #[schemars(extend("enum" = ["jsonl", "csv"]))]
     format: Option<String>,
     /// Only events whose sequence number is greater than this.

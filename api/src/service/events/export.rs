@@ -5,12 +5,13 @@ use std::sync::Arc;
 use flotilla_archive::Search;
 use flotilla_model::LogIndex;
 use futures::Stream;
+use sha2::{Digest, Sha256};
 use tokio_util::sync::CancellationToken;
 
 use super::gaps::GapPolicy;
 use super::render::{Line, Marker};
 use super::view::Viewer;
-use super::{EventCursor, EventSearch, ExportFormat, MissingEvents};
+use super::{EventCursor, EventSearch, ExportFilter, ExportFormat, ExportScope, MissingEvents};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
 use crate::service::{Caller, Service};
@@ -36,15 +37,18 @@ impl Service {
         format: ExportFormat,
         shutdown: CancellationToken,
     ) -> Result<(LogIndex, impl Stream<Item = Result<ExportChunk, ApiError>> + Send + use<>), ApiError> {
-        let filter = caller.event_filter(search, from.changes_only)?;
+        let filter = caller.event_filter(search.clone(), from.changes_only)?;
         let state = self.state(false).await?;
         let after = self.start_of(&state, &from, GapPolicy::Report).await?;
+        let (first, last) = (after + 1, state.last_event_number());
         let export = Export {
             service: self,
             caller,
             format,
             shutdown,
-            search: Some(Search { filter, limit: PAGE_EVENTS, ..Search::of(after + 1..=state.last_event_number()) }),
+            scope: ExportScope { first, last, filter: ExportFilter::of(search, &filter) },
+            lines: Sha256::new(),
+            search: Some(Search { filter, limit: PAGE_EVENTS, ..Search::of(first..=last) }),
             unsent: ExportChunk { data: format.header(), ..ExportChunk::default() },
             events: 0,
             missing_through: 0,
@@ -58,6 +62,9 @@ struct Export {
     caller: Caller,
     format: ExportFormat,
     shutdown: CancellationToken,
+    scope: ExportScope,
+    /// The hash of the lines so far.
+    lines: Sha256,
     /// The search for the remaining events, or `None` after the last line.
     search: Option<Search>,
     unsent: ExportChunk,
@@ -97,11 +104,20 @@ impl Export {
             Vec::from_iter(missing.iter().map(|gap| (gap.first, Line::Marker(Marker::EventsMissing(*gap)))));
         lines.extend(page.events.iter().map(|event| (event.number, Line::Event(Box::new(viewer.show(event))))));
         lines.sort_by_key(|(number, _)| *number);
-        let end = Marker::ExportEnd { events: self.events, last: *search.numbers.end() };
-        let end = page.rest.is_empty().then_some(Line::Marker(end));
-        self.search = end.is_none().then_some(Search { numbers: page.rest, ..search });
-        let data = self.format.render(lines.into_iter().map(|(_, line)| line).chain(end));
+        let mut data = self.format.render(lines.into_iter().map(|(_, line)| line));
+        self.lines.update(&data);
+        if page.rest.is_empty() {
+            data.extend(self.last_line());
+        } else {
+            self.search = Some(Search { numbers: page.rest, ..search });
+        }
         self.unsent = ExportChunk { data, missing, events };
         Ok(())
+    }
+
+    fn last_line(&self) -> Vec<u8> {
+        let digest = (self.format == ExportFormat::JsonLines).then(|| self.scope.digest(self.lines.clone()));
+        let end = Marker::ExportEnd { events: self.events, scope: Box::new(self.scope.clone()), digest };
+        self.format.render(std::iter::once(Line::Marker(end)))
     }
 }

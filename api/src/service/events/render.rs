@@ -6,7 +6,7 @@ use flotilla_proto::Timestamp;
 use serde::Serialize;
 
 use super::search::unknown;
-use super::{EventView, MissingEvents};
+use super::{EventView, ExportScope, MissingEvents};
 use crate::error::ApiError;
 
 /// The kinds of the lines that are no events, as [`Marker`] serializes them.
@@ -33,10 +33,13 @@ pub(super) enum Line {
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub(super) enum Marker {
     EventsMissing(MissingEvents),
-    /// The last line of a complete export, with its count of events and the last number searched.
+    /// The last line of a complete export, with its count of events. Only JSON Lines has a digest.
     ExportEnd {
         events: u64,
-        last: u64,
+        #[serde(flatten)]
+        scope: Box<ExportScope>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        digest: Option<String>,
     },
 }
 

@@ -1,12 +1,15 @@
-//! Checks an export in JSON Lines against its proofs, without a cluster.
+//! Checks an export in JSON Lines against its proofs and its digest, without a cluster.
 
 use std::io::BufRead;
 
 use anyhow::{Context, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_archive::{ChainedEvent, Verifier};
+use serde::Deserialize;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
+use super::ExportScope;
 use super::render::{END, MISSING};
 use super::view::Viewer;
 
@@ -38,22 +41,50 @@ pub struct ExportError {
     pub reason: String,
 }
 
-/// Passes the events of a complete export to `verifier`, and checks each line's readable fields against its proof.
-///
-/// Returns the number of events that have no proof. Nothing vouches for their lines.
-pub fn verify_export(mut input: impl BufRead, verifier: &mut Verifier) -> Result<u64, ExportError> {
+/// What an export holds, besides its chain.
+#[derive(Debug, Default)]
+pub struct CheckedExport {
+    /// The number of events that have no proof. The chain does not vouch for their lines.
+    pub unproven: u64,
+    /// The number of ranges that the export names as missing.
+    pub missing: u64,
+    pub proven: EventsDigest,
+    /// The export's scope and digest. Exports of older versions have neither.
+    pub stated: Option<(ExportScope, String)>,
+}
+
+/// Sums up a sequence of events, so that two sequences can be compared without holding them.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct EventsDigest {
+    pub count: u64,
+    digest: [u8; 32],
+}
+
+impl EventsDigest {
+    /// Takes the next event's hash, which covers its number and all its fields.
+    pub fn add(&mut self, hash: &[u8]) {
+        self.count += 1;
+        self.digest = Sha256::new().chain_update(self.digest).chain_update(hash).finalize().into();
+    }
+}
+
+/// Passes the events of a complete export to `verifier`. Checks each line's readable fields against its proof, and all
+/// lines against the digest in the last.
+pub fn verify_export(mut input: impl BufRead, verifier: &mut Verifier) -> Result<CheckedExport, ExportError> {
     let (mut seen, mut line) = (Seen::default(), 1);
     while seen.read_line(&mut input, verifier).map_err(|error| ExportError { line, reason: error.to_string() })? {
         line += 1;
     }
-    Ok(seen.unproven)
+    Ok(seen.checked)
 }
 
 #[derive(Default)]
 struct Seen {
+    checked: CheckedExport,
     events: u64,
-    unproven: u64,
     last_number: u64,
+    /// The hash of the lines so far, without the changes that editors make to line ends.
+    lines: Sha256,
     has_ended: bool,
 }
 
@@ -67,6 +98,8 @@ impl Seen {
         let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
         if !text.is_empty() {
             self.add(&parse(text)?, verifier)?;
+            self.lines.update(text);
+            self.lines.update(b"\n");
         }
         Ok(length > 0)
     }
@@ -78,22 +111,36 @@ impl Seen {
                 ensure!(number > self.last_number, "event {number} stands after event {}", self.last_number);
                 (self.last_number, self.events) = (number, self.events + 1);
                 match line["proof"].as_str() {
-                    Some(proof) => verifier.add(&proven(line, proof)?)?,
-                    None => self.unproven += 1,
+                    Some(proof) => {
+                        let event = proven(line, proof)?;
+                        verifier.add(&event)?;
+                        self.checked.proven.add(&event.hash);
+                    }
+                    None => self.checked.unproven += 1,
                 }
             }
-            (None, Some(MISSING)) => {}
-            (None, Some(END)) => {
-                ensure!(
-                    line["events"] == self.events,
-                    "{} events were exported, but {} are here",
-                    line["events"],
-                    self.events
-                );
-                self.has_ended = true;
-            }
+            (None, Some(MISSING)) => self.checked.missing += 1,
+            (None, Some(END)) => self.end(line)?,
             _ => bail!("it is not an exported event"),
         }
+        Ok(())
+    }
+
+    fn end(&mut self, line: &Value) -> anyhow::Result<()> {
+        ensure!(line["events"] == self.events, "{} events were exported, but {} are here", line["events"], self.events);
+        self.has_ended = true;
+        if ["first", "filter", "digest"].iter().all(|name| line[name].is_null()) {
+            return Ok(());
+        }
+        let scope =
+            ExportScope::deserialize(line).context("its filter or range is damaged, or from a later version")?;
+        let digest = scope.digest(self.lines.clone());
+        ensure!(line["digest"] == digest, "the export does not fit its digest: a line was added, changed or removed");
+        let ExportScope { first, last, .. } = scope;
+        let must_have_all = scope.filter == Default::default() && self.checked.missing == 0;
+        let has_all = last.checked_sub(self.events) == first.checked_sub(1);
+        ensure!(has_all || !must_have_all, "the export lacks some of the events {first} to {last}");
+        self.checked.stated = Some((scope, digest));
         Ok(())
     }
 }

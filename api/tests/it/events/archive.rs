@@ -228,17 +228,23 @@ async fn an_export_is_the_same_on_both_interfaces_and_an_edit_of_it_is_found() {
 
     let verify = |text: &str| {
         let mut verifier = Verifier::default();
-        verify_export(text.as_bytes(), &mut verifier).map(|unproven| (unproven, verifier.runs[0].numbers()))
+        verify_export(text.as_bytes(), &mut verifier).map(|export| (export.unproven, verifier.runs[0].numbers()))
     };
-    let later = text.replace('\n', "\r\n").replace(r#""size":"#, r#""new":"1","size":"#);
-    assert_eq!(verify(&format!("\u{feff}{later}")).expect("sound"), (0, 1..=last));
-    assert_eq!(verify(&text.replacen("proof", "other", 1)).expect("sound"), (1, 2..=last));
+    assert_eq!(verify(&format!("\u{feff}{}", text.replace('\n', "\r\n"))).expect("sound"), (0, 1..=last));
     let lines = Vec::from_iter(text.lines());
+    // An older version ends its export without a filter and a digest.
+    let end = lines[lines.len() - 1];
+    let old = text.replace(end, &json!({"kind": "export_end", "events": last, "last": last}).to_string());
+    assert_eq!(verify(&old.replace(r#""size":"#, r#""new":"1","size":"#)).expect("sound"), (0, 1..=last));
+    assert_eq!(verify(&old.replacen("proof", "other", 1)).expect("sound"), (1, 2..=last));
     for (edited, line, why) in [
         (text.replace("/a;=1", "/b"), last, "object_name"),
         (text.replace(r#""size":"7","#, ""), last, "size"),
         (text.replace(r#""protocol":"SFTP","#, ""), last, "protocol"),
         (text.replace(r#""size":"#, r#""reached_end":"true","size":"#), last, "reached_end"),
+        (text.replacen("proof", "other", 1), last + 1, "digest"),
+        (text.replace(r#""filter":{}"#, r#""filter":{"username":"ann"}"#), last + 1, "digest"),
+        (text.replace(r#""filter":{}"#, r#""filter":{"later":1}"#), last + 1, "later version"),
         (lines[..3].join("\n"), 4, "incomplete"),
         (lines[1..].join("\n"), last, "were exported"),
         ([lines[1], lines[0]].join("\n"), 2, "stands after"),

@@ -8,7 +8,7 @@ use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 
 /// A special value for a request's `resume_token`. It limits the listed events to changes made by admins.
-const CHANGES: &str = "changes";
+pub(super) const CHANGES: &str = "changes";
 
 #[derive(Args, Clone, Debug, Default, PartialEq)]
 pub struct Filter {

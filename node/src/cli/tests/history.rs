@@ -160,18 +160,79 @@ async fn verify_accepts_an_export_and_an_archive_and_notices_tampering() {
     let (file, head) = (node.file("export", &export), format!("{last}:{hash}"));
     for words in [format!("verify {file} --head {head}"), format!("verify {data}"), format!("verify {data}/history")] {
         let checked = node.events(&words).await;
-        assert_eq!(value(&checked), json!({"first": 1, "last": last, "events": last, "head": head, "gaps": []}));
+        let mut summary = value(&checked);
+        summary.as_object_mut().unwrap().retain(|name, _| !["searched", "filter", "digest"].contains(&name.as_str()));
+        assert_eq!(summary, json!({"first": 1, "last": last, "events": last, "head": head, "gaps": []}));
         assert!(checked.notes[0].contains("no key"));
     }
     for (number, why) in [(last + 1, "not in this data"), (last - 1, "does not fit")] {
         assert!(node.events_error(&format!("verify {file} --head {number}:{hash}")).await.contains(why), "{why}");
     }
     let without = |word: &str| String::from_iter(export.split_inclusive('\n').filter(|line| !line.contains(word)));
-    for tampered in [export.replace("/b.txt", "/c.txt"), without("\"rename\""), without("export_end"), filtered] {
+    let old_end = json!({"kind": "export_end", "events": 2, "last": last}).to_string();
+    let old = filtered.replace(filtered.lines().last().unwrap(), &old_end);
+    for tampered in [export.replace("/b.txt", "/c.txt"), without("\"rename\""), without("export_end"), old] {
         node.events_error(&format!("verify {}", node.file("export", &tampered))).await;
     }
     let allowed = value(&node.events(&format!("verify {file} --allow-gaps")).await);
     assert_eq!(allowed["gaps"], json!([{"first": last - 2, "last": last - 1}]));
+}
+
+/// Builds an export from lines and the last line of another, as a forger would who knows the format.
+fn forged(lines: &[&str], end: &Value) -> String {
+    use sha2::{Digest, Sha256};
+    let (text, mut end) = (String::from_iter(lines.iter().map(|line| format!("{line}\n"))), end.clone());
+    let scope: flotilla_api::service::events::ExportScope = serde_json::from_value(end.clone()).unwrap();
+    end["digest"] = hex::encode(Sha256::digest(text.clone() + &serde_json::to_string(&scope).unwrap())).into();
+    end["events"] = lines.len().into();
+    format!("{text}{end}\n")
+}
+
+#[tokio::test]
+async fn verify_vouches_for_one_partners_export() {
+    let node = Node::with_files().await;
+    node.record(["/x", "/y"].map(|path| report("partner", FileVerb::Upload, path, "")).into());
+    let (export, _) = node.streamed("export --user partner --until 2999-01-01").await;
+    let (other, _) = node.streamed("export --user office").await;
+    let verify = async |text: &str, words: &str| {
+        node.streamed(&format!("verify {} {words}", node.file("export", text))).await.1.map(|output| value(&output))
+    };
+    let summary = verify(&export, "").await.unwrap();
+    let last = node.cluster.state().last_event_number();
+    assert_eq!(
+        (&summary["filter"]["username"], &summary["searched"]),
+        (&json!("partner"), &json!({"first": 1, "last": last}))
+    );
+    let digest = format!("--digest {}", summary["digest"].as_str().unwrap());
+    verify(&export, &format!("--compare {digest}")).await.unwrap();
+    assert!(verify(&export, &format!("--head {}", summary["head"].as_str().unwrap())).await.is_err());
+
+    let [a, b, c, d, end] = Vec::from_iter(export.lines())[..] else { panic!("{export}") };
+    let end: Value = serde_json::from_str(end).unwrap();
+    let (foreign, unproven) = (other.lines().next().unwrap(), c.replace("proof", "other").replace("/x", "/z"));
+    for lines in [&[b, c, d][..], &[a, b, d], &[a, b, c], &[a, b, foreign, c, d], &[a, b, &unproven, d]] {
+        let mut counted = end.clone();
+        counted["events"] = lines.len().into();
+        let error = verify(&format!("{}\n{counted}", lines.join("\n")), "--allow-gaps").await.unwrap_err();
+        assert!(error.to_string().contains("digest"), "{error}");
+        verify(&forged(lines, &end), "--allow-gaps").await.expect("the digest has no key");
+        for witness in ["--compare", &digest] {
+            assert!(verify(&forged(lines, &end), &format!("{witness} --allow-gaps")).await.is_err(), "{witness}");
+        }
+    }
+    let mut shortened = end.clone();
+    shortened["last"] = (last - 1).into();
+    let error = verify(&forged(&[a, b, c], &shortened), "--compare").await.unwrap_err();
+    assert!(error.to_string().contains(&format!("ends before event {last}")), "{error}");
+
+    for words in ["--user nobody", "--changes", "--since 2"] {
+        verify(&node.streamed(&format!("export {words}")).await.0, "--compare").await.expect(words);
+    }
+    let (whole, _) = node.streamed("export").await;
+    let lines = Vec::from_iter(whole.lines());
+    let (end, events) = lines.split_last().unwrap();
+    let error = verify(&forged(&events[1..], &serde_json::from_str(end).unwrap()), "").await.unwrap_err();
+    assert!(error.to_string().contains("lacks some"), "{error}");
 }
 
 #[tokio::test]
