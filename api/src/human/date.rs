@@ -49,6 +49,14 @@ pub fn parse_until(text: &str) -> Result<u64, String> {
     parse_past(text, crate::service::wall_ms()).map(|span| span.end)
 }
 
+/// Fails if no time lies in the range. An `until` of 0 sets no end.
+pub fn check_range(from: u64, until: u64) -> Result<(), String> {
+    if until != 0 && until <= from {
+        return Err(format!("the range is empty: it begins at {} and ends at {}", display(from), display(until)));
+    }
+    Ok(())
+}
+
 /// Returns the span that a text names: a whole day, or an empty span at one moment.
 fn parse_past(text: &str, now: u64) -> Result<Range<u64>, String> {
     let today = now - now % DAY_MS;

@@ -81,6 +81,9 @@ async fn results(cx: &Context) -> Result<Markup, ApiError> {
 fn parse_search(cx: &Context) -> Result<EventSearch, ApiError> {
     let (user, file) = (cx.query("user").trim(), cx.query("name"));
     let (path, name) = if file.contains('/') { (file, "") } else { ("", file) };
+    let from_time = cx.visit.query.parse("from", date::parse_from)?.unwrap_or(0);
+    let until_time = cx.visit.query.parse("until", date::parse_until)?.unwrap_or(0);
+    date::check_range(from_time, until_time).map_err(|why| ApiError::field("until", why))?;
     Ok(EventSearch {
         username: flotilla_auth::name::username(user).map_or_else(|_| user.to_owned(), String::from),
         path: path.to_owned(),
@@ -88,8 +91,8 @@ fn parse_search(cx: &Context) -> Result<EventSearch, ApiError> {
         kinds: Vec::new(),
         status: cx.query("status").to_owned(),
         address: cx.query("address").trim().to_owned(),
-        from_time: cx.visit.query.parse("from", date::parse_from)?.unwrap_or(0),
-        until_time: cx.visit.query.parse("until", date::parse_until)?.unwrap_or(0),
+        from_time,
+        until_time,
     })
 }
 

@@ -63,6 +63,7 @@ async fn files_fold_unfold_and_add_up_for_those_who_may_see_them() {
     }
     tenant.get("/history/file?user=acme&path=/in/a.csv").await.shows("No event matches");
 
+    root.get("/history?from=today&until=yesterday").await.shows("range is empty").lacks("No event matches");
     let invalid = root.get("/history?user=acme&from=soon").await;
     invalid.shows("is not a date").lacks("No event matches");
     assert!(invalid.html.contains(r#"value="soon""#) && invalid.html.contains(r#"value="acme""#));

@@ -7,6 +7,8 @@ use clap::builder::NonEmptyStringValueParser;
 use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 
+use crate::cli::failure::CliError;
+
 /// A special value for a request's `resume_token`. It limits the listed events to changes made by admins.
 pub(super) const CHANGES: &str = "changes";
 
@@ -53,6 +55,14 @@ pub struct Times {
     /// Only events up to this time, or to the end of this day.
     #[arg(long, value_parser = date::parse_until)]
     pub until: Option<u64>,
+}
+
+impl Times {
+    /// Fails for an empty range, because its empty answer would look like proof that nothing happened.
+    pub(super) fn check(&self) -> Result<(), CliError> {
+        let checked = date::check_range(self.from.unwrap_or_default(), self.until.unwrap_or_default());
+        checked.map_err(|why| CliError::usage(format!("--from and --until: {why}")))
+    }
 }
 
 impl Filter {

@@ -46,6 +46,7 @@ pub(super) async fn totals(
     times: Times,
     stale: bool,
 ) -> Result<Output, CliError> {
+    times.check()?;
     let (from_time, until_time) = (times.from.unwrap_or_default(), times.until.unwrap_or_default());
     let request = v1::ListTotalsRequest {
         username: user.unwrap_or_default(),
@@ -77,6 +78,7 @@ pub(super) async fn export(
     format: String,
     out: &mut impl Write,
 ) -> Result<Output, CliError> {
+    filter.times.check()?;
     let (since, resume_token) = (filter.since.unwrap_or_default(), filter.resume_token());
     let request = v1::ExportEventsRequest { search: filter.search(), format, since, resume_token };
     let mut parts = client.events().export_events(request).await.map_err(new_call_error)?.into_inner();
