@@ -146,7 +146,11 @@ impl InPlaceFile {
         }
         self.transfer.note_change();
         // The size of a file that this handle has created is only a part of its upload.
-        if self.transfer.is_edit() { self.mount.report_truncation(self.transfer.path(), size).await } else { Ok(()) }
+        if self.transfer.is_edit() {
+            self.mount.report_truncation(self.transfer.path(), self.transfer.link_target(), size).await
+        } else {
+            Ok(())
+        }
     }
 
     async fn finish(&self) -> Result<(), FileError> {

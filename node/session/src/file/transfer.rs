@@ -22,6 +22,8 @@ use crate::session::RequestSource;
 /// The statistics of one file handle.
 pub(crate) struct Transfer {
     path: VPath,
+    /// The client's path of the file that `path` led to through symlinks, or nothing.
+    link_target: Vec<u8>,
     /// The resolved folder of the file, if the user's permissions differ by folder.
     folder: Option<VPath>,
     /// Whether the handle edits an existing file. Such a file is not removed if the `upload` hook refuses it, because
@@ -51,6 +53,7 @@ impl Transfer {
     pub fn new(path: VPath, folder: Option<VPath>) -> Self {
         Transfer {
             path,
+            link_target: Vec::new(),
             folder,
             is_edit: false,
             via: RequestSource::current(),
@@ -69,6 +72,14 @@ impl Transfer {
 
     pub fn editing(self, is_edit: bool) -> Self {
         Transfer { is_edit, ..self }
+    }
+
+    pub fn leading_to(self, link_target: Vec<u8>) -> Self {
+        Transfer { link_target, ..self }
+    }
+
+    pub fn link_target(&self) -> Vec<u8> {
+        self.link_target.clone()
     }
 
     pub fn is_edit(&self) -> bool {
@@ -235,7 +246,7 @@ impl Transfer {
 
     fn event(&self, mount: &Mount, verb: FileVerb, path: &VPath, moved: &AtomicU64) -> FileEvent {
         let (size, elapsed_ms) = (moved.load(Ordering::Relaxed), self.started.elapsed().as_millis() as u64);
-        FileEvent { size, elapsed_ms, ..mount.event(verb, self.via, Some(path)) }
+        FileEvent { size, elapsed_ms, target: self.link_target(), ..mount.event(verb, self.via, Some(path)) }
     }
 
     /// Logs the transfer and counts it in the metrics. The `sender` field gives its direction.

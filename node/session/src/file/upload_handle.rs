@@ -76,7 +76,7 @@ impl UploadHandle {
         let written = self.is_upload(outcome.is_ok()).then(|| (self.upload.staged(), &path));
         let truncated_to = self.truncated_to.lock().filter(|_| outcome.is_ok());
         let reported = match truncated_to {
-            Some(size) => self.mount.report_truncation(&path, size).await,
+            Some(size) => self.mount.report_truncation(&path, Vec::new(), size).await,
             None => Ok(()),
         };
         // A hook that has accepted the file is called again if publishing fails.

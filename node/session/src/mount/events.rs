@@ -75,12 +75,22 @@ impl Mount {
         self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size)
     }
 
-    /// Reports that a stored file was given another size.
-    pub(crate) async fn report_truncation(&self, path: &VPath, size: u64) -> Result<(), FileError> {
+    /// Returns the client's path of the file that `path` leads to through symlinks, for the `target` of its event. It is
+    /// empty if `path` has no symlink.
+    pub(crate) async fn link_target(&self, work: &Work, path: &VPath) -> Vec<u8> {
+        if self.root.has_objects() {
+            return Vec::new();
+        }
+        let real = self.real_path(work, path).await.ok().filter(|real| real != path);
+        real.map(|real| self.client_path(&real).absolute()).unwrap_or_default()
+    }
+
+    /// Reports that a stored file was given another size. `target` is from [`Self::link_target`].
+    pub(crate) async fn report_truncation(&self, path: &VPath, target: Vec<u8>, size: u64) -> Result<(), FileError> {
         if self.session.state().feature_level() < TRUNCATIONS {
             return Ok(());
         }
-        let event = FileEvent { size, ..self.event(FileVerb::Truncate, RequestSource::current(), Some(path)) };
+        let event = FileEvent { size, target, ..self.event(FileVerb::Truncate, RequestSource::current(), Some(path)) };
         self.session.report(event, Vec::new()).await
     }
 

@@ -34,7 +34,9 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
         Err(error) => return Err(mount.explain(work, &path, mount.failure(error)).await),
     };
     let (file, size) = mount.note_inode_and_size(work, file).await?;
-    Ok(InPlaceFile::open(mount.clone(), file, Transfer::new(path, rights.reached()).fetching(size), true, None, handle))
+    let target = mount.link_target(work, &path).await;
+    let transfer = Transfer::new(path, rights.reached()).fetching(size).leading_to(target);
+    Ok(InPlaceFile::open(mount.clone(), file, transfer, true, None, handle))
 }
 
 /// Opens a file for reading, and creates it if it is missing, as OpenSSH's server does. flock(1) opens its lock files

@@ -210,6 +210,7 @@ async fn in_place(
     let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| mount.failure(error))?;
     let (file, size) = mount.note_inode_and_size(change, file).await?;
-    let transfer = Transfer::new(path, rights.reached()).editing(true).of_size(size);
+    let target = mount.link_target(change, &path).await;
+    let transfer = Transfer::new(path, rights.reached()).editing(true).of_size(size).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
 }

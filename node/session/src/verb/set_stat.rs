@@ -38,7 +38,7 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         change_size(mount, &work, path, size).await?;
     }
     if let Some(size) = wanted.size.filter(|size| old_size != Some(*size)) {
-        mount.report_truncation(path, size).await?;
+        mount.report_truncation(path, mount.link_target(&work, path).await, size).await?;
     }
     let others = SetStat { size: None, ..wanted };
     if mount.root.has_objects() || others == SetStat::default() {

@@ -172,7 +172,7 @@ async fn an_unchanged_copy_for_the_hook_does_not_replace_a_newer_file() {
 
 #[tokio::test]
 async fn a_truncation_by_path_is_reported_from_its_level_on() {
-    for (level, expected) in [(ACCOUNTS, &[][..]), (TRUNCATIONS, &["truncate"])] {
+    for (level, expected) in [(ACCOUNTS, &[][..]), (TRUNCATIONS, &["truncate"][..])] {
         let mut node = Node::start(level, CoreConfig::default(), spec("demo")).await;
         std::fs::write(node.path("f"), OLD).unwrap();
         for _ in 0..2 {
@@ -186,12 +186,29 @@ async fn a_truncation_by_path_is_reported_from_its_level_on() {
 }
 
 #[tokio::test]
+async fn an_access_through_a_symlink_names_the_file_too() {
+    let mut node = Node::usual().await;
+    let session = node.session();
+    std::fs::write(node.path("f"), OLD).unwrap();
+    std::os::unix::fs::symlink("f", node.path("link")).unwrap();
+    for path in ["f", "link"] {
+        crate::house::get(&session, path).await.unwrap();
+    }
+    session.set_stat(b"link", sized(0)).await.unwrap();
+    let events = node.events();
+    let told = events.iter().map(|event| [&*event.kind, &*event.object_name, detail(event, "target")].join(" "));
+    assert_eq!(Vec::from_iter(told), ["download /f ", "download /link /f", "truncate /link /f"]);
+}
+
+#[tokio::test]
 async fn an_abandoned_upload_is_recorded_with_its_first_cause() {
     let mut node = Node::start(TRUNCATIONS, CoreConfig::default(), UserSpec { quota_size: 5, ..spec("demo") }).await;
     let session = node.session();
-    for (content, forced, reason) in
-        [(OLD, None, "quota"), (b"x", None, "the line broke"), (b"x", Some(EndReason::Idle), "idle for too long")]
-    {
+    for (content, forced, reason) in [
+        (OLD, None, "quota"),
+        (&b"x"[..], None, "the line broke"),
+        (&b"x"[..], Some(EndReason::Idle), "idle for too long"),
+    ] {
         let handle = session.open(b"f", WRITE, SetStat::default()).await.unwrap();
         let _ = handle.write(0, content.to_vec().into()).await;
         if let Some(forced) = forced {

@@ -29,7 +29,12 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
         (subject(cx, event, verb(event), names_user)) " "
         @if event.kind.starts_with("ssh_cmd") { (ui::code(detail(event, "command"))) " " }
         (ui::code(&event.object_name))
-        @if let Some(target) = target { " to " (ui::code(target)) }
+        @if let Some(target) = target {
+            @if ["upload", "download", "truncate"].iter().any(|kind| event.kind.starts_with(kind)) {
+                ", which leads"
+            }
+            " to " (ui::code(target))
+        }
     };
     // The time selects this file, and not a later one of the same name.
     let (path, until) = (target.unwrap_or(&event.object_name), (event.timestamp + 1).to_string());
