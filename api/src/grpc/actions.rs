@@ -13,7 +13,7 @@ const LIST: &str = "actions";
 
 type Answer = Result<Response<v1::ChangeActionsResponse>, Status>;
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Actions for GrpcAdapter {
     async fn list_actions(
         &self,

@@ -17,7 +17,7 @@ use crate::error::{ApiError, Code};
 /// The number of backup messages buffered for a slow client. Each has at most 1 MiB.
 const BUFFERED_PARTS: usize = 4;
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Backups for GrpcAdapter {
     type SaveBackupStream = ReceiverStream<Result<v1::SaveBackupResponse, Status>>;
 

@@ -14,7 +14,7 @@ use crate::error::ApiError;
 use crate::service::cluster::NodeView;
 use crate::service::progress::Goal;
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Cluster for GrpcAdapter {
     async fn get_status(&self, request: Request<v1::GetStatusRequest>) -> Result<Response<v1::ClusterStatus>, Status> {
         let view = self.service.cluster_view(&caller(&request)?).await?;

@@ -8,7 +8,7 @@ use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
 use crate::error::ApiError;
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Credentials for GrpcAdapter {
     async fn set_user_totp(
         &self,

@@ -7,7 +7,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Directories for GrpcAdapter {
     async fn list_directories(
         &self,

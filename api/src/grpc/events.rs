@@ -22,7 +22,7 @@ const MAX_CLIENT_BYTES: usize = 4 << 20;
 const SHORT_VALUE_BYTES: usize = 515;
 const TOTALS_PER_MESSAGE: usize = 1_000;
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Events for GrpcAdapter {
     async fn list_events(
         &self,

@@ -28,7 +28,7 @@ impl Health {
     }
 }
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl health_server::Health for Health {
     async fn check(&self, request: Request<HealthCheckRequest>) -> Result<Response<HealthCheckResponse>, Status> {
         check_service(&request.into_inner().service)?;

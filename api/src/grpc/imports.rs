@@ -27,7 +27,7 @@ const PAGE: usize = 5_000;
 /// The number of Raft commands that one `AdvanceRun` call proposes when it undoes an import.
 const UNDO_STEPS_PER_CALL: usize = 5;
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Imports for GrpcAdapter {
     async fn list_sources(
         &self,

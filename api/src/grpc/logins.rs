@@ -10,7 +10,7 @@ use super::reply::{answer, caller, is_stale, page_size, request_id, result};
 use crate::service::bans::parse_range;
 use crate::service::logins::{LoginFilter, numbers};
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Logins for GrpcAdapter {
     async fn list_refused_logins(
         &self,

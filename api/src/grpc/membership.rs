@@ -10,7 +10,7 @@ use super::reply::{answer, caller, request_id, result};
 use crate::service::AppliedChange;
 use crate::service::vault::{HostKeyView, ImportedHostKeys};
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Membership for GrpcAdapter {
     async fn create_join_token(
         &self,

@@ -19,7 +19,7 @@ fn done(changed: &AppliedChange) -> Answer {
     Ok(answer(changed.index, v1::MoveChange { result: Some(result(changed)) }))
 }
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Moves for GrpcAdapter {
     async fn start_move(&self, request: Request<v1::StartMoveRequest>) -> Answer {
         let (caller, message) = (caller(&request)?, request.into_inner());

@@ -10,7 +10,7 @@ use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller, is_stale, request_id, result};
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Quotas for GrpcAdapter {
     async fn get_quota(&self, request: Request<v1::GetQuotaRequest>) -> Result<Response<v1::GetQuotaResponse>, Status> {
         let caller = caller(&request)?;

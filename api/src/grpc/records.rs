@@ -42,7 +42,7 @@ macro_rules! records {
         delete: $delete:ident $delete_request:ident $delete_response:ident, change: $change:ident
         $(, and: $($more:tt)+)?
     ) => {
-        #[tonic::async_trait]
+        #[flotilla_macros::async_impl]
         impl $service for GrpcAdapter {
             $($($more)+)?
 

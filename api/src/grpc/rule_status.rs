@@ -10,7 +10,7 @@ use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
 use crate::service::rule_status::{retention_run, transfer_usage};
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl TransferQuotas for GrpcAdapter {
     async fn get_transfer_usage(
         &self,
@@ -32,7 +32,7 @@ impl TransferQuotas for GrpcAdapter {
     }
 }
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl RetentionRuns for GrpcAdapter {
     async fn get_retention_run(
         &self,

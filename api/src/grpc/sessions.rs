@@ -20,7 +20,7 @@ use crate::service::sessions::SessionUpdate;
 /// The prefix that ties a page token to the list of sessions.
 const LIST: &str = "sessions";
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Sessions for GrpcAdapter {
     async fn list_sessions(
         &self,

@@ -18,7 +18,7 @@ use crate::service::rows::PageRequest;
 /// The prefix that ties a page token to the list of API keys.
 const LIST: &str = "api_keys";
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Tokens for GrpcAdapter {
     async fn login(&self, request: Request<v1::LoginRequest>) -> Result<Response<v1::LoginResponse>, Status> {
         let caller = caller(&request)?;

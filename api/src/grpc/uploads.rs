@@ -11,7 +11,7 @@ use crate::service::rows::PageRequest;
 /// The prefix that ties a page token to the list of uploads.
 const LIST: &str = "uploads";
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Uploads for GrpcAdapter {
     async fn list_uploads(
         &self,

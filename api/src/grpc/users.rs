@@ -23,7 +23,7 @@ use crate::service::{AppliedChange, Caller};
 /// The prefix that ties a page token to the list of users.
 const LIST: &str = "users";
 
-#[tonic::async_trait]
+#[flotilla_macros::async_impl]
 impl Users for GrpcAdapter {
     async fn create_user(&self, request: Request<v1::CreateUserRequest>) -> Result<Response<v1::UserChange>, Status> {
         let caller = caller(&request)?;

@@ -4,10 +4,10 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use flotilla_cluster::login_monitor::{LoginQuery, LoginReport};
 use flotilla_cluster::report::NodeReport;
 use flotilla_cluster::{ActiveTransfer, LastRequest, NodeCallbacks, ProbeAnswer, StateChange, StorageRequest};
+use flotilla_macros::async_impl;
 use flotilla_model::{NodeId, SessionId, State};
 
 use crate::ledger::Ledger;
@@ -28,7 +28,7 @@ pub(crate) struct CoreCallbacks {
     pub storages: Arc<Storages>,
 }
 
-#[async_trait]
+#[async_impl]
 impl NodeCallbacks for CoreCallbacks {
     fn reconcile(&self, state: &Arc<State>, changed: &StateChange) {
         match changed {

@@ -27,7 +27,7 @@ mod version;
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use flotilla_macros::async_impl;
 use flotilla_model::FileVerb;
 
 pub(crate) use self::make_dir::NEW_FOLDER_MODE;
@@ -35,7 +35,7 @@ pub(crate) use self::rename_guard::RenameGuard;
 use crate::files::*;
 use crate::session::Session;
 
-#[async_trait]
+#[async_impl]
 impl Files for Session {
     async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, FileError> {
         open::run(self, path, flags, attributes).await

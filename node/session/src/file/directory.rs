@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use async_trait::async_trait;
+use flotilla_macros::async_impl;
 use flotilla_vfs::{Dir, DirEntry};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -25,7 +25,7 @@ pub(crate) struct OpenDirectory {
     pub _handle: OwnedSemaphorePermit,
 }
 
-#[async_trait]
+#[async_impl]
 impl OpenDir for OpenDirectory {
     async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, FileError> {
         let work = self.mount.begin().await?;

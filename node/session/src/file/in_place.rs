@@ -8,9 +8,9 @@ mod growth;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
+use flotilla_macros::async_impl;
 use flotilla_vfs::{File, FileStat, NoGuard, SetStat};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
@@ -222,7 +222,7 @@ pub(crate) async fn release_inode(
     inode_handle.is_removed()
 }
 
-#[async_trait]
+#[async_impl]
 impl OpenFile for InPlaceFile {
     fn active(&self) -> Option<ActiveTransfer> {
         Some(self.transfer.active(&self.mount, self.writer.is_some()))

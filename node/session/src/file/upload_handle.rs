@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
+use flotilla_macros::async_impl;
 use flotilla_vfs::{FileStat, SetStat};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
@@ -97,7 +97,7 @@ impl UploadHandle {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl OpenFile for UploadHandle {
     fn active(&self) -> Option<ActiveTransfer> {
         Some(self.transfer.active(&self.mount, self.flags.write))
