@@ -279,6 +279,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Roles/ListRoles", Verb::Record(RecordAction::List, RecordKind::Role)),
     ("/flotilla.admin.v1.Roles/UpdateRole", Verb::Record(RecordAction::Update, RecordKind::Role)),
     ("/flotilla.admin.v1.Roles/DeleteRole", Verb::Record(RecordAction::Delete, RecordKind::Role)),
+    ("/flotilla.admin.v1.Roles/ListOverlaps", Verb::Record(RecordAction::List, RecordKind::Role)),
     ("/flotilla.admin.v1.Tokens/CreateApiKey", Verb::Record(RecordAction::Create, RecordKind::ApiKey)),
     ("/flotilla.admin.v1.Tokens/GetApiKey", Verb::Record(RecordAction::Get, RecordKind::ApiKey)),
     ("/flotilla.admin.v1.Tokens/ListApiKeys", Verb::Record(RecordAction::List, RecordKind::ApiKey)),

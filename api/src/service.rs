@@ -41,6 +41,7 @@ pub mod record_input;
 pub mod records;
 pub mod request_context;
 mod retry;
+mod roles;
 pub mod rows;
 pub(crate) mod rule_input;
 pub mod rule_status;
@@ -121,7 +122,7 @@ impl AppliedChange {
     /// Returns the revision of the record that the change wrote, if any.
     fn made_at(&self) -> Option<LogIndex> {
         match self.done {
-            CommandOutput::Revision(revision) => Some(revision),
+            CommandOutput::Revision(revision) | CommandOutput::Revoked { revision, .. } => Some(revision),
             _ => None,
         }
     }
@@ -281,6 +282,7 @@ impl Service {
         // Keep commands that are invalid in every state out of the log.
         command.check_bounds().map_err(|refusal| ApiError { request_id: Some(request_id), ..refusal.into() })?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
+        self.release_empty_homes(caller, &command).await;
         self.try_new_request(id, &command).await.map_err(|error| ApiError { request_id: Some(request_id), ..error })?;
         let mark = self.mark(request_id, id.is_some(), &command).await?;
         let asked_as = match mark {

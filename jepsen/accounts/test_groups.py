@@ -30,18 +30,20 @@ def test_a_member_gets_home_rights_and_quota_from_its_group(cluster, create, use
         user.ftp().delete("small")
 
 
-def test_a_template_that_leads_into_the_home_of_another_tenant_is_reported(cluster, create, user_with):
-    tenant = user_with(role=create("roles"))
-    claimed = cluster.get(f"users/{tenant.name}")["home_dir"]
+def test_a_template_that_leads_into_the_home_of_another_tenant_is_refused(cluster, create):
+    role = create("roles")
+    tenant = ok(cluster.rest("POST", "users", cluster.record(role=role))).json()
+    claimed, named = tenant["home_dir"], f"{tenant['username']} (role {role})"
     group = create("groups", user_settings={"home_dir": f"{claimed}/%username%"})
 
-    def warning(*request):
-        return ok(cluster.rest(*request)).headers.get("flotilla-warning", "")
+    def move(top):
+        return cluster.rest("PUT", f"groups/{group}", {"user_settings": {"home_dir": f"{top}/%username%"}})
 
-    assert tenant.name in warning("POST", "users", cluster.record(groups=primary(group)))
-    for top, is_reported in [(f"{claimed}-not", False), (claimed, True)]:
-        moved = {"name": group, "user_settings": {"home_dir": f"{top}/%username%"}}
-        assert (tenant.name in warning("PUT", f"groups/{group}", moved)) == is_reported
+    member = cluster.record(groups=primary(group))
+    assert named in cluster.rest("POST", "users", member).json()["error"]
+    ok(move(f"{claimed}-not"))
+    ok(cluster.rest("POST", "users", member))
+    assert named in move(claimed).json()["error"]
 
 
 def test_a_record_that_is_read_and_written_back_keeps_following_its_group(cluster, create, user_with):

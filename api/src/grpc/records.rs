@@ -152,5 +152,18 @@ records!(
     v1::roles_server::Roles, RoleSpec, role, roles, name, shown_role, new_role, role_edit,
     create: create_role CreateRoleRequest, get: get_role GetRoleRequest GetRoleResponse,
     list: list_roles ListRolesRequest ListRolesResponse, update: update_role UpdateRoleRequest,
-    delete: delete_role DeleteRoleRequest DeleteRoleResponse, change: RoleChange
+    delete: delete_role DeleteRoleRequest DeleteRoleResponse, change: RoleChange, and:
+
+    async fn list_overlaps(
+        &self,
+        request: Request<v1::ListOverlapsRequest>,
+    ) -> Result<Response<v1::ListOverlapsResponse>, Status> {
+        let caller = caller(&request)?;
+        let page = request.into_inner().page.unwrap_or_default();
+        let (after, size) = (page_after("overlaps", &page.token, name::username)?, page_size(page.size)?);
+        let (state, found, last) = self.service.overlaps(&caller, after, size, is_stale(page.consistency)?).await?;
+        let next_page_token = last.map(|last| page_token(&state, "overlaps", &last)).unwrap_or_default();
+        let (overlaps, log_index) = (found.into_iter().map(fields::overlap).collect(), state.applied_index());
+        Ok(answer(log_index, v1::ListOverlapsResponse { overlaps, next_page_token, log_index }))
+    }
 );

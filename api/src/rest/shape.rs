@@ -4,7 +4,7 @@ mod admin;
 mod folder;
 mod group;
 
-use flotilla_model::{LogIndex, Name, Record, RecordKind, RequestId, RoleSpec, State};
+use flotilla_model::{Ceilings, LogIndex, Name, Record, RecordKind, RequestId, RoleSpec, State};
 use schemars::{JsonSchema, Schema};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,7 +17,6 @@ use super::extract::{FromJsonBody, deserialize_body};
 use super::json::known;
 use crate::error::ApiError;
 use crate::service::omitted::OmittedFields;
-use crate::service::record_input::role_spec;
 use crate::service::records::RecordPolicy;
 use crate::service::visibility::visible_referrers;
 use crate::service::{AppliedChange, Caller, Service};
@@ -105,6 +104,20 @@ impl Base {
 pub(crate) struct RoleBody {
     name: String,
     description: String,
+    /// The ceiling in bytes for the sum of the users' `quota_size`. 0 means none. A PUT that omits a ceiling keeps it.
+    total_quota_size: Option<u64>,
+    /// The ceiling for the sum of the users' `max_sessions`.
+    total_sessions: Option<u64>,
+    /// The ceiling in bytes for the sum of the users' `total_data_transfer`.
+    total_transfer_size: Option<u64>,
+}
+
+const CEILINGS: [&str; 3] = ["total_quota_size", "total_sessions", "total_transfer_size"];
+
+impl RoleBody {
+    fn ceilings(&self) -> [Option<u64>; 3] {
+        [self.total_quota_size, self.total_sessions, self.total_transfer_size]
+    }
 }
 
 fn role_fields(schema: &mut Schema) {
@@ -127,6 +140,15 @@ pub(crate) struct RoleShown {
     name: String,
     #[serde(skip_serializing_if = "String::is_empty")]
     description: String,
+    /// The ceiling in bytes for the sum of the users' `quota_size`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total_quota_size: Option<u64>,
+    /// The ceiling for the sum of the users' `max_sessions`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total_sessions: Option<u64>,
+    /// The ceiling in bytes for the sum of the users' `total_data_transfer`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    total_transfer_size: Option<u64>,
     /// The names of the admins that have this role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     admins: Vec<String>,
@@ -146,12 +168,30 @@ impl JsonRecord for RoleSpec {
     }
 
     async fn spec(_service: &Service, _name: &Name, body: RoleBody) -> Result<Self, ApiError> {
-        Ok(role_spec(body.description))
+        let [quota_size, sessions, transfer_size] = body.ceilings().map(Option::unwrap_or_default);
+        Ok(RoleSpec { description: body.description, ceilings: Ceilings { quota_size, sessions, transfer_size } })
+    }
+
+    fn omitted(body: &RoleBody) -> OmittedFields {
+        let given = CEILINGS.into_iter().zip(body.ceilings());
+        let names = given.filter_map(|(name, ceiling)| ceiling.is_none().then_some(name)).collect();
+        OmittedFields { names, ..OmittedFields::default() }
+    }
+
+    fn fill_omitted(&mut self, stored: &Self, omitted: &OmittedFields) {
+        let source = |at: usize| if omitted.names.contains(&CEILINGS[at]) { stored.ceilings } else { self.ceilings };
+        let [quota_size, sessions, transfer_size] = std::array::from_fn(|at| source(at).amounts()[at]);
+        self.ceilings = Ceilings { quota_size, sessions, transfer_size };
     }
 
     fn show(_service: &Service, caller: &Caller, state: &State, row: &Record<Self>) -> RoleShown {
         let by = visible_referrers(caller, state, RecordKind::Role, &row.name);
+        let [total_quota_size, total_sessions, total_transfer_size] =
+            row.spec.ceilings.amounts().map(|ceiling| (ceiling != 0).then_some(ceiling));
         RoleShown {
+            total_quota_size,
+            total_sessions,
+            total_transfer_size,
             base: Base::of(row),
             name: row.name.to_string(),
             description: row.spec.description.clone(),

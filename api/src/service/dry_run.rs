@@ -48,7 +48,10 @@ impl Service {
         let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));
         let command = self.user_command(caller, change, sealed).await?;
         command.needs_level().map_or(Ok(()), |(level, what)| self.require_feature_level(level, what))?;
-        let (_, prepared) = self.plan_folders(caller, &before, &owner, &mounts)?;
+        let (_, mut prepared) = self.plan_folders(caller, &before, &owner, &mounts)?;
+        for release in self.releases(&command).await {
+            prepared = apply_to_clone(&prepared, CommandId::Unnumbered, release).unwrap_or(prepared);
+        }
         let after = apply_to_clone(&prepared, CommandId::Unnumbered, command)?;
 
         let is_open = |state: &State, id| state.session(id).is_some_and(|row| state.session_cut(row).is_none());

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use flotilla_model::command::Put;
-use flotilla_model::{Command, GroupSpec, Name, NodeId, RequestId, State, WallTime};
+use flotilla_model::command::{Put, UpdateUser};
+use flotilla_model::{Command, GroupSpec, LogIndex, Name, NodeId, RequestId, State, UserPatch, WallTime};
 
-use super::{AppliedChange, Service, foreign_homes, request_context, wall_ms};
+use super::retry::{TRIES, is_mismatch};
+use super::{AppliedChange, Caller, Service, foreign_homes, request_context, wall_ms};
 use crate::error::{ApiError, Code};
 
 /// How long a request waits for the members. The leader finishes the update after that.
@@ -38,12 +39,36 @@ impl Service {
         let Command::PutGroup(put) = command else { return Ok(changed) };
         let unconfirmed = self.await_group(&put.name).await.map_err(|error| changed.error_after(error))?;
         let (state, group) = (self.local_state(), put.name.clone());
-        if let Ok(Some(text)) =
-            tokio::task::spawn_blocking(move || foreign_homes::warning_for_group(&state, &group)).await
-        {
-            request_context::warn(text);
-        }
+        let warnings = tokio::task::spawn_blocking(move || foreign_homes::warnings_for_group(&state, &group)).await;
+        warnings.into_iter().flatten().for_each(request_context::warn);
         Ok(AppliedChange { unconfirmed, ..changed })
+    }
+
+    /// Takes tenants' users out of a group that is about to be deleted, if it has no effect on any of its members.
+    pub(super) async fn drop_idle_members(
+        &self,
+        caller: &Caller,
+        group: &Name,
+        expected: Option<LogIndex>,
+    ) -> Result<(), ApiError> {
+        for _ in 0..TRIES {
+            let state = self.state(false).await?;
+            let row = state.record::<GroupSpec>(group).filter(|row| expected.is_none_or(|it| it == row.revision));
+            let Some(members) = row.and_then(|_| state.idle_members(group)).filter(|all| !all.is_empty()) else {
+                break;
+            };
+            for user in members {
+                let groups = Some(user.groups.iter().filter(|one| one.group != *group).cloned().collect());
+                let (username, patch) = (user.username.clone(), UserPatch { groups, ..UserPatch::default() });
+                let update = UpdateUser { username, expected_revision: Some(user.revision), patch };
+                let done = self.change(caller, None, Command::UpdateUser(update)).await;
+                if !is_mismatch(&done) {
+                    done?;
+                }
+            }
+            request_context::warn(format!("group {group} had no effect on its members, and they have left it"));
+        }
+        Ok(())
     }
 
     /// Waits until all members have a group's latest change. Returns the nodes that have not confirmed its cuts.

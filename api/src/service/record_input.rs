@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{AdminSpec, Filters, RoleSpec, Rules};
+use flotilla_model::{AdminSpec, Filters, Rules};
 
 use super::Service;
 use super::checks::{self, PasswordKind};
@@ -114,8 +114,4 @@ pub fn set_admin_field(spec: &mut AdminSpec, input: &AdminInput, field: &str) ->
 
 pub(crate) fn cannot_change(field: &str) -> ApiError {
     ApiError::field("update_mask", format_args!("{field:?} cannot be changed"))
-}
-
-pub(crate) fn role_spec(description: String) -> RoleSpec {
-    RoleSpec { description }
 }

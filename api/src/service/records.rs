@@ -7,8 +7,8 @@ use flotilla_auth::name;
 
 use flotilla_model::command::{Delete, Put, WriteCondition};
 use flotilla_model::{
-    AdminSpec, Command, FolderSpec, GroupSpec, LogIndex, Mount, Name, Record, RecordKind, RequestId, RoleSpec,
-    SealedSecret, Spec, State, Status, TokenKind,
+    AdminSpec, Command, FolderSpec, GroupSpec, LogIndex, Mount, Name, Record, RecordKind, RequestId, SealedSecret,
+    Spec, State, Status, TokenKind,
 };
 
 use super::checks::optional_name;
@@ -16,7 +16,7 @@ use super::mounts::take_quotas;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::visibility::sees_record;
-use super::{AppliedChange, Caller, Service, wall_ms};
+use super::{AppliedChange, Caller, Service, foreign_homes, wall_ms};
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
 
@@ -40,10 +40,16 @@ pub trait RecordPolicy: Spec {
     /// Logs a warning if an update of a record does less than an operator might expect. For example, changing an
     /// admin's password does not revoke the admin's API keys.
     fn warn(_state: &State, _name: &Name, _before: &Self, _after: &Self) {}
+
+    /// Like [`Self::warn`], for a new record.
+    fn warn_of_new(&self, _state: &State) {}
 }
 
 impl RecordPolicy for GroupSpec {
-    fn warn(_state: &State, name: &Name, before: &Self, after: &Self) {
+    fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
+        if !before.is_active && !after.virtual_folders.is_empty() && after.is_active {
+            foreign_homes::warn_of_joined(state, name);
+        }
         if before.is_dormant() && after.is_active {
             super::request_context::warn(format!("group {name} was dormant, and all its settings are in force now"));
         }
@@ -59,12 +65,20 @@ impl RecordPolicy for GroupSpec {
 }
 
 impl RecordPolicy for FolderSpec {
+    fn warn(state: &State, _name: &Name, before: &Self, after: &Self) {
+        if before.location() != after.location() {
+            after.warn_of_new(state);
+        }
+    }
+
+    fn warn_of_new(&self, state: &State) {
+        foreign_homes::warn_of_folder(state, self);
+    }
+
     fn new_store(&self) -> Option<&[u8]> {
         self.new_secret.as_deref()
     }
 }
-
-impl RecordPolicy for RoleSpec {}
 
 impl RecordPolicy for AdminSpec {
     /// Prevents admins from locking themselves out.
@@ -167,6 +181,7 @@ impl Service {
         self.prepare(caller, id, put.clone()).await?;
         let changed = self.change(caller, id, put_command(put)).await?;
         let state = self.local_state();
+        spec.warn_of_new(&state);
         let there = state.record::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
         let called = format!("{} {name}", S::KIND.word());
         let now = wall_ms();
@@ -262,6 +277,9 @@ impl Service {
         expected_revision: Option<LogIndex>,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::Record(RecordAction::Delete, S::KIND))?;
+        if S::KIND == RecordKind::Group {
+            self.drop_idle_members(caller, &name, expected_revision).await?;
+        }
         let delete = |state: &State| {
             if let Some(row) = state.record::<S>(&name) {
                 S::guard(caller, &name, &row.spec, None)?;

@@ -1,10 +1,11 @@
-//! Confines a change of a user to the caller's role. The state machine decides, and this supplies the facts.
+//! Confines a change of a user to the caller's role, and finds out which former homes are empty. The state machine
+//! decides, and this supplies the facts.
 
 use std::time::Duration;
 
-use flotilla_model::command::{InspectedTenantChange, TenantChange, UserChange, WithFilesystem};
+use flotilla_model::command::{InspectedTenantChange, ReleaseHome, TenantChange, UserChange, WithFilesystem};
 use flotilla_model::level::REMEMBERS;
-use flotilla_model::{Command, Root, State};
+use flotilla_model::{Command, CommandId, Root, State};
 
 use super::{Caller, Service, request_context};
 use crate::error::{ApiError, Code};
@@ -28,6 +29,34 @@ impl Service {
             (None, Some(sealed)) => Ok(Command::WithFilesystem(WithFilesystem { change, sealed })),
             (None, None) => Ok(change.into()),
         }
+    }
+
+    /// Releases the empty former homes that `command` needs. Apply refuses `command` if one stays in its way.
+    pub(super) async fn release_empty_homes(&self, caller: &Caller, command: &Command) {
+        for release in self.releases(command).await {
+            let timeout = request_context::cap_timeout(INSPECTION_TIMEOUT);
+            if self.cluster.submit(CommandId::Unnumbered, &caller.actor(), release, timeout).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Returns a command for each former home of another role that `command` would give out, and that is empty.
+    pub(super) async fn releases(&self, command: &Command) -> Vec<Command> {
+        let (state, mut releases) = (self.local_state(), Vec::new());
+        let Some(core) = &self.core else { return releases };
+        for (home, role) in state.homes_to_inspect(command) {
+            let timeout = request_context::cap_timeout(INSPECTION_TIMEOUT);
+            let inspection = tokio::time::timeout(timeout, core.has_files(&home)).await;
+            match inspection {
+                Ok(Ok(false)) => {
+                    releases.push(Command::ReleaseHome(ReleaseHome { home, role, free_at: state.applied_index() }));
+                }
+                Ok(_) => {}
+                Err(_) => break,
+            }
+        }
+        releases
     }
 
     /// Adds whether a claimed home is empty, because the log knows nothing of files that other programs put there.

@@ -180,7 +180,7 @@ impl Service {
         let state = self.local_state();
         let Some(after) = state.user(&username) else { return Ok(changed) };
         // The warning may name another tenant's user.
-        if caller.role.is_none() && before.as_ref().is_none_or(|before| before.home != after.home) {
+        if caller.role.is_none() && before.as_ref().is_none_or(|before| has_new_places(before, after)) {
             super::foreign_homes::warn_of_member(&state, after);
         }
         if before.as_ref().and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
@@ -193,6 +193,11 @@ impl Service {
         }
         Ok(changed)
     }
+}
+
+fn has_new_places(before: &User, after: &User) -> bool {
+    let has_new_mount = after.rules.mounts.iter().any(|mount| !before.rules.mounts.contains(mount));
+    before.home != after.home || before.role != after.role || has_new_mount
 }
 
 /// Adds a warning to the response if a changed value has no effect, because the user's primary group replaces it.

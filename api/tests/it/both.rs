@@ -93,7 +93,7 @@ async fn alike() -> (Server, String) {
         done.index
     }
     let description = || BEFORE.to_owned();
-    put(&server, RoleSpec { description: description() });
+    put(&server, RoleSpec { description: description(), ..RoleSpec::default() });
     put(&server, FolderSpec { description: description(), ..FolderSpec::default() });
     put(&server, GroupSpec { description: description(), ..GroupSpec::default() });
     let admin = AdminSpec {

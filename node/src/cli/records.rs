@@ -2,21 +2,23 @@
 
 mod folder;
 mod group;
+mod role;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use flotilla_proto::FieldMask;
 use flotilla_proto::admin::v1;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::folder::FolderFields;
 pub(super) use self::folder::{FolderCommand, run as folder};
 use self::group::GroupFields;
 pub(super) use self::group::{GroupCommand, run as group};
+use self::role::RoleFields;
+pub(super) use self::role::{RoleCommand, run as role};
 use super::connect::Client;
 use super::failure::CliError;
 use super::output::{Data, Format, Output, table};
 use super::rule_fields::dropped_by_old_node;
-use super::shared_fields::FieldSetter;
 use super::user::shown::filesystem;
 use crate::confirm::confirm;
 
@@ -149,40 +151,10 @@ noun!(
     update_folder UpdateFolderRequest, delete_folder DeleteFolderRequest
 );
 noun!(
-    RoleCommand, RoleFields, role, "role", Role, role, roles, roles,
+    RoleVerb, RoleFields, role_verb, "role", Role, role, roles, roles,
     create_role CreateRoleRequest, get_role GetRoleRequest, list_roles ListRolesRequest,
     update_role UpdateRoleRequest, delete_role DeleteRoleRequest
 );
-
-#[derive(Args, Clone, Debug, Default)]
-pub struct RoleFields {
-    /// Free-text description.
-    #[arg(long)]
-    description: Option<String>,
-}
-
-impl RoleFields {
-    fn apply(self, role: &mut v1::Role, mask: &mut Vec<String>) -> Result<(), CliError> {
-        FieldSetter { mask }.field("description", self.description, &mut role.description);
-        Ok(())
-    }
-}
-
-impl Message for v1::Role {
-    const COLUMNS: &[&str] = &["name", "description", "admins", "users", "revision"];
-
-    fn to_json(&self) -> Value {
-        json!({
-            "name": self.name,
-            "description": self.description,
-            "admins": self.admins,
-            "users": self.users,
-            "created_at": self.created_at,
-            "updated_at": self.updated_at,
-            "revision": self.revision,
-        })
-    }
-}
 
 fn listed<M: Message>(rows: &[M]) -> Output {
     let cells = Vec::from_iter(rows.iter().map(M::to_cells));

@@ -45,7 +45,9 @@ pub fn folder(row: &model::Folder) -> v1::Folder {
     }
 }
 
-pub fn role(row: &model::Role, admins: Vec<String>, users: Vec<String>) -> v1::Role {
+pub fn role(state: &model::State, row: &model::Role, admins: Vec<String>, users: Vec<String>) -> v1::Role {
+    let [allotted_quota_size, allotted_sessions, allotted_transfer_size] =
+        state.allotted(&row.name).map(|sum| u64::try_from(sum).unwrap_or(u64::MAX));
     v1::Role {
         name: row.name.to_string(),
         description: row.spec.description.clone(),
@@ -55,6 +57,12 @@ pub fn role(row: &model::Role, admins: Vec<String>, users: Vec<String>) -> v1::R
         updated_at: row.updated_at,
         admins,
         users,
+        total_quota_size: row.spec.ceilings.quota_size,
+        total_sessions: row.spec.ceilings.sessions,
+        total_transfer_size: row.spec.ceilings.transfer_size,
+        allotted_quota_size,
+        allotted_sessions,
+        allotted_transfer_size,
     }
 }
 

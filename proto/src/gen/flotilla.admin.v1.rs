@@ -12906,6 +12906,15 @@ pub struct Role {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub description: ::prost::alloc::string::String,
+    /// The ceiling for the sum of the users' quota_size, in bytes. Ceilings bind the role's admins. 0 means none.
+    #[prost(uint64, tag = "3")]
+    pub total_quota_size: u64,
+    /// The ceiling for the sum of the users' max_sessions.
+    #[prost(uint64, tag = "4")]
+    pub total_sessions: u64,
+    /// The ceiling for the sum of the users' total transfer quotas, in bytes.
+    #[prost(uint64, tag = "5")]
+    pub total_transfer_size: u64,
     /// The remaining fields are set by the cluster and ignored in requests.
     #[prost(uint64, tag = "32")]
     pub incarnation: u64,
@@ -12921,6 +12930,13 @@ pub struct Role {
     /// The role's users, at most 1000.
     #[prost(string, repeated, tag = "37")]
     pub users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The sums that count against the ceilings. Unlimited users add nothing.
+    #[prost(uint64, tag = "38")]
+    pub allotted_quota_size: u64,
+    #[prost(uint64, tag = "39")]
+    pub allotted_sessions: u64,
+    #[prost(uint64, tag = "40")]
+    pub allotted_transfer_size: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateRoleRequest {
@@ -12992,6 +13008,38 @@ pub struct DeleteRoleRequest {
 pub struct DeleteRoleResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListOverlapsRequest {
+    #[prost(message, optional, tag = "1")]
+    pub page: ::core::option::Option<Page>,
+}
+/// A user whose home holds files of another role.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Overlap {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub role: ::prost::alloc::string::String,
+    /// The storage and the path of those files.
+    #[prost(string, tag = "3")]
+    pub place: ::prost::alloc::string::String,
+    /// What lies there, in words.
+    #[prost(string, tag = "4")]
+    pub files: ::prost::alloc::string::String,
+    /// Whether an admin without a role has arranged it. Otherwise it would be refused today.
+    #[prost(bool, tag = "5")]
+    pub intended: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListOverlapsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub overlaps: ::prost::alloc::vec::Vec<Overlap>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
 }
 /// Generated client implementations.
 pub mod roles_client {
@@ -13202,6 +13250,31 @@ pub mod roles_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Roles", "DeleteRole"));
             self.inner.unary(req, path, codec).await
         }
+        /// Lists the users with a role whose homes hold files of others. A page may be empty although more follow.
+        pub async fn list_overlaps(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListOverlapsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListOverlapsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Roles/ListOverlaps",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Roles", "ListOverlaps"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -13245,6 +13318,14 @@ pub mod roles_server {
             request: tonic::Request<super::DeleteRoleRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DeleteRoleResponse>,
+            tonic::Status,
+        >;
+        /// Lists the users with a role whose homes hold files of others. A page may be empty although more follow.
+        async fn list_overlaps(
+            &self,
+            request: tonic::Request<super::ListOverlapsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListOverlapsResponse>,
             tonic::Status,
         >;
     }
@@ -13524,6 +13605,51 @@ pub mod roles_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DeleteRoleSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Roles/ListOverlaps" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListOverlapsSvc<T: Roles>(pub Arc<T>);
+                    impl<
+                        T: Roles,
+                    > tonic::server::UnaryService<super::ListOverlapsRequest>
+                    for ListOverlapsSvc<T> {
+                        type Response = super::ListOverlapsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListOverlapsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Roles>::list_overlaps(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListOverlapsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

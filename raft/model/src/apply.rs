@@ -47,6 +47,7 @@ mod root;
 mod rules;
 mod scope;
 mod sweep;
+mod tenancy;
 mod tokens;
 mod update_members;
 mod update_user;
@@ -59,6 +60,7 @@ pub use import::{Difference, MergePreview};
 pub(crate) use once::{MAX_ANSWERED, NUMBER_WINDOW};
 pub(crate) use reseal_secrets::MAX_RESEALED as MAX_SECRETS;
 use scope::Scope;
+pub use tenancy::Overlap;
 
 use crate::{
     AdminSpec, ApplyOutput, Command, CommandId, Entry, Envelope, FolderSpec, GroupSpec, LogIndex, Refusal, Reply,
@@ -74,6 +76,7 @@ impl State {
         for envelope in &entry.commands {
             let before = scope.meter.rows();
             scope.actor.clone_from(&envelope.actor);
+            scope.writer = tenancy::Writer::of(&envelope.command);
             replies.push(command(&mut scope, envelope));
             let rows = scope.meter.rows() - before;
             debug_assert!(rows <= envelope.max_rows(), "{rows} rows touched by {envelope:?}");
@@ -150,6 +153,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::Ban(command) => bans::apply(scope, command),
         Command::RemoveUpload(command) => account::remove_upload(scope, command),
         Command::Rules(command) => rules::apply(scope, id, command),
+        Command::ReleaseHome(command) => tenancy::release(scope, command),
         Command::UpdateMembers(group) => update_members::apply(scope, group),
     }
 }

@@ -127,4 +127,5 @@ pub enum Command {
     /// Passes a change of this group on to its next members.
     UpdateMembers(crate::Name),
     Login(LoginCommand),
+    ReleaseHome(ReleaseHome),
 }

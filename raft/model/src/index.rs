@@ -58,6 +58,8 @@ pub struct Indices {
     pub users_by_account: OrdMap<AccountId, HomeUsers>,
     /// The number of an account's users with each role.
     pub role_users: OrdMap<(AccountId, Name), u32>,
+    /// The sums of `User::allotment` over each role's users, unless all are 0.
+    pub allotted: OrdMap<Name, [u128; 3]>,
     /// The quota account of each folder that is a user's home. `limited_roots` is the subset in which a user has a
     /// quota.
     pub used_roots: OrdMap<Root, AccountId>,
@@ -115,11 +117,22 @@ impl Indices {
         if before.is_some_and(User::names_records) || after.is_some_and(User::names_records) {
             self.references(before.map(named), after.map(named));
         }
+        before.into_iter().for_each(|user| self.allot(user, u128::wrapping_sub));
+        after.into_iter().for_each(|user| self.allot(user, u128::wrapping_add));
         let belongs = |user: &User| user.role.clone().map(|role| (user.account, role));
         let (was, is) = (before.and_then(belongs), after.and_then(belongs));
         if was != is {
             was.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_sub));
             is.into_iter().for_each(|key| count(&mut self.role_users, key, u32::wrapping_add));
+        }
+    }
+
+    fn allot(&mut self, user: &User, change: fn(u128, u128) -> u128) {
+        let Some(role) = user.role.as_ref().filter(|_| user.allotment() != [0; 3]) else { return };
+        let sums = self.allotted.get(role).copied().unwrap_or_default();
+        match [0, 1, 2].map(|at: usize| change(sums[at], user.allotment()[at].into())) {
+            [0, 0, 0] => _ = self.allotted.remove(role),
+            sums => _ = self.allotted.insert(role.clone(), sums),
         }
     }
 

@@ -71,3 +71,5 @@ pub const DIRECTORY_LINKS: u32 = 11;
 pub const TRUNCATIONS: u32 = 11;
 /// Sessions and file events over FTP record whether they use TLS (`StoredProtocol`).
 pub const RECORDS_TLS: u32 = 11;
+/// Apply keeps the files of roles apart for every writer, and confines a tenant within mounts and ceilings.
+pub const TENANTS: u32 = 11;

@@ -42,7 +42,7 @@ pub mod snapshot;
 pub mod state;
 mod table;
 
-pub use apply::{Difference, MergePreview};
+pub use apply::{Difference, MergePreview, Overlap};
 pub use cidr::{Cidr, InvalidCidr};
 pub use history::EventsError;
 pub use index::{Referrer, SlotCount};

@@ -17,6 +17,11 @@ pub fn fill(text: &str, username: &Username, role: Option<&Name>) -> String {
     replace(text, username.as_str(), role.map_or("", Name::as_str))
 }
 
+/// Returns whether a path differs between users.
+pub fn has_placeholder(text: &str) -> bool {
+    text.contains("%username%") || text.contains("%role%")
+}
+
 fn replace(text: &str, username: &str, role: &str) -> String {
     text.split("%username%").map(|part| part.replace("%role%", role)).collect::<Vec<_>>().join(username)
 }

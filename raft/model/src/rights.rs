@@ -77,7 +77,7 @@ fn names(path: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Returns whether the components of `entry` match those of `path`, up to the end of the shorter one.
-fn components_match(entry: &str, path: &[u8]) -> bool {
+pub(crate) fn components_match(entry: &str, path: &[u8]) -> bool {
     let patterns = entry.split('/').filter(|name| !name.is_empty());
     patterns
         .zip(names(path))

@@ -72,6 +72,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::ImportedValues>(),
     section::<crate::ImportFailure>(),
     section::<crate::DirectoryLink>(),
+    section::<crate::record::tenancy::Authorship>(),
 ];
 
 /// An error in reading a snapshot.

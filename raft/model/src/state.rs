@@ -49,6 +49,7 @@ pub struct State {
     pub(crate) transfer_usages: Table<crate::TransferUsage>,
     pub(crate) retention_runs: Table<crate::RetentionRun>,
     pub(crate) record_origins: Table<crate::RecordOrigin>,
+    pub(crate) authorships: Table<crate::record::tenancy::Authorship>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

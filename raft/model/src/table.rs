@@ -209,3 +209,4 @@ row!(crate::RetentionRun, 33, retention_runs, (crate::RetentionStage, Username),
     row.username.clone()
 ));
 row!(crate::RecordOrigin, 35, record_origins, crate::RecordKey, |row| row.key.clone());
+row!(crate::record::tenancy::Authorship, 47, authorships, Username, |row| row.username.clone());

@@ -62,7 +62,7 @@ impl Site {
     pub fn role(&self, name: &str) -> Name {
         let name = Name::parse(name).expect("a name");
         if self.cluster.state().record::<RoleSpec>(&name).is_none() {
-            let spec = RoleSpec { description: String::new() };
+            let spec = RoleSpec::default();
             self.apply(RoleSpec::put(Put { name: name.clone(), expected: WriteCondition::Absent, spec }));
         }
         name

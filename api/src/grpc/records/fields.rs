@@ -1,6 +1,8 @@
 //! Converts between gRPC messages and admins, groups, folders and roles.
 
-use flotilla_model::{AdminSpec, FolderSpec, GroupSpec, Name, Record, RecordKind, RoleSpec, Spec, State};
+use flotilla_model::{
+    AdminSpec, Ceilings, FolderSpec, GroupSpec, Name, Overlap, Record, RecordKind, RoleSpec, Spec, State,
+};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
 
@@ -11,7 +13,7 @@ use crate::grpc::users::{filesystem, rules};
 use crate::service::Caller;
 use crate::service::folders::folder_usage;
 use crate::service::omitted::{OmittedFields, OmittedOfMount};
-use crate::service::record_input::{AdminInput, FolderInput, GroupInput, cannot_change, role_spec, set_admin_field};
+use crate::service::record_input::{AdminInput, FolderInput, GroupInput, cannot_change, set_admin_field};
 use crate::service::visibility::{ReferrerNames, visible_referrers};
 
 /// A function that applies an update request to the stored record.
@@ -36,7 +38,7 @@ impl GrpcAdapter {
 
     pub(super) fn shown_role(&self, caller: &Caller, state: &State, row: &Record<RoleSpec>) -> v1::Role {
         let by = visible_referrers(caller, state, RecordKind::Role, &row.name);
-        convert::role(row, by.admins, by.users)
+        convert::role(state, row, by.admins, by.users)
     }
 
     fn shown_store<S: Spec>(&self, state: &State, row: &Record<S>) -> String {
@@ -60,7 +62,7 @@ impl GrpcAdapter {
     }
 
     pub(super) async fn new_role(&self, _name: &Name, request: v1::CreateRoleRequest) -> Result<RoleSpec, ApiError> {
-        Ok(role_spec(request.role.unwrap_or_default().description))
+        Ok(role_spec(request.role.unwrap_or_default()))
     }
 
     pub(super) async fn admin_edit(
@@ -117,15 +119,30 @@ impl GrpcAdapter {
         request: v1::UpdateRoleRequest,
         mask: Vec<String>,
     ) -> Result<Edit<'_, RoleSpec>, ApiError> {
-        if let Some(other) = mask.iter().find(|field| *field != "description") {
-            return Err(cannot_change(other));
-        }
-        let description = request.role.unwrap_or_default().description;
+        let RoleSpec { description, ceilings } = role_spec(request.role.unwrap_or_default());
         Ok(Box::new(move |spec| {
-            spec.description.clone_from(&description);
+            for field in &mask {
+                match field.as_str() {
+                    "description" => spec.description.clone_from(&description),
+                    "total_quota_size" => spec.ceilings.quota_size = ceilings.quota_size,
+                    "total_sessions" => spec.ceilings.sessions = ceilings.sessions,
+                    "total_transfer_size" => spec.ceilings.transfer_size = ceilings.transfer_size,
+                    other => return Err(cannot_change(other)),
+                }
+            }
             Ok(())
         }))
     }
+}
+
+fn role_spec(role: v1::Role) -> RoleSpec {
+    let (quota_size, sessions, transfer_size) = (role.total_quota_size, role.total_sessions, role.total_transfer_size);
+    RoleSpec { description: role.description, ceilings: Ceilings { quota_size, sessions, transfer_size } }
+}
+
+pub(super) fn overlap(Overlap { username, role, place, files, is_intended }: Overlap) -> v1::Overlap {
+    let role = role.map(|role| role.to_string()).unwrap_or_default();
+    v1::Overlap { username: username.to_string(), role, place: place.to_string(), files, intended: is_intended }
 }
 
 fn admin_input(admin: v1::Admin, password: Option<String>) -> Result<AdminInput, ApiError> {

@@ -21,7 +21,10 @@ impl Service {
         let text = |field: &str| json[field].as_str().unwrap_or_default().to_owned();
         Ok(match given.kind.as_str() {
             "role" => {
-                ImportedRecord::Role(name::record_name(&text("name"))?, RoleSpec { description: text("description") })
+                let name = name::record_name(&text("name"))?;
+                // No source has ceilings, so those that an admin has set stay.
+                let ceilings = state.record::<RoleSpec>(&name).map(|role| role.spec.ceilings).unwrap_or_default();
+                ImportedRecord::Role(name, RoleSpec { description: text("description"), ceilings })
             }
             "folder" => {
                 let (name, input) = crate::folder_of_json(&json.to_string())?;

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use super::root::{self, HomeInspection};
-use super::{Scope, create_user, delete_user, replace_user, update_user};
+use super::{Scope, create_user, delete_user, replace_user, tenancy, update_user};
 use crate::UserSpec;
 use crate::command::{InspectedTenantChange, TenantChange, UserChange};
+use crate::level::TENANTS;
 use crate::{Name, Refusal, Reply, User, Username};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &TenantChange) -> Reply {
@@ -48,7 +49,8 @@ fn authorize_and_apply(scope: &mut Scope<'_>, command: &TenantChange, inspection
             reply
         }
         UserChange::Delete(delete) => {
-            user_of_role(scope, role, &delete.username)?;
+            let user = user_of_role(scope, role, &delete.username)?;
+            tenancy::check_removal(scope.state, &user, scope.wall)?;
             delete_user::apply(scope, delete)
         }
     }
@@ -81,6 +83,10 @@ fn may_change(
 
 /// Refuses a new group with settings, a new mount and a new directory. Each could lead to the files of other tenants.
 fn check_nothing_granted(scope: &Scope<'_>, before: Option<&User>, spec: &UserSpec) -> Result<(), Refusal> {
+    if let Some(role) = spec.role.as_ref().filter(|_| scope.state.feature_level() >= TENANTS) {
+        let mut joined = spec.groups.iter().filter(|one| before.is_none_or(|user| !user.groups.contains(one)));
+        joined.try_for_each(|one| tenancy::check_joined(scope.state, role, one))?;
+    }
     if scope.state.active_groups(&spec.groups).any(|(one, _)| before.is_none_or(|user| !user.groups.contains(one))) {
         return Err(not_for_tenants("groups", "add a user to a group with settings"));
     }
@@ -102,9 +108,10 @@ fn not_for_tenants(field: &str, action: &str) -> Refusal {
     super::validate::invalid(field, format_args!("only an admin without a role may {action}"))
 }
 
-/// Records the user's former home, if the home has changed.
+/// Records the user's former home, if the home has changed. From level [`TENANTS`] on, every change of a user does that.
 fn record_former_home(scope: &mut Scope<'_>, before: &User) {
-    if scope.state.user(&before.username).is_some_and(|after| after.home != before.home) {
+    let has_moved = scope.state.user(&before.username).is_some_and(|after| after.home != before.home);
+    if has_moved && scope.state.feature_level() < TENANTS {
         root::record_former_home(scope, before);
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::cut::{self, Surplus};
+use super::tenancy::{self, Change, Writer};
 use super::{Scope, account, narrowing, root, validate};
 use crate::change::JsonText;
 use crate::event::EventKind;
@@ -27,6 +28,20 @@ pub(super) fn expect(scope: &Scope<'_>, username: &Username, expected: Option<Lo
 /// is the user's current row, and `now` dates a new user.
 pub(super) fn in_force(
     state: &State,
+    writer: Writer,
+    username: &Username,
+    before: Option<&User>,
+    spec: &UserSpec,
+    now: WallTime,
+) -> Result<UserSpec, Refusal> {
+    let merged = merged(state, username, before, spec, now)?;
+    tenancy::check(state, Change { writer, username, before, spec, merged: &merged, now })?;
+    Ok(merged)
+}
+
+/// Like [`in_force`], without the rules for tenants.
+pub(super) fn merged(
+    state: &State,
     username: &Username,
     before: Option<&User>,
     spec: &UserSpec,
@@ -46,13 +61,15 @@ pub(super) fn in_force(
 }
 
 pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Reply {
-    let merged = in_force(scope.state, &before.username, Some(before), &spec, scope.wall)?;
+    let (writer, username, now) = (scope.writer, &before.username, scope.wall);
+    let merged = in_force(scope.state, writer, username, Some(before), &spec, now)?;
     let was = before.spec();
     if was == spec {
         follow_groups(scope, before);
         return Ok(answer(scope, before, BTreeSet::new()));
     }
     super::import::before_edit(scope, before);
+    tenancy::record(scope, Change { writer, username, before: Some(before), spec: &spec, merged: &merged, now });
     let changes = scope.changes(Some(&was.fields()), Some(&spec.fields()));
     let mut after = User { revision: scope.index, updated_at: scope.wall.0, ..changed(scope, before, merged) };
     if spec.home != was.home {
@@ -76,7 +93,7 @@ pub(super) fn own_settings(state: &State, spec: UserSpec, credential_revision: L
 /// stays, because nobody has edited the user.
 pub(super) fn follow_groups(scope: &mut Scope<'_>, before: &User) {
     let (username, spec, was) = (before.username.clone(), before.spec(), before.effective());
-    let (merged, lockout) = match in_force(scope.state, &username, Some(before), &spec, scope.wall) {
+    let (merged, lockout) = match in_force(scope.state, Writer::Operator, &username, Some(before), &spec, scope.wall) {
         Ok(merged) => (merged, None),
         Err(why) => (UserSpec { status: Status::Disabled, ..was.clone() }, Some(why.to_string())),
     };
@@ -109,6 +126,7 @@ fn changed(scope: &mut Scope<'_>, before: &User, merged: UserSpec) -> User {
 fn write(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
     let mut nodes = cut(scope, before, after);
     scope.put(after.clone());
+    root::record_change_of_home(scope, before, after);
     nodes.extend(account::user_changed(scope, Some(before), Some(after)));
     nodes
 }

@@ -1,5 +1,6 @@
 //! Creates a user, and the account of its home if there is none yet.
 
+use super::tenancy::{self, Change};
 use super::{Scope, account, change_user, root};
 use crate::command::CreateUser;
 use crate::event::EventKind;
@@ -22,7 +23,9 @@ pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) 
             None => Refusal::UserExists { username },
         });
     }
-    let merged = change_user::in_force(scope.state, &username, None, &spec, scope.wall)?;
+    let (writer, now) = (scope.writer, scope.wall);
+    let merged = change_user::in_force(scope.state, writer, &username, None, &spec, now)?;
+    tenancy::record(scope, Change { writer, username: &username, before: None, spec: &spec, merged: &merged, now });
     let account = root::account(scope, &merged.home);
     let own = change_user::own_settings(scope.state, spec, scope.index);
     let user = User { own, ..User::create(username, merged, account, scope.index, scope.wall) };

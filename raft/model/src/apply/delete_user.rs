@@ -14,6 +14,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     super::login::totp::store(scope, &crate::TotpOwner::User(username.clone()), None);
     scope.remove::<crate::DirectoryUser>(&username);
     scope.remove::<crate::ImportedValues>(&username);
+    scope.remove::<crate::record::tenancy::Authorship>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
     super::import::forget_saved_secrets(scope, &crate::SealedSecret::name_for(&username));

@@ -161,7 +161,7 @@ fn effective<'a>(permissions: &'a Permissions, path: &str) -> &'a [Permission] {
 }
 
 /// Converts permissions to a bit set. `*`, `delete` and `rename` expand to the permissions that they include.
-fn bits(list: &[Permission]) -> u32 {
+pub(super) fn bits(list: &[Permission]) -> u32 {
     let bit = |permission: Permission| 1_u32 << permission as u32;
     list.iter().fold(0, |bits, permission| {
         bits | match permission {

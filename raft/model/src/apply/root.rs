@@ -6,10 +6,10 @@
 
 use imbl::OrdMap;
 
-use super::{Scope, moves, raise_feature_level};
+use super::{Scope, moves, raise_feature_level, tenancy};
 use crate::history::FormerHome;
 use crate::index::AccountUsers;
-use crate::level::IMPORTS;
+use crate::level::{IMPORTS, TENANTS};
 use crate::{Account, AccountId, Effect, FolderSpec, LogIndex, Name, Refusal, Root, State, User, UserSpec, Username};
 
 /// One user or folder, with its root.
@@ -90,12 +90,12 @@ fn overlapping<'a>(state: &'a State, root: &'a Root) -> impl Iterator<Item = Roo
     root.ancestors().chain(homes).chain(folders)
 }
 
-fn inside<'a, V>(roots: &'a OrdMap<Root, V>, root: &'a Root) -> impl Iterator<Item = (&'a Root, &'a V)> {
+pub(super) fn inside<'a, V>(roots: &'a OrdMap<Root, V>, root: &'a Root) -> impl Iterator<Item = (&'a Root, &'a V)> {
     roots.range(root.first_inside()..).take_while(|(other, _)| root.contains(other))
 }
 
 /// The maximum number of nested homes that are examined. A home that contains more is refused.
-const MAX_NESTED_HOMES: usize = 2_000;
+pub(super) const MAX_NESTED_HOMES: usize = 2_000;
 
 /// Checks that an admin with `role` may assign `home`.
 ///
@@ -172,6 +172,7 @@ fn check_leftover_files(
     let left: Vec<&FormerHome> =
         homes.get(home).into_iter().chain(homes.inside(home).take(MAX_NESTED_HOMES + 1)).collect();
     let is_ours = left.len() <= MAX_NESTED_HOMES && left.iter().all(|row| row.role.as_ref() == Some(role));
+    let is_ours = is_ours && (state.feature_level() < TENANTS || tenancy::is_left_by(state, home, role));
     match inspection {
         _ if is_ours && homes.get(home).is_some() => Ok(()),
         HomeInspection::None if is_ours => Ok(()),
@@ -185,7 +186,7 @@ fn check_leftover_files(
 }
 
 /// Returns whether a node may still be writing to `home` or a folder inside it.
-fn is_written(state: &State, home: &Root) -> bool {
+pub(super) fn is_written(state: &State, home: &Root) -> bool {
     let inside = inside(&state.indices.accounts_by_root, home).map(|(_, account)| account);
     let accounts = state.indices.accounts_by_root.get(home).into_iter().chain(inside);
     accounts.take(MAX_NESTED_HOMES).any(|account| state.account(*account).is_some_and(|row| !row.holders.is_empty()))
@@ -193,7 +194,17 @@ fn is_written(state: &State, home: &Root) -> bool {
 
 /// Records the home that a user leaves, with the user's role.
 pub(super) fn record_former_home(scope: &mut Scope<'_>, user: &User) {
-    record_former_root(scope, &user.home, user.role.as_ref());
+    let owner = tenancy::owner_after(scope.state, user);
+    record_former_root(scope, &user.home, owner);
+}
+
+/// Records the home that a changed user leaves. Retention spares a former home, so one within the new home is recorded
+/// only if there are roles to keep apart.
+pub(super) fn record_change_of_home(scope: &mut Scope<'_>, before: &User, after: &User) {
+    let keeps_files = after.home == before.home || after.home.contains(&before.home) && !tenancy::applies(scope.state);
+    if scope.state.feature_level() >= TENANTS && !keeps_files {
+        record_former_home(scope, before);
+    }
 }
 
 /// Records that the files left in `root` belong to `role`, or to no tenant.
@@ -213,7 +224,7 @@ pub(super) fn forget_filesystem(scope: &mut Scope<'_>, user: &User) {
 }
 
 /// Returns whether the account has a user without `role`.
-fn is_shared(state: &State, role: &Name, account: AccountId) -> bool {
+pub(super) fn is_shared(state: &State, role: &Name, account: AccountId) -> bool {
     let all = state.indices.users_of(account).users;
     all > state.indices.role_users.get(&(account, role.clone())).copied().unwrap_or_default()
 }

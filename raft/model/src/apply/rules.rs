@@ -19,7 +19,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &RulesCommand
     let user = user.ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
     match step {
         RulesStep::ExchangeShare(exchange) => transfer::exchange(scope, id, &user, *exchange),
-        RulesStep::SetTransferred { bytes, adds } => transfer::set(scope, &user, *bytes, *adds),
+        RulesStep::SetTransferred { bytes, adds } => {
+            super::tenancy::check_counters(scope.state, role.as_ref().filter(|_| !adds))?;
+            transfer::set(scope, &user, *bytes, *adds)
+        }
         RulesStep::RequestRetention => retention::request(scope, &user),
         RulesStep::ReportRetention(report) => retention::report(scope, &user, report),
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::tenancy::Writer;
 use crate::change::{self, FieldChange, Fields};
 use crate::event::{Detail, EventKind};
 use crate::level::FULL_HISTORY;
@@ -20,6 +21,7 @@ pub(super) struct Scope<'a> {
     pub wall: WallTime,
     /// The actor of the current command.
     pub actor: String,
+    pub writer: Writer,
     /// Whether new events are discarded. This is set during bulk changes that emit one summary event instead.
     is_quiet: bool,
     events: Vec<Arc<Event>>,
@@ -33,7 +35,8 @@ impl<'a> Scope<'a> {
         state.meta.time = time;
         state.meta.applied_index = index;
         let (events, effects) = (Vec::new(), Vec::new());
-        Scope { state, meter, index, time, wall: entry.wall, actor: String::new(), is_quiet: false, events, effects }
+        let (actor, writer) = (String::new(), Writer::Operator);
+        Scope { state, meter, index, time, wall: entry.wall, actor, writer, is_quiet: false, events, effects }
     }
 
     pub fn finish(mut self, replies: Vec<Reply>, most_rows_by_a_command: u64) -> ApplyOutput {

@@ -1,7 +1,7 @@
 //! Passes a change of a group on to its next members, within the bounds of one command (protocol rule 18.2).
 
 use super::scope::Scope;
-use super::{change_user, validate};
+use super::{change_user, tenancy, validate};
 use crate::command::{COMMAND_ROWS, Put};
 use crate::{
     Command, CommandId, CommandOutput, Entry, Envelope, GroupSpec, GroupUpdate, Name, Refusal, Reply, State, User,
@@ -47,8 +47,8 @@ fn update_member(scope: &mut Scope<'_>, member: &User) -> u64 {
 }
 
 impl State {
-    /// Tries a change of a group on a copy of the state, and fails if it would lock a member out. This takes time in
-    /// proportion to the number of members.
+    /// Tries a change of a group on a copy of the state, and fails if it would lock out a member whose tenant is not
+    /// the cause. This takes time in proportion to the number of members.
     pub fn try_group(&self, put: &Put<GroupSpec>, wall: WallTime) -> Result<(), Refusal> {
         let (mut copy, mut command) = (self.clone(), Some(Command::PutGroup(put.clone())));
         while let Some(next) = command {
@@ -58,7 +58,7 @@ impl State {
         }
         let mut members = self.members_after(&put.name, None).zip(copy.members_after(&put.name, None));
         members.try_for_each(|(before, after)| match (before.lockout(), after.lockout()) {
-            (None, Some(why)) => Err(validate::invalid(
+            (None, Some(why)) if !tenancy::is_tenants_doing(&copy, after, wall) => Err(validate::invalid(
                 "user_settings",
                 format_args!("they do not fit the member {}: {why}", after.username),
             )),

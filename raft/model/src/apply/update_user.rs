@@ -14,5 +14,6 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
         super::directory::keep_disabled(scope, &before);
         super::import::keep_disabled(scope, &before);
     }
+    super::tenancy::confirm_home(scope, command);
     Ok(done)
 }

@@ -61,6 +61,7 @@ impl Command {
             | Command::WithFilesystem(_)
             | Command::Directory(_)
             | Command::Move(MoveCommand { step: MoveStep::Run(RunnerStep::Lock | RunnerStep::Switch(_)), .. })
+            | Command::ReleaseHome(_)
             | Command::ChangeOfRole(_)
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Ban(command) => FEW + command.max_rows(),

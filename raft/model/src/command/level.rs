@@ -48,6 +48,10 @@ impl Command {
                 Some((BARE_FOLDERS, "a folder without a path"))
             }
             Command::PutFolder(put) => of_names([&put.name]),
+            Command::PutRole(put) if put.spec.ceilings != crate::Ceilings::default() => {
+                Some((crate::level::TENANTS, "a role with ceilings"))
+            }
+            Command::ReleaseHome(_) => Some((crate::level::TENANTS, "releasing a former home")),
             Command::PutRole(put) => of_names([&put.name]),
             Command::PutApiKey(put) => of_names(put.admin.iter().chain([&put.id])),
             Command::DeleteAdmin(delete)

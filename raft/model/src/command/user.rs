@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, Name, UserPatch, UserSpec, Username};
+use crate::{LogIndex, Name, Root, UserPatch, UserSpec, Username};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateUser {
@@ -86,4 +86,13 @@ pub struct InspectedTenantChange {
     /// The last log index that the proposing node had applied before it found the new home folder missing or empty.
     /// `None` if the folder has content or could not be inspected.
     pub free_at: Option<LogIndex>,
+}
+
+/// Reports that a former home is missing or empty, so that a user with `role` may get it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseHome {
+    pub home: Root,
+    pub role: Option<Name>,
+    /// The last log index that the proposing node had applied before it looked.
+    pub free_at: LogIndex,
 }

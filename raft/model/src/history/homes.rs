@@ -39,6 +39,11 @@ impl FormerHomes {
         rows.take_while(|row| root.contains(&row.root))
     }
 
+    pub fn remove(&mut self, row: &FormerHome) {
+        self.rows.remove(&row.root);
+        self.by_age.remove(&(row.index, row.root.clone()));
+    }
+
     /// Records a former home, replacing any earlier row for it. A current user of the folder takes precedence over this
     /// row.
     pub fn put(&mut self, row: FormerHome) {

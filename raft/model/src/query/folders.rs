@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::merge::fill;
+use crate::merge::{fill, has_placeholder};
 use crate::{
     Account, AccountId, Epoch, Folder, FolderSpec, Limits, Mount, MountTarget, Name, NodeId, RecordKind, Refusal, Root,
     SealedSecret, SessionId, State, User, Username, Visit,
@@ -114,7 +114,7 @@ impl State {
     pub fn place_folder(&self, name: &Name, path: &Root) -> (Root, String) {
         let is_mounted = self.referrers(RecordKind::Folder, name).next().is_some();
         let stored = self.folders.get(name).filter(|row| is_mounted && row.spec.location().as_ref() == Some(path));
-        let is_fixed = |root: &Root| !root.path().contains("%username%") && !root.path().contains("%role%");
+        let is_fixed = |root: &Root| !has_placeholder(root.path());
         let around = || std::iter::once(path.clone()).chain(path.ancestors()).filter(is_fixed);
         let is_home = |root: &Root| {
             let users = self.indices.users_in(root);

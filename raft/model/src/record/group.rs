@@ -10,8 +10,8 @@ use crate::command::{Command, Delete, Put};
 use crate::index::Indices;
 use crate::index::Referrer;
 use crate::table::Table;
+use crate::{Ceilings, FolderSpec, Mount, NewSecret, Root, Rules};
 use crate::{Filters, Name, Permission, Record, RecordKind, Spec, State};
-use crate::{FolderSpec, Mount, NewSecret, Root, Rules};
 
 pub type Group = Record<GroupSpec>;
 
@@ -92,10 +92,13 @@ pub struct GroupSettings {
 }
 
 /// The caller-supplied fields of a role.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoleSpec {
     pub description: String,
+    pub ceilings: Ceilings,
 }
+
+extensible!(RoleSpec: [description + ceilings]);
 
 macro_rules! kept {
     ($spec:ty, $kind:ident, $table:literal, $rows:ident, $put:ident, $delete:ident, |$it:ident| $fields:expr, $references:expr $(, $index:path)?) => {
@@ -147,10 +150,19 @@ kept!(
     },
     Indices::folder
 );
-kept!(RoleSpec, Role, 23, roles, PutRole, DeleteRole, |role| vec![("description", role.description.shown())], {
+kept!(RoleSpec, Role, 23, roles, PutRole, DeleteRole, |role| role_fields(role), {
     let _ = role;
     Vec::new()
 });
+
+fn role_fields(RoleSpec { description, ceilings }: &RoleSpec) -> Vec<(&'static str, String)> {
+    vec![
+        ("description", description.shown()),
+        ("total_quota_size", ceilings.quota_size.shown()),
+        ("total_sessions", ceilings.sessions.shown()),
+        ("total_transfer_size", ceilings.transfer_size.shown()),
+    ]
+}
 
 fn group_fields(group: &GroupSpec) -> Vec<(&'static str, String)> {
     let settings = &group.settings;

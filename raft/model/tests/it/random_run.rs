@@ -4,7 +4,7 @@
 mod driver;
 mod files;
 mod folders;
-mod generate;
+pub mod generate;
 mod judge;
 
 use driver::Driver;

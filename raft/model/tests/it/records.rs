@@ -46,7 +46,7 @@ fn a_record_is_created_once_and_replaced_on_its_revision() {
     let made = create(&mut world, "ops", RoleSpec::default());
     let again = put(&mut world, "ops", WriteCondition::Absent, RoleSpec::default());
     assert_eq!(again, Err(Refusal::NameExists { name: "role ops".into() }));
-    let text = |text: &str| RoleSpec { description: text.into() };
+    let text = |text: &str| RoleSpec { description: text.into(), ..RoleSpec::default() };
     let changed = put(&mut world, "ops", WriteCondition::Revision(made), text("one"));
     assert_eq!(changed, Ok(CommandOutput::Revision(world.index)));
     let actual = world.index;
@@ -278,7 +278,7 @@ fn events_of_records_tell_what_is_set_and_hold_no_secret() {
 #[test]
 fn a_long_value_is_shown_by_its_beginning() {
     let mut world = World::new(1);
-    create(&mut world, "r", RoleSpec { description: "é".repeat(1_000) });
+    create(&mut world, "r", RoleSpec { description: "é".repeat(1_000), ..RoleSpec::default() });
     let EventKind::RecordCreated { changes, .. } = &world.last.events[0].fact else { panic!("created") };
     assert!(changes[0].after.len() <= 516 && changes[0].after.ends_with('…'), "{}", changes[0].after.len());
 }

@@ -1,5 +1,11 @@
 //! Tests that apply confines an admin with a role to that role's users and homes.
 
+mod ceilings;
+mod mounts;
+mod random;
+mod reach;
+mod scene;
+
 use flotilla_model::command::*;
 use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::*;

@@ -1,19 +1,26 @@
-//! Creates a role, and changes its description.
+//! Creates a role, and changes its description and ceilings.
 
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
-use flotilla_model::RoleSpec;
-use maud::html;
+use flotilla_api::human::size;
+use flotilla_model::{Ceilings, RoleSpec};
+use maud::{Markup, html};
 
 use super::{form_card, is_outdated, list_url, parse_name, taken_at};
 use crate::context::Context;
 use crate::failure;
 use crate::fields::Fields;
+use crate::pages::user_form::settings::{exact_size, number};
 use crate::reply::{Outcome, Page, Reply};
 use crate::ui::{self, Form, Tone};
 
 pub const PURPOSE: &str = "An admin with a role sees only the users of that role.";
+const CEILINGS: [(&str, &str); 3] = [
+    ("total_quota_size", "Ceiling for space"),
+    ("total_sessions", "Ceiling for sessions"),
+    ("total_transfer_size", "Ceiling for transfer"),
+];
 
 pub async fn show_new(cx: Arc<Context>) -> Outcome {
     Ok(new_page(&cx, None))
@@ -25,12 +32,25 @@ pub async fn create(cx: Arc<Context>) -> Outcome {
 
 async fn try_create(cx: &Context) -> Outcome {
     let name = parse_name("name", cx.form.get("name").trim())?;
-    let (change, _, role) = cx.service.create_record(&cx.caller, cx.request_id(), name, posted(cx)).await?;
+    let (change, _, role) = cx.service.create_record(&cx.caller, cx.request_id(), name, posted(cx)?).await?;
     Ok(cx.changed(&change, format!("Role {} is created.", role.name)).at(list_url()))
 }
 
-fn posted(cx: &Context) -> RoleSpec {
-    RoleSpec { description: cx.form.get("description").to_owned() }
+fn posted(cx: &Context) -> Result<RoleSpec, ApiError> {
+    let ceilings = Ceilings {
+        quota_size: cx.form.parse("total_quota_size", size::parse)?.unwrap_or(0),
+        sessions: cx.form.number("total_sessions")?.unwrap_or(0),
+        transfer_size: cx.form.parse("total_transfer_size", size::parse)?.unwrap_or(0),
+    };
+    Ok(RoleSpec { description: cx.form.get("description").to_owned(), ceilings })
+}
+
+fn ceiling_fields(form: &Form<'_>) -> Markup {
+    html! {
+        @for (name, label) in CEILINGS {
+            (form.field(name, label).hint("What the role's admins may give to all its users together.").text())
+        }
+    }
 }
 
 fn new_page(cx: &Context, error: Option<&ApiError>) -> Reply {
@@ -38,6 +58,7 @@ fn new_page(cx: &Context, error: Option<&ApiError>) -> Reply {
     let fields = html! {
         (form.field("name", "Name").autocomplete("off").required().autofocus().text())
         (form.field("description", "Description").text())
+        (ceiling_fields(&form))
     };
     let content = html! { (ui::heading("New role", PURPOSE, "")) (form_card(cx, &form, fields, "Create role")) };
     Page::new("New role", content).with_error(error).into()
@@ -49,12 +70,22 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
 
 async fn stored_values(cx: &Context) -> Result<Fields, ApiError> {
     let (_, role) = cx.service.record::<RoleSpec>(&cx.caller, cx.query("name"), false).await?;
-    Ok(Fields::from_iter([("description", role.spec.description.clone()), ("revision", role.revision.to_string())]))
+    let Ceilings { quota_size, sessions, transfer_size } = role.spec.ceilings;
+    Ok(Fields::from_iter([
+        ("description", role.spec.description.clone()),
+        ("total_quota_size", exact_size(quota_size)),
+        ("total_sessions", number(sessions)),
+        ("total_transfer_size", exact_size(transfer_size)),
+        ("revision", role.revision.to_string()),
+    ]))
 }
 
 pub async fn update(cx: Arc<Context>) -> Outcome {
     let (name, revision) = (parse_name("name", cx.query("name"))?, cx.form.number("revision")?);
-    match cx.service.replace_record(&cx.caller, cx.request_id(), name.clone(), revision, posted(&cx)).await {
+    let save =
+        async { cx.service.replace_record(&cx.caller, cx.request_id(), name.clone(), revision, posted(&cx)?).await };
+    let saved = save.await;
+    match saved {
         Ok(change) => Ok(cx.changed(&change, format!("Role {name} is saved.")).at(list_url())),
         Err(error) => {
             let stored = if is_outdated(&error) { stored_values(&cx).await.ok() } else { None };
@@ -68,9 +99,14 @@ fn edit_page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: Op
     let (name, form) = (cx.query("name"), Form::new(values, error));
     let revision = ("revision", stored.unwrap_or(values).get("revision"));
     let fields = html! {
-        (form.field("description", "Description").text()) (ui::hidden([revision]))
+        (form.field("description", "Description").text()) (ceiling_fields(&form)) (ui::hidden([revision]))
         @if let Some(stored) = stored {
-            (ui::notice(Tone::Warn, html! { "The description is now: " (ui::text(stored.get("description"))) }, ""))
+            (ui::notice(Tone::Warn, html! {
+                "The description is now: " (ui::text(stored.get("description")))
+                @for (name, label) in CEILINGS {
+                    @if stored.get(name) != values.get(name) { br; (label) ": " (ui::text(stored.get(name))) }
+                }
+            }, ""))
         }
     };
     let title = format!("Role {name}");

@@ -1,6 +1,7 @@
 //! Read-only queries with which the import planner predicts the effect of importing a user. They use the same rules as
 //! the state machine.
 
+use crate::apply::tenancy::Writer;
 use crate::apply::{change_user, narrowing, validate};
 use crate::command::ImportedUser;
 use crate::{ImportState, Name, Refusal, State, User, UserSpec, Username, WallTime, change};
@@ -29,7 +30,7 @@ impl State {
     /// Validates an imported user against the state, and returns its difference from the stored user of that name.
     pub fn preview_import(&self, wanted: &ImportedUser, wall: WallTime) -> Result<Difference, Refusal> {
         let Some(before) = self.users.get(&wanted.username) else {
-            return change_user::in_force(self, &wanted.username, None, &wanted.spec, wall)
+            return change_user::in_force(self, Writer::Operator, &wanted.username, None, &wanted.spec, wall)
                 .map(|_| Difference::default());
         };
         // A plain-text password is hashed only once it is known to be new, so use a placeholder.
@@ -45,7 +46,7 @@ impl State {
         password_hash: Option<String>,
         wall: WallTime,
     ) -> Result<Difference, Refusal> {
-        let merged = change_user::in_force(self, &before.username, Some(before), spec, wall)?;
+        let merged = change_user::in_force(self, Writer::Operator, &before.username, Some(before), spec, wall)?;
         let (was, is) = (before.spec(), UserSpec { password_hash, ..spec.clone() });
         if was == is {
             return Ok(Difference::default());

@@ -1,6 +1,7 @@
 //! Begins moving a user's files to another home. No other user may have write access to either home (protocol rule
 //! 15.1).
 
+use super::super::tenancy::{self, Change};
 use super::super::{Scope, change_user, root, validate};
 use super::{emit_event, open, store};
 use crate::event::MoveTransition;
@@ -29,6 +30,10 @@ pub(super) fn apply(
     }
     validate::movable(scope.state, &user.groups)?;
     check(scope.state, &user, to)?;
+    let (spec, merged) =
+        (UserSpec { home: to.clone(), ..user.spec() }, UserSpec { home: to.clone(), ..user.effective() });
+    let (writer, now) = (scope.writer, scope.wall);
+    tenancy::check(scope.state, Change { writer, username, before: Some(&*user), spec: &spec, merged: &merged, now })?;
     evict_if_full(scope);
     if let Some(sealed) = sealed {
         let name = SealedSecret::name_for_move(username);
