@@ -168,7 +168,7 @@ def test_the_owners_links_show_a_guest_nothing_more(cluster, user):
     fails("(?i)no such", early.read, "/shared/up/secret")
     owner.rename("inbox", "old")
     owner.symlink("/", "inbox")
-    fails("(?i)no such", early.read, "/shared/secret")
+    fails("not usable", early.read, "/shared/secret")
     fails("not usable", guest.client(2).read, "/shared/secret")
 
 

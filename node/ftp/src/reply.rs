@@ -92,6 +92,7 @@ impl From<VfsError> for Reply {
         let code = match error {
             NotFound | Exists | Denied | NotAllowed(_) | IsDirectory | NotDirectory | NotEmpty | SpecialFile
             | LinkLoop | CrossDevice => 550,
+            BeingWritten => 450,
             NameTooLong | Invalid(_) => 553,
             Unsupported(_) => 502,
             NoSpace => 452,

@@ -15,15 +15,17 @@ mod operation;
 mod points;
 mod quota;
 mod refusal;
+mod replaced_root;
 mod route;
 mod series;
 mod uploads;
+mod writers;
 
 use std::ops::Deref;
 use std::sync::Arc;
 
 use flotilla_model::{AccountId, EventMount, User};
-use flotilla_vfs::{Owner, Root};
+use flotilla_vfs::{InodeName, Owner, Root};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
@@ -65,6 +67,8 @@ pub(crate) struct MountState {
     pub root: ReadOnly<dyn Root>,
     /// The session's unpublished uploads, which are looked up by parent inode and name.
     uploads: Mutex<Vec<Arc<Upload>>>,
+    /// The file that the session published last. No other program is likely to be writing it.
+    pub last_published: Mutex<Option<InodeName>>,
     pub checkpoint_timer: crate::file::CheckpointTimer,
     series: Mutex<series::Series>,
     shown_sizes: kept::ShownSizes,
@@ -103,6 +107,7 @@ impl MountState {
             storage,
             root: ReadOnly::new(root),
             uploads: Mutex::default(),
+            last_published: Mutex::default(),
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
             shown_sizes: kept::ShownSizes::default(),

@@ -72,6 +72,17 @@ impl OpenInode {
         GrowthLock { inode: self, _held: held }
     }
 
+    /// Forgets what earlier writers have charged, if only readers have the file open. The file may have left the account
+    /// since, and come back smaller.
+    fn forget_writers(self: &Arc<Self>, state: &HandleState) {
+        // The caller and each handle hold one reference. A writer holds a second one.
+        if state.held.is_none() && Arc::strong_count(self) == state.handles + 1 {
+            self.charged.store(0, Ordering::Release);
+            self.own.store(false, Ordering::Release);
+            self.alone_since_at_stat.store(0, Ordering::Release);
+        }
+    }
+
     /// Frees all quota charged for the removed file, including that for growth after its removal.
     fn credit(&self, held: HeldCredit) {
         held.release(self.charged(), self.known_at.load(Ordering::Acquire));
@@ -179,7 +190,10 @@ impl OpenInodes {
         let mut table = self.table();
         let known = table.by_name.get(&(account, epoch, inode)).and_then(Weak::upgrade);
         let known = known.unwrap_or_else(|| table.add((account, epoch, inode)));
-        known.handle_state.lock().handles += 1;
+        let mut state = known.handle_state.lock();
+        known.forget_writers(&state);
+        state.handles += 1;
+        drop(state);
         InodeHandle(known)
     }
 
@@ -188,6 +202,7 @@ impl OpenInodes {
         let known = self.table().by_name.get(&(account, epoch, claim.inode)).and_then(Weak::upgrade);
         let Some(inode) = known else { return measuring.credit(claim) };
         let mut users = inode.handle_state.lock();
+        inode.forget_writers(&users);
         let held = measuring.hold(claim);
         if users.handles == 0 {
             drop(users);

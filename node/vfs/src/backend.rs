@@ -72,6 +72,15 @@ pub enum UploadStart<'a> {
     Move { from: &'a [u8], of: &'a FileStat, replaces: bool },
 }
 
+/// The writers that [`Root::has_writer`] looks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writers {
+    /// The sessions of all nodes, and programs that have locked the whole file with `fcntl`.
+    Sessions,
+    /// Also the programs on this machine whose open files this process may see.
+    All,
+}
+
 /// The record in a storage that identifies it and its cluster.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Marker {
@@ -204,6 +213,19 @@ pub trait Root: Send + Sync + 'static {
     fn has_versions(&self) -> bool {
         self.objects().is_some()
     }
+    /// Returns this root if it stores files unchanged on a file system, so that they can be renamed into another one.
+    fn as_local(&self) -> Option<&crate::LocalRoot> {
+        None
+    }
+    /// Returns whether operations have missed the root's directory for so long that nobody seems about to make it.
+    /// [`Storage::open_root`] makes it again.
+    fn stays_missing(&self) -> bool {
+        false
+    }
+    /// Returns whether one of `writers` is known to have the regular file at `path` open for writing in place.
+    async fn has_writer(&self, _path: &[u8], _writers: Writers, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(false)
+    }
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat>;
     async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()>;
     /// Like [`Self::set_stat`], but does not follow a symlink. Refuses a size.
@@ -332,6 +354,15 @@ pub trait StagedUpload: File {
     async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
     /// Changes the destination of an unfinished upload to `path`. Called when the uploading session renames the file.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
+    /// Returns whether the directory of the upload's root has lost its path. [`Self::retarget`] then leads the upload
+    /// into the directory that has the path now.
+    async fn is_root_replaced(&self, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(false)
+    }
+    /// Declares that a handle may go on writing after the upload is published, so that [`Root::has_writer`] sees it.
+    async fn mark_writer(&self, _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
     /// Declares that a hook will inspect the upload before it is published. Call it before the first write, because an
     /// object store must send the data to a hidden key from the start.
     async fn plan_review(&self) {}

@@ -30,6 +30,8 @@ pub enum VfsError {
     LinkLoop,
     #[error("crosses into another file system")]
     CrossDevice,
+    #[error("the file is being written: try again later")]
+    BeingWritten,
     #[error("storage is full")]
     NoSpace,
     #[error("invalid: {0}")]

@@ -19,6 +19,6 @@ pub use error::*;
 pub use guard::*;
 #[cfg(feature = "planted-bugs")]
 pub use local::CREDITS_BEFORE_SYNC;
-pub use local::{LocalOptions, LocalStorage};
+pub use local::{LocalOptions, LocalRoot, LocalStorage, RenameTarget};
 pub use metadata::*;
 pub use objects::ObjectOps;

@@ -20,6 +20,7 @@ mod append;
 mod attributes;
 mod blocking_pool;
 mod capture;
+mod current_root;
 mod descriptor;
 mod durable;
 mod exchange;
@@ -46,6 +47,7 @@ mod real_path;
 mod remove;
 mod remove_dir;
 mod rename;
+mod rename_into;
 mod rename_over;
 mod resolve;
 mod retransmit;
@@ -61,7 +63,10 @@ mod stat;
 mod symlink;
 mod system;
 mod walk;
+mod writers;
 
+pub use rename_into::RenameTarget;
+pub use root::LocalRoot;
 use system::{Identity, blocking, identity, stat_of, vfs_error};
 
 /// Options for opening a [`LocalStorage`].
@@ -295,7 +300,7 @@ impl Storage for LocalStorage {
     async fn open_root_as(&self, path: &str, account: u64, owner: Owner) -> VfsResult<Arc<dyn Root>> {
         let path = path.to_owned();
         let opened = self.run(move |shared| open_root::open_root(shared, &path, account, owner)).await?;
-        Ok(Arc::new(root::LocalRoot(Arc::new(opened))))
+        Ok(Arc::new(LocalRoot::new(opened)))
     }
 
     /// The staging folders depend only on the account, so a subpath is a root like any other.

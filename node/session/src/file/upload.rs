@@ -362,6 +362,8 @@ impl Upload {
         if let Some(change) = truncation {
             self.resize_staged(mount, change, 0).await?;
         }
+        // One of the handles will outlive the first CLOSE, and may then write in place.
+        self.staged.mark_writer(&mount.session.lease_guard()).await.map_err(|error| mount.failure(error))?;
         self.handles.fetch_add(1, Ordering::AcqRel);
         Ok(true)
     }

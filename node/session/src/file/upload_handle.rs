@@ -62,6 +62,7 @@ impl UploadHandle {
         }
         let work = self.mount.begin().await?;
         let _publishing = self.mount.session.publishing.read().await;
+        self.mount.follow_root(&work, &self.upload).await?;
         self.upload.close(&self.mount, &work).await?;
         if self.upload.staged().is_published() {
             self.mount.store_late_attributes(&work, &self.upload).await;

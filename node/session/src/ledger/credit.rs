@@ -7,7 +7,7 @@ use flotilla_model::command::CreditItem;
 use flotilla_model::level::CREDITS_BY_HANDLE;
 use flotilla_model::{Amount, CreditedInode, LogIndex};
 use flotilla_quota::Event;
-use flotilla_vfs::{CreditClaim, InodeName};
+use flotilla_vfs::{CreditClaim, FileStat, InodeName};
 
 use super::driver::Driver;
 
@@ -55,6 +55,14 @@ impl CaptureGuard {
     pub fn credit_tail(self, part: InodeName, bytes: u64) {
         let inode = InodeName { inode: !part.inode, birth_ns: self.index.cast_signed() };
         self.credit(CreditClaim { bytes, files: 0, inode, handle: None });
+    }
+
+    /// Frees the quota of a file that was renamed into another account. It is reported under a made-up inode, because
+    /// the file may come back and be removed.
+    pub fn credit_moved(self, file: &FileStat) {
+        let birth_ns = (flotilla_cluster::new_request_id().0 as u64 >> 2).cast_signed() + 1;
+        let inode = InodeName { inode: !file.inode.inode, birth_ns };
+        self.credit(CreditClaim { bytes: file.size, files: 1, inode, handle: None });
     }
 
     /// Defers freeing the quota of a removed file that is still open. If too many files are deferred, the quota stays

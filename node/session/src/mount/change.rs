@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flotilla_vfs::{
     Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, SetStat, Space, StagedUpload, VfsResult,
+    Writers,
 };
 
 use super::Mount;
@@ -83,6 +84,14 @@ impl ReadOnly<dyn Root> {
         self.0.has_versions()
     }
 
+    pub fn stays_missing(&self) -> bool {
+        self.0.stays_missing()
+    }
+
+    pub async fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
+        self.0.has_writer(path, writers, guard).await
+    }
+
     pub async fn folder_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<InodeName> {
         match self.0.objects() {
             Some(objects) => objects.folder_inode(path),
@@ -156,6 +165,14 @@ impl ReadOnly<dyn StagedUpload> {
 
     pub async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
         self.0.retarget(path, guard).await
+    }
+
+    pub async fn is_root_replaced(&self, guard: &GuardRef) -> VfsResult<bool> {
+        self.0.is_root_replaced(guard).await
+    }
+
+    pub async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
+        self.0.mark_writer(guard).await
     }
 
     pub fn name(&self) -> &str {

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use flotilla_vfs::{FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult};
+use flotilla_vfs::{FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult, Writers};
 
 use super::{Change, Mount};
 use crate::files::FileError;
@@ -25,8 +25,8 @@ pub(crate) struct Claim<'a> {
 }
 
 impl<'a> Claim<'a> {
-    /// Claims the file `seen` at `original`. Fails with `NotFound` if it is gone or has changed. The caller checks the
-    /// permissions.
+    /// Claims the file `seen` at `original`. Fails with `NotFound` if it is gone, and with `BeingWritten` if it has
+    /// changed or a session has it open for writing. The caller checks the permissions.
     pub async fn take(
         mount: &'a Mount,
         change: &'a Change<'a>,
@@ -50,7 +50,7 @@ impl<'a> Claim<'a> {
         mount.session.check()?;
         let claim = Claim { mount, change, seen, original, path: side_path(original, mark) };
         let taken = match claim.rename(original, &claim.path, claim.guard()).await {
-            Ok(()) => claim.check_unchanged().await,
+            Ok(()) => claim.check_unwritten(Writers::Sessions).await,
             Err(error) => Err(mount.failure(error)),
         };
         if let Err(failure) = taken {
@@ -60,15 +60,27 @@ impl<'a> Claim<'a> {
         Ok(claim)
     }
 
-    /// Fails with `NotFound` unless the file is as it was seen. A handle that was open before can still write to it.
-    pub async fn check_unchanged(&self) -> Result<(), FileError> {
-        let found = self.mount.root.stat(self.path.as_bytes(), false, &self.guard()).await;
-        let found = found.map_err(|error| self.mount.failure(error))?;
-        let version = |file: &FileStat| (file.inode, file.size, file.mtime);
-        if version(&found) == version(self.seen) { Ok(()) } else { Err(FileError::NotFound) }
+    /// Fails if the file has changed or has a writer. A session that comes later finds that the file has lost its name.
+    pub async fn check_unwritten(&self, writers: Writers) -> Result<(), FileError> {
+        let has_writer = self.mount.root.has_writer(self.path.as_bytes(), writers, &self.guard()).await;
+        if has_writer.map_err(|error| self.mount.failure(error))? {
+            return Err(VfsError::BeingWritten.into());
+        }
+        self.check_unchanged().await
     }
 
-    /// Removes the file and frees its quota. Returns `false` if it was removed or changed meanwhile.
+    /// Fails unless the file is as it was seen. Another program that had it open before can still write to it.
+    async fn check_unchanged(&self) -> Result<(), FileError> {
+        let found = self.mount.root.stat(self.path.as_bytes(), false, &self.guard()).await;
+        let found = found.map_err(|error| self.mount.failure(error))?;
+        if found.inode != self.seen.inode {
+            return Err(FileError::NotFound);
+        }
+        let version = |file: &FileStat| (file.size, file.mtime);
+        if version(&found) == version(self.seen) { Ok(()) } else { Err(VfsError::BeingWritten.into()) }
+    }
+
+    /// Removes the file and frees its quota. Returns `false` if it was removed or replaced meanwhile.
     pub async fn remove(self) -> Result<bool, FileError> {
         let Err(failure) = self.try_remove().await else { return Ok(true) };
         self.put_back().await;

@@ -16,7 +16,7 @@ use crate::session::Session;
 use crate::storages::StorageState;
 
 /// The time after which a folder's storage counts as hung. The next request tries again.
-const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The virtual folders that a session has used.
 #[derive(Default)]

@@ -28,8 +28,13 @@ impl Mount {
     /// Returns the user's current record from the local state, so that added permissions apply at once. Revoking a
     /// permission ends the session instead.
     pub(crate) fn user(&self) -> Result<StorageUser, FileError> {
-        let user = StorageUser::new(self.session.user_record()?, self.storage.storage.capability().case_folding);
+        let user = StorageUser::new(self.session.user_record()?, self.folds_case());
         Ok(user.in_mount(self.at.clone(), self.read_only))
+    }
+
+    /// Returns whether the storage ignores case.
+    pub(crate) fn folds_case(&self) -> bool {
+        self.storage.storage.capability().case_folding
     }
 
     pub(crate) fn failure(&self, error: VfsError) -> FileError {

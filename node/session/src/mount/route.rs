@@ -30,9 +30,15 @@ impl Session {
     pub(crate) async fn resolve(&self, path: &[u8]) -> Result<(Mount, VPath), FileError> {
         let (path, user) = (self.parse(path)?, self.user_record()?);
         let absolute = path.absolute();
-        let Some((mount, within)) = user.rules.mount_of(&absolute) else { return Ok((self.home(), path)) };
-        let state = Box::pin(self.folder(&user, mount)).await?;
-        Ok((Mount { session: self.arc(), state }, VPath::from_storage(within.to_vec())))
+        let (mounted, within) = user.rules.mount_of(&absolute).unzip();
+        let mount = match mounted {
+            Some(mounted) => Mount { session: self.arc(), state: Box::pin(self.folder(&user, mounted)).await? },
+            None => self.home(),
+        };
+        if mount.root.stays_missing() {
+            Box::pin(mount.make_root(&self.connection.login.as_owner(&user), mounted)).await?;
+        }
+        Ok((mount, within.map_or(path, |within| VPath::from_storage(within.to_vec()))))
     }
 
     /// Resolves a path that will be removed or renamed. Refuses mount points and their parents.

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use flotilla_model::{FileVerb, User};
+use flotilla_vfs::{VfsError, Writers};
 use sha2::{Digest, Sha256};
 
 use super::tree::Tree;
@@ -39,6 +40,9 @@ fn former_path(path: &VPath, stat: &FileStat) -> Option<VPath> {
 pub(super) async fn file(session: &Session, tree: &Tree<'_>, path: &VPath) -> Result<(), FileError> {
     let mount = mount_of(session, tree, path).await?;
     let mut seen = stat_if_expired(&mount, tree, path).await?.ok_or(FileError::NotFound)?;
+    if has_writer(&mount, tree, path).await? {
+        return Err(VfsError::BeingWritten.into());
+    }
     let former = former_path(path, &seen);
     if former.is_none() && mount.call_pre_hook(FileVerb::Delete, path, &[], OpenFlags::default()).await?.is_some() {
         mount_of(session, tree, path).await?;
@@ -90,6 +94,12 @@ async fn stat_if_expired(mount: &Mount, tree: &Tree<'_>, path: &VPath) -> Result
     let work = mount.begin().await?;
     let found = mount.root.stat(path.as_bytes(), false, &tree.guard(&work.guard, &path.parent())).await;
     Ok(Some(found.map_err(|error| mount.failure(error))?).filter(|stat| is_expired(tree, path, stat)))
+}
+
+async fn has_writer(mount: &Mount, tree: &Tree<'_>, path: &VPath) -> Result<bool, FileError> {
+    let work = mount.begin().await?;
+    let found = mount.root.has_writer(path.as_bytes(), Writers::All, &tree.guard(&work.guard, &path.parent())).await;
+    found.map_err(|error| mount.failure(error))
 }
 
 async fn report(mount: &Mount, path: &VPath, stat: &FileStat) -> Result<(), FileError> {

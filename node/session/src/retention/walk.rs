@@ -216,7 +216,7 @@ impl<'a> Walk<'a> {
     ) -> bool {
         match &outcome {
             Ok(()) => self.found.counts += counts,
-            Err(FileError::NotFound | FileError::Storage(VfsError::NotEmpty)) => {}
+            Err(FileError::NotFound | FileError::Storage(VfsError::NotEmpty | VfsError::BeingWritten)) => {}
             Err(error) => self.problem(&tree.client_path(path).to_log_string(), error),
         }
         outcome.is_ok()

@@ -1,11 +1,13 @@
-//! Renames a file from one mount to another. The copy is charged like an upload, and the removal of the source frees
-//! its quota (protocol rule 17.7).
+//! Renames a file from one mount to another. Within a file system that is a real rename. Otherwise the file is copied:
+//! the copy is charged like an upload, and the removal of the source frees its quota (protocol rule 17.7).
+
+mod direct;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{FileKind, FileStat, Guard, NameUse, SetStat, VfsError};
+use flotilla_vfs::{FileKind, FileStat, Guard, NameUse, SetStat, VfsError, Writers};
 
 use super::stage::stage;
 use crate::file::Upload;
@@ -40,13 +42,21 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
     if is_same_place && target.found.as_ref().is_some_and(|found| found.inode == file.inode) {
         return Ok(());
     }
-    let upload = target.stage(file, replaces).await?;
-    let moved = upload.end_on_error(target.mount, transfer(&source, file, &target, &upload).await).await;
-    upload.remove_handle(target.mount).await;
-    moved?;
+    match direct::run(&source, file, &target, replaces).await {
+        Err(FileError::Storage(VfsError::CrossDevice)) => copy(&source, file, &target, replaces).await?,
+        renamed => renamed?,
+    }
     // The rename is reported even if the session was cut meanwhile.
     source.mount.report_rename_to(source.path, target.mount, target.path).await?;
     source.mount.before_answer(&work).await
+}
+
+async fn copy(source: &Side<'_>, file: &FileStat, target: &Side<'_>, replaces: bool) -> Result<(), FileError> {
+    let file = &source.mount.await_writers(&source.change, (source.path, file), Writers::All).await?;
+    let upload = target.stage(file, replaces).await?;
+    let moved = upload.end_on_error(target.mount, transfer(source, file, target, &upload).await).await;
+    upload.remove_handle(target.mount).await;
+    moved
 }
 
 async fn transfer(source: &Side<'_>, file: &FileStat, target: &Side<'_>, upload: &Upload) -> Result<(), FileError> {
@@ -64,7 +74,7 @@ async fn transfer(source: &Side<'_>, file: &FileStat, target: &Side<'_>, upload:
         upload.copy_from(mount, work, &*opened, file.size).await?;
         upload.set_stat(mount, work, times).await?;
         if !source.mount.root.has_objects() {
-            claim.check_unchanged().await?;
+            claim.check_unwritten(Writers::All).await?;
         }
         upload.close(mount, work).await
     };

@@ -54,6 +54,10 @@ impl Root for EncryptedRoot {
         true
     }
 
+    fn stays_missing(&self) -> bool {
+        self.inner.stays_missing()
+    }
+
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         self.inner.stat(path, follow, guard).await.map(sizes::stat)
     }

@@ -158,6 +158,10 @@ impl StagedUpload for Upload {
         Ok(self.inner.stat_target(guard).await?.map(sizes::stat))
     }
 
+    async fn is_root_replaced(&self, guard: &GuardRef) -> VfsResult<bool> {
+        self.inner.is_root_replaced(guard).await
+    }
+
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
         if self.is_version_in_folder {
             return Err(VfsError::Unsupported("renaming this file before its CLOSE"));

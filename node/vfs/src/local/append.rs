@@ -1,13 +1,14 @@
 //! Appends to a file on a network share.
 //!
 //! There `O_APPEND` uses the client's cached size, so two nodes could overwrite each other (see `open(2)` on NFS). Each
-//! append therefore takes a lock and refreshes the size.
+//! append therefore locks the content and refreshes the size. It does not use `flock`, which on NFS would conflict with
+//! the marks of other writers.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use nix::libc::{F_UNLCK, F_WRLCK};
 use parking_lot::Mutex;
-use rustix::fs::FlockOperation;
 use rustix::io::Errno;
 
 use crate::{GuardRef, VfsResult};
@@ -16,6 +17,7 @@ use super::descriptor::Descriptor;
 use super::file::write_all;
 use super::fs_kind::fstat_fresh;
 use super::system::attempt;
+use super::writers::{FIRST_MARK, set_lock};
 
 /// The number of attempts to lock a file for an append. Flotilla nodes hold the lock for only one write. If another
 /// program holds it through all attempts, this handle appends without locking from then on.
@@ -39,7 +41,7 @@ impl Appender {
         if is_locked {
             // Unlock without checking the guard, because others are waiting. NFS flushes writes before it unlocks
             // (`nfs(5)`).
-            let _ = rustix::fs::flock(&**file, FlockOperation::Unlock);
+            let _ = set_lock(file, F_UNLCK, 0, FIRST_MARK);
         }
         written
     }
@@ -49,10 +51,10 @@ impl Appender {
             if self.without_lock.load(Ordering::Relaxed) {
                 return Ok(false);
             }
-            match attempt(guard, || rustix::fs::flock(&**file, FlockOperation::NonBlockingLockExclusive))? {
+            match attempt(guard, || set_lock(file, F_WRLCK, 0, FIRST_MARK))? {
                 Ok(()) => return Ok(true),
                 // There is no event to wait for. This sleeps on the storage's own threads, a bounded number of times.
-                Err(Errno::WOULDBLOCK) => std::thread::sleep(PAUSE),
+                Err(Errno::WOULDBLOCK | Errno::ACCESS) => std::thread::sleep(PAUSE),
                 Err(_) => break,
             }
         }

@@ -12,6 +12,7 @@ use super::file::LocalFile;
 use super::resolve::{Access, HOPS};
 use super::root::OpenRoot;
 use super::system::{inode_name, kind, stat_of};
+use super::writers::mark_writer_at;
 
 impl OpenRoot {
     pub(super) fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
@@ -28,6 +29,9 @@ impl OpenRoot {
         let file = resolved.open(flags, Mode::from_raw_mode(mode), guard)?;
         // Do not unlink on failure, because the name may refer to another file by now.
         let inode = self.init_new_file(&file, mode, guard).map_err(VfsError::made)?;
+        if !mark_writer_at(&resolved, &file, guard).map_err(VfsError::made)? {
+            return Err(VfsError::NotFound.made());
+        }
         Ok(LocalFile::new(self.shared.clone(), file, inode, Some(resolved.folder)))
     }
 
@@ -73,6 +77,8 @@ impl OpenRoot {
         for _ in 0..=HOPS {
             match resolved.open(flags(how), Mode::empty(), guard) {
                 Err(VfsError::LinkLoop) => resolved = self.hop(&resolved, access, guard)?,
+                // The file has lost its name meanwhile, so the name is opened again.
+                Ok(file) if (how.write || how.append) && !mark_writer_at(&resolved, &file, guard)? => {}
                 other => return Ok((other?, resolved.folder)),
             }
         }

@@ -2,6 +2,7 @@
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use rustix::fs::{Dir, Mode, OFlags};
 use rustix::io::Errno;
@@ -18,14 +19,29 @@ use super::system::{attempt, guarded, identity, stat_of, vfs_error};
 /// Opens or creates the root at `path`, relative to the storage. An empty path means the storage's top folder.
 pub(super) fn open_root(shared: &Arc<Shared>, path: &str, account: u64, owner: Owner) -> VfsResult<OpenRoot> {
     let guard = NoGuard::shared();
-    let internal_dir = shared.internal_dir(&guard)?;
+    // Nothing is created in a storage without its marker.
+    shared.internal_dir(&guard)?;
     let ownership = Ownership::new(owner);
     let folder = make_folders(shared, path, &ownership, &guard)?;
-    let stat = stat_of(&guard, &folder)?;
-    require_same_mount(shared, &internal_dir, &folder, path, &guard)?;
-    let hidden_dir = if path.is_empty() { Some(identity(&stat_of(&guard, &internal_dir)?)) } else { None };
+    root_at(shared, path, account, ownership, folder, &guard)
+}
+
+/// Makes a root of `folder`, which was found at `path`.
+pub(super) fn root_at(
+    shared: &Arc<Shared>,
+    path: &str,
+    account: u64,
+    ownership: Ownership,
+    folder: Arc<OwnedFd>,
+    guard: &GuardRef,
+) -> VfsResult<OpenRoot> {
+    let (internal_dir, stat) = (shared.internal_dir(guard)?, stat_of(guard, &folder)?);
+    require_same_mount(shared, &internal_dir, &folder, path, guard)?;
+    let hidden_dir = if path.is_empty() { Some(identity(&stat_of(guard, &internal_dir)?)) } else { None };
     Ok(OpenRoot {
         shared: shared.clone(),
+        path: path.to_owned(),
+        revalidated_at: Instant::now().into(),
         account,
         folder,
         identity: identity(&stat),

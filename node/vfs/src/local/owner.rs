@@ -42,6 +42,11 @@ impl Ownership {
         Self { owner, has_warned: AtomicBool::new(false) }
     }
 
+    /// Returns the same ownership, for a root that is opened again.
+    pub fn renewed(&self) -> Self {
+        Self::new(self.owner)
+    }
+
     fn ids(&self) -> Option<(Option<Uid>, Option<Gid>)> {
         let Owner { uid, gid } = self.owner;
         if uid.is_none() && gid.is_none() {

@@ -101,7 +101,7 @@ impl StagedFile {
             Some(FileKind::Directory) => Err(VfsError::IsDirectory),
             Some(FileKind::Other) => Err(VfsError::SpecialFile),
             Some(old @ (FileKind::File | FileKind::Symlink)) => {
-                self.root.authorize(&target.folder, &target.name, NameUse::Replace(old), guard)?;
+                target.root.authorize(&target.folder, &target.name, NameUse::Replace(old), guard)?;
                 *is_synced &= !self.inherit_attributes(file, target, guard)?;
                 sync_once(file, is_synced, guard)?;
                 self.replace(target, guard)

@@ -32,29 +32,42 @@ impl OpenRoot {
     ) -> VfsResult<Option<LocalCapture>> {
         let from = self.resolve(from, Access::Sync, guard)?;
         let to = self.resolve(to, Access::Sync, guard)?;
+        self.move_over([&from, &to], || self.authorize_move(&from, &to, guard), epoch, durability, guard)
+    }
+
+    /// Renames `from` over `to`, which lies in this root. `authorize` runs before each attempt, and returns the source's
+    /// file type.
+    pub(super) fn move_over(
+        &self,
+        [from, to]: [&ResolvedPath; 2],
+        authorize: impl Fn() -> VfsResult<FileKind>,
+        epoch: u64,
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<Option<LocalCapture>> {
         for _ in 0..TRIES {
-            let moved = self.authorize_move(&from, &to, guard)?;
+            let moved = authorize()?;
             let old = to.lstat(guard)?.as_ref().map(kind);
             if let Some(old) = old {
                 self.authorize(&to.folder, &to.name, NameUse::Replace(old), guard)?;
             }
             let replaced = match old {
-                None => match self.move_to_free_name(&from, &to, guard) {
+                None => match self.move_to_free_name(from, to, guard) {
                     Err(VfsError::Exists) => continue,
-                    Err(VfsError::Unsupported(_)) => rename_plainly(&from, &to, guard).map(|()| None),
+                    Err(VfsError::Unsupported(_)) => rename_plainly(from, to, guard).map(|()| None),
                     other => other.map(|()| None),
                 },
                 // Folders are not counted, so they need no capture. The kernel never lets a folder and a file replace
                 // each other.
                 Some(FileKind::Directory) if moved != FileKind::Directory => Err(VfsError::IsDirectory),
-                Some(FileKind::Directory) => rename_plainly(&from, &to, guard).map(|()| None),
+                Some(FileKind::Directory) => rename_plainly(from, to, guard).map(|()| None),
                 Some(_) if moved == FileKind::Directory => Err(VfsError::NotDirectory),
-                Some(_) => match self.replace_file(&from, &to, epoch, guard)? {
+                Some(_) => match self.replace_file(from, to, epoch, guard)? {
                     None => continue,
                     captured => Ok(captured),
                 },
             }?;
-            let settled = self.sync_rename(&from, &to, durability, guard);
+            let settled = self.sync_rename(from, to, durability, guard);
             return match replaced {
                 Some(captured) => captured.after_sync(settled, durability).map(Some),
                 None => settled.map(|()| None),

@@ -48,7 +48,7 @@ impl StagedFile {
         let mut has_added = false;
         each_name(&self.root.shared, &folder, guard, |name| {
             if name == target.name && self.staging.fs_kind.lstat(guard, &target.folder, name)?.is_some() {
-                self.root.authorize(&target.folder, name, NameUse::Replace(FileKind::File), guard)?;
+                target.root.authorize(&target.folder, name, NameUse::Replace(FileKind::File), guard)?;
             }
             has_added = true;
             guarded(guard, || rustix::fs::renameat(&folder, name, &target.folder, name))

@@ -3,14 +3,17 @@
 
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use async_trait::async_trait;
 
 use crate::{
     CapturedFile, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, StagedUpload, VfsResult,
+    Writers,
 };
 
 use super::Shared;
+use super::current_root::CurrentRoot;
 use super::inline_io::InlineIo;
 use super::listing::Listing;
 use super::owner::Ownership;
@@ -21,6 +24,10 @@ use super::system::Identity;
 /// An open root folder. All paths are resolved under its descriptor.
 pub(super) struct OpenRoot {
     pub shared: Arc<Shared>,
+    /// The root's path within the storage.
+    pub path: String,
+    /// When a lookup that bypasses a share's cache last found this directory at `path`.
+    pub revalidated_at: parking_lot::Mutex<Instant>,
     pub account: u64,
     pub folder: Arc<OwnedFd>,
     pub identity: Identity,
@@ -41,22 +48,30 @@ impl OpenRoot {
     }
 }
 
-pub(super) struct LocalRoot(pub Arc<OpenRoot>);
+/// A root on a file system. Each operation runs in the directory that has the root's path at that moment.
+pub struct LocalRoot {
+    pub(super) shared: Arc<Shared>,
+    pub(super) current: Arc<CurrentRoot>,
+}
 
 /// Clones an operation's arguments, so that they can move to a blocking thread.
-fn owned_args(root: &LocalRoot, path: &[u8], guard: &GuardRef) -> (Arc<OpenRoot>, Vec<u8>, GuardRef) {
-    (root.0.clone(), path.to_vec(), guard.clone())
+fn owned_args(root: &LocalRoot, path: &[u8], guard: &GuardRef) -> (Arc<CurrentRoot>, Vec<u8>, GuardRef) {
+    (root.current.clone(), path.to_vec(), guard.clone())
 }
 
 impl LocalRoot {
+    pub(super) fn new(open: OpenRoot) -> Self {
+        LocalRoot { shared: open.shared.clone(), current: Arc::new(CurrentRoot::new(open)) }
+    }
+
     fn io(&self) -> &InlineIo {
-        &self.0.shared.io
+        &self.shared.io
     }
 
     /// Runs an operation that changes directory entries. Uses the blocking pool if the operation may sync, either
     /// because `durability` requires it or because too many folders are unsynced.
     async fn run<T: Send + 'static>(&self, durability: Durability, work: impl FnOnce() -> T + Send + 'static) -> T {
-        if durability == Durability::Close || self.0.shared.unsynced_is_full() {
+        if durability == Durability::Close || self.shared.unsynced_is_full() {
             return self.io().run_blocking(work).await;
         }
         self.io().run(work).await
@@ -65,71 +80,86 @@ impl LocalRoot {
 
 #[async_trait]
 impl Root for LocalRoot {
+    fn as_local(&self) -> Option<&LocalRoot> {
+        Some(self)
+    }
+
+    fn stays_missing(&self) -> bool {
+        self.current.stays_missing()
+    }
+
+    async fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run_blocking(move || root.get(&guard)?.has_writer(&path, writers, &guard)).await
+    }
+
     async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         let (root, path, guard) = owned_args(self, path, guard);
-        self.io().run(move || root.stat(&path, follow, &guard)).await
+        self.io().run(move || root.get(&guard)?.stat(&path, follow, &guard)).await
     }
 
     async fn set_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         let (root, path, guard) = owned_args(self, path, guard);
         match wanted.size {
-            None => self.io().run(move || root.set_stat(&path, wanted, &guard)).await,
-            Some(_) => self.io().run_blocking(move || root.set_stat(&path, wanted, &guard)).await,
+            None => self.io().run(move || root.get(&guard)?.set_stat(&path, wanted, &guard)).await,
+            Some(_) => self.io().run_blocking(move || root.get(&guard)?.set_stat(&path, wanted, &guard)).await,
         }
     }
 
     async fn set_link_stat(&self, path: &[u8], wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         let (root, path, guard) = owned_args(self, path, guard);
-        self.io().run(move || root.set_link_stat(&path, wanted, &guard)).await
+        self.io().run(move || root.get(&guard)?.set_link_stat(&path, wanted, &guard)).await
     }
 
     async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        let opened = self.io().run(move || root.open_dir(&path, &guard)).await?;
-        Ok(Box::new(Listing::new(self.0.shared.clone(), opened)))
+        let opened = self.io().run(move || root.get(&guard)?.open_dir(&path, &guard)).await?;
+        Ok(Box::new(Listing::new(self.shared.clone(), opened)))
     }
 
     async fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let (root, path, guard) = owned_args(self, path, guard);
-        self.run(durability, move || root.make_dir(&path, mode, durability, &guard)).await
+        self.run(durability, move || root.get(&guard)?.make_dir(&path, mode, durability, &guard)).await
     }
 
     async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let (root, path, guard) = owned_args(self, path, guard);
-        self.run(durability, move || root.remove_dir(&path, durability, &guard)).await
+        self.run(durability, move || root.get(&guard)?.remove_dir(&path, durability, &guard)).await
     }
 
     async fn symlink(&self, path: &[u8], target: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let (root, path, guard) = owned_args(self, path, guard);
         let target = target.to_vec();
-        self.run(durability, move || root.symlink(&path, &target, durability, &guard)).await
+        self.run(durability, move || root.get(&guard)?.symlink(&path, &target, durability, &guard)).await
     }
 
     async fn read_link(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        self.io().run(move || root.read_link(&path, &guard)).await
+        self.io().run(move || root.get(&guard)?.read_link(&path, &guard)).await
     }
 
     async fn real_path(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Vec<u8>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        self.io().run(move || root.real_path(&path, &guard)).await
+        self.io().run(move || root.get(&guard)?.real_path(&path, &guard)).await
     }
 
     async fn open(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<Arc<dyn File>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        let file = self.io().run(move || root.open(&path, how, &guard)).await?;
+        let file = self.io().run(move || root.get(&guard)?.open(&path, how, &guard)).await?;
         Ok(Arc::new(file))
     }
 
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        let staged = self.io().run(move || root.stage(&path, mode, epoch, &guard)).await?;
+        let staged = self.io().run(move || root.get(&guard)?.stage(&path, mode, epoch, &guard)).await?;
         Ok(Arc::new(Upload(staged)))
     }
 
     async fn resume(&self, path: &[u8], file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         let ((root, path, guard), file) = (owned_args(self, path, guard), file.to_owned());
-        Ok(Arc::new(Upload(self.io().run_blocking(move || root.resume(&path, &file, epoch, &guard)).await?)))
+        Ok(Arc::new(Upload(
+            self.io().run_blocking(move || root.get(&guard)?.resume(&path, &file, epoch, &guard)).await?,
+        )))
     }
 
     async fn remove(
@@ -140,14 +170,14 @@ impl Root for LocalRoot {
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn CapturedFile>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        let captured = self.run(durability, move || root.remove(&path, epoch, durability, &guard)).await?;
+        let captured = self.run(durability, move || root.get(&guard)?.remove(&path, epoch, durability, &guard)).await?;
         Ok(Box::new(captured))
     }
 
     async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
-        self.run(durability, move || root.rename(&from, &to, durability, &guard)).await
+        self.run(durability, move || root.get(&guard)?.rename(&from, &to, durability, &guard)).await
     }
 
     async fn rename_over(
@@ -160,18 +190,21 @@ impl Root for LocalRoot {
     ) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
-        let captured = self.io().run_blocking(move || root.rename_over(&from, &to, epoch, durability, &guard)).await?;
+        let captured = self
+            .io()
+            .run_blocking(move || root.get(&guard)?.rename_over(&from, &to, epoch, durability, &guard))
+            .await?;
         Ok(captured.map(|captured| Box::new(captured) as Box<dyn CapturedFile>))
     }
 
     async fn hard_link(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
-        self.run(durability, move || root.hard_link(&from, &to, durability, &guard)).await
+        self.run(durability, move || root.get(&guard)?.hard_link(&from, &to, durability, &guard)).await
     }
 
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {
-        let (root, guard) = (self.0.clone(), guard.clone());
-        self.io().run(move || root.space(&guard)).await
+        let (root, guard) = (self.current.clone(), guard.clone());
+        self.io().run(move || root.get(&guard)?.space(&guard)).await
     }
 }

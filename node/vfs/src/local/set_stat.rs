@@ -37,6 +37,8 @@ impl OpenRoot {
             Err(VfsError::IsDirectory) => {
                 let folder = self.folder(path, Access::Names, guard)?;
                 self.authorize_folder(&folder, guard)?;
+                // The parent's permissions do not show whether the folder itself is read-only.
+                self.authorize(&folder, b"", crate::NameUse::Operate, guard)?;
                 set_folder(&folder, wanted, guard)
             }
             Err(error) => Err(error),

@@ -20,6 +20,8 @@ use super::system::{identity, inode_name, kind, stat_of};
 /// The destination of an upload. It holds the folder open, so the upload follows if the folder is moved.
 #[derive(Clone)]
 pub(super) struct Target {
+    /// The root in which the destination was resolved.
+    pub root: Arc<OpenRoot>,
     pub folder: Arc<OwnedFd>,
     pub folder_inode: InodeName,
     pub name: Vec<u8>,
@@ -52,7 +54,7 @@ impl OpenRoot {
     }
 
     /// Resolves an upload's destination, following symlinks. Fails if the destination exists and is not a regular file.
-    pub(super) fn target(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
+    pub(super) fn target(self: &Arc<Self>, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
         if path.is_empty() {
             return Err(VfsError::IsDirectory);
         }
@@ -64,7 +66,13 @@ impl OpenRoot {
         }
         let folder_inode = inode_name(&stat_of(guard, &found.resolved.folder)?);
         let path = join(self.path_below(&found.resolved.folder, guard)?, &found.resolved.name);
-        Ok(Target { folder: found.resolved.folder, folder_inode, name: found.resolved.name, path })
+        Ok(Target {
+            root: Arc::clone(self),
+            folder: found.resolved.folder,
+            folder_inode,
+            name: found.resolved.name,
+            path,
+        })
     }
 }
 

@@ -16,6 +16,7 @@ use crate::{
 };
 
 use super::attributes::ExplicitAttributes;
+use super::current_root::missing;
 use super::descriptor::Descriptor;
 use super::file::{Reader, write_all, write_in_place};
 use super::fs_kind::fstat_fresh;
@@ -24,6 +25,7 @@ use super::set_stat::set_file;
 use super::stage::Target;
 use super::staging::StagingFolder;
 use super::system::{Identity, file_stat, guarded, vfs_error};
+use super::writers::mark_writer;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -160,7 +162,7 @@ impl StagedFile {
         if self.stage() != Stage::Staged {
             return Err(VfsError::Invalid("the upload is published"));
         }
-        let target = self.root.target(path, guard)?;
+        let target = self.target().root.look_up(guard)?.ok_or_else(missing)?.target(path, guard)?;
         self.state.lock().target = target;
         Ok(())
     }
@@ -253,6 +255,17 @@ impl StagedUpload for Upload {
         let (target, fs_kind, guard) = (self.0.target(), self.0.staging.fs_kind, guard.clone());
         let look = move || Ok(fs_kind.lstat(&guard, &target.folder, &target.name)?.as_ref().map(file_stat));
         self.0.root.shared.io.run(look).await
+    }
+
+    async fn is_root_replaced(&self, guard: &GuardRef) -> VfsResult<bool> {
+        let (root, guard) = (self.0.target().root, guard.clone());
+        let look = move || Ok(root.look_up(&guard)?.is_none_or(|found| !Arc::ptr_eq(&found, &root)));
+        self.0.root.shared.io.run(look).await
+    }
+
+    async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
+        let (file, guard) = (self.0.descriptor()?, guard.clone());
+        self.0.root.shared.io.run(move || mark_writer(&file, &guard)).await
     }
 
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {

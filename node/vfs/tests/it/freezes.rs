@@ -24,7 +24,7 @@ fn fence_and_store(storage: Arc<dyn Storage>, root: Arc<dyn Root>) -> impl FnOnc
     }
 }
 
-const RENAME_CALL: usize = 3;
+const RENAME_CALL: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
 enum Late {

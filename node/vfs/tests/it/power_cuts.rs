@@ -214,7 +214,7 @@ async fn a_fence_and_a_scan_outlast_a_cut() {
     let staged = stage(&*disk.root, "g", &[1; 100]).await.unwrap();
     staged.sync(&free()).await.unwrap();
     // Killed between the capture and its sync: the removal is not durable yet.
-    let guard = StopAfter::new(2);
+    let guard = StopAfter::new(3);
     let stopped = disk.root.remove(b"f", EPOCH, NONE, &as_guard(&guard)).await.map(drop);
     assert!(matches!(stopped, Err(VfsError::Taken { .. })));
     assert!(get(&*disk.root, "f").await.is_err(), "it was captured");

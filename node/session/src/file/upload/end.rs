@@ -165,6 +165,7 @@ impl Upload {
         mount.remove_upload(self);
         inode.observe_size(size);
         inode.set_created_locally();
+        *mount.last_published.lock() = Some(self.staged.inode());
         *self.inode_handle.lock() = Some(inode_handle);
         Phase::Published(inode)
     }

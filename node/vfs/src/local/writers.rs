@@ -1,0 +1,98 @@
+//! Finds out whether a file is open for writing, before it is removed after a copy or by retention (protocol rule 8.8).
+//!
+//! A handle that writes in place holds a lock on one byte far beyond the end of any file. The lock belongs to the open
+//! file description, so it ends with the handle or its process, and a share shows it to all nodes. Other programs take
+//! no such lock. They are looked for in `/proc`.
+
+use std::ffi::OsStr;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc;
+use rustix::fs::{AtFlags, CWD, Mode, OFlags};
+use rustix::io::Errno;
+
+use crate::{FileKind, GuardRef, VfsError, VfsResult, Writers};
+
+use super::resolve::{Access, ResolvedPath};
+use super::root::OpenRoot;
+use super::system::{Identity, attempt, identity, kind, stat_of, statx_mask};
+
+/// The offset from which writers choose their byte. Locks on the content end here.
+pub(super) const FIRST_MARK: i64 = 1 << 62;
+/// The number of other programs' descriptors after which the search gives up.
+const MAX_DESCRIPTORS: usize = 200_000;
+
+/// Describes `len` bytes from `start`, or all of them if `len` is 0. `kind` is `F_RDLCK`, `F_WRLCK` or `F_UNLCK`.
+fn range(kind: libc::c_int, start: i64, len: i64) -> libc::flock {
+    let (l_type, l_whence) = (kind as libc::c_short, libc::SEEK_SET as libc::c_short);
+    libc::flock { l_type, l_whence, l_start: start, l_len: len, l_pid: 0 }
+}
+
+/// Takes or releases a lock of the open file description, without waiting.
+pub(super) fn set_lock(file: &OwnedFd, kind: libc::c_int, start: i64, len: i64) -> rustix::io::Result<()> {
+    let done = fcntl(file, FcntlArg::F_OFD_SETLK(&range(kind, start, len)));
+    done.map(drop).map_err(|errno| Errno::from_raw_os_error(errno as i32))
+}
+
+/// Marks a file as being written until `file` is closed. Without the lock the writer goes on, because a share may lack
+/// locks.
+pub(super) fn mark_writer(file: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+    let byte = FIRST_MARK + i64::from(rand::random::<u32>());
+    if let Err(error) = attempt(guard, || set_lock(file, libc::F_WRLCK, byte, 1))? {
+        tracing::debug!(%error, "a file that is open for writing could not be locked");
+    }
+    Ok(())
+}
+
+/// Marks a file that was just opened for writing, and returns whether it still has its name. If it has not, whoever took
+/// it away may have missed the mark.
+pub(super) fn mark_writer_at(resolved: &ResolvedPath, file: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
+    mark_writer(file, guard)?;
+    let opened = identity(&stat_of(guard, file)?);
+    Ok(resolved.lstat(guard)?.is_some_and(|found| identity(&found) == opened))
+}
+
+impl OpenRoot {
+    pub(super) fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
+        let resolved = self.resolve(path, Access::Names, guard)?;
+        let found = resolved.stat(guard)?;
+        if kind(&found) != FileKind::File {
+            return Ok(false);
+        }
+        Ok(is_marked(&resolved, guard)?
+            || writers == Writers::All && is_written_by_program(&resolved.name, identity(&found)))
+    }
+}
+
+fn is_marked(resolved: &ResolvedPath, guard: &GuardRef) -> VfsResult<bool> {
+    let file = match resolved.open(OFlags::RDONLY, Mode::empty(), guard) {
+        Err(VfsError::Denied) => return Ok(false),
+        opened => opened?,
+    };
+    let mut lock = range(libc::F_RDLCK, FIRST_MARK, 0);
+    guard.check()?;
+    Ok(fcntl(&file, FcntlArg::F_OFD_GETLK(&mut lock)).is_ok() && i32::from(lock.l_type) != libc::F_UNLCK)
+}
+
+/// Returns whether another visible process has the file open for writing.
+fn is_written_by_program(name: &[u8], file: Identity) -> bool {
+    let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let is_other =
+        |name: &OsStr| name.to_str().and_then(|pid| pid.parse().ok()).is_some_and(|pid: u32| pid != std::process::id());
+    let processes = entries(Path::new("/proc")).filter(|entry| is_other(&entry.file_name()));
+    let descriptors = processes.flat_map(|process| entries(&process.path().join("fd")));
+    descriptors.take(MAX_DESCRIPTORS).any(|descriptor| writes_to(&descriptor.path(), name, file))
+}
+
+/// Returns whether a link in `/proc/PID/fd` writes to the file. The name is compared first, because following a link
+/// into a hung share would block.
+fn writes_to(link: &Path, name: &[u8], file: Identity) -> bool {
+    let how = AtFlags::STATX_DONT_SYNC;
+    std::fs::read_link(link).is_ok_and(|target| target.file_name() == Some(OsStr::from_bytes(name)))
+        && std::fs::symlink_metadata(link).is_ok_and(|link| link.mode() & libc::S_IWUSR != 0)
+        && rustix::fs::statx(CWD, link, how, statx_mask()).is_ok_and(|stat| identity(&stat) == file)
+}
