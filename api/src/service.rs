@@ -40,6 +40,7 @@ pub mod quotas;
 pub mod record_input;
 pub mod records;
 pub mod request_context;
+mod retention_changes;
 mod retry;
 mod roles;
 pub mod rows;

@@ -643,6 +643,21 @@ tests:
               description: Changes at the source may not arrive, and that includes revocations. `flotilla import list` says why.
     input_series:
       - {series: 'flotilla_imports_failing{instance="n1",job="flotilla"}', values: '0x9 1x1 0x8 2x20'}
+  - name: retention is paused for a while (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 5m, alertname: FlotillaRetentionPaused, exp_alerts: []}
+      - {eval_time: 40m, alertname: FlotillaRetentionPaused, exp_alerts: []}
+      - eval_time: 20m
+        alertname: FlotillaRetentionPaused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: Retention is paused for 2 users
+              description: They have an exemption that matches nothing, so their old files stay. The nodes' logs name them.
+    input_series:
+      - {series: 'flotilla_retention_paused_users{instance="n1",job="flotilla"}', values: '0x9 2x20 0x20'}
+      - {series: 'flotilla_retention_paused_users{instance="n2",job="flotilla"}', values: '0x9 2x20 0x20'}
   - name: a busy hook keeps up, and fails once (written series)
     interval: 1m
     alert_rule_test:

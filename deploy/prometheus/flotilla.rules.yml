@@ -95,6 +95,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses the storage {{ $labels.storage }}"
           description: It is not there, or carries another cluster's marker. Is the share mounted?
+      - alert: FlotillaRetentionPaused
+        expr: max by (job) (flotilla_retention_paused_users{job="flotilla"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention is paused for {{ $value }} users"
+          description: They have an exemption that matches nothing, so their old files stay. The nodes' logs name them.
 
   - name: flotilla-history
     rules:

@@ -8,10 +8,10 @@ import time
 import pytest
 from ftp_cluster import FtpUser
 from logins import Console, new_admin
-from processes import soon
+from processes import CommandFailed, soon
 from proxy import Hold
 from servers import ok
-from shares import Share
+from shares import Share, fails
 from timed_cluster import TimedCluster
 
 # The hook records each call. It refuses to remove `precious`, and waits at `slow` until the test lets it go on.
@@ -152,6 +152,88 @@ def test_the_console_lists_the_files_before_it_starts_a_run(timed):
     assert "/&lt;b&gt;old" in question and retention(user, "show")["state"] == "none"
     ok(console.submit(question, "user/retention", confirmed="yes"))
     soon(lambda: "The last run removed 1 file" in console.page(f"user?name={user.name}"), 20)
+
+
+def test_the_dry_run_of_an_update_lists_what_the_new_rules_remove(timed):
+    user = FtpUser(timed, timed.files, filters=rules("/in", keep=["/in/contracts"]))
+    plant(user.home, "in/order", "in/contracts/signed")
+    timed.age_files()
+    update = ["user", "update", user.name, "--retention", "/in=1h"]
+    listed = json.loads(timed.cli(*update, "--dry-run"))["retention"]["expired"]
+    assert sorted(file["path"] for file in listed) == ["/in/contracts/signed", "/in/order"]
+    body = timed.get(f"users/{user.name}") | {"filters": rules("/in")}
+    preview = ok(timed.rest("POST", f"users/{user.name}/preview", body)).json()
+    changed = ok(timed.rest("PUT", f"users/{user.name}", body))
+    assert "/in/contracts=keep" in changed.headers["flotilla-warning"]
+    assert (preview["retention"]["files"], preview["warnings"]) == (2, [changed.headers["flotilla-warning"]])
+
+
+def test_changes_of_groups_and_folders_say_what_they_do_to_retention(timed):
+    def warning(method, path, **body):
+        return ok(timed.rest(method, path, body)).headers.get("flotilla-warning", "")
+
+    group, folder = (timed.record()["username"] for _ in range(2))
+    ok(timed.rest("POST", "groups", {"name": group, "user_settings": {"filters": rules("/", keep=["/%username%"])}}))
+    user = FtpUser(timed, timed.files, filters=rules("/in"), groups=[{"name": group, "type": 1}])
+    settings = {"filters": rules("/")}
+    assert "/%username%=keep" in warning("PUT", f"groups/{group}", name=group, user_settings=settings)
+    assert "a rule for /out" in warning("POST", "folders", name=folder, mapped_path=str(user.home / "out"))
+    mounted = timed.get(f"users/{user.name}") | {"virtual_folders": [{"name": folder, "virtual_path": "/in"}]}
+    assert f"old files of folder {folder}" in warning("PUT", f"users/{user.name}", **mounted)
+
+
+def test_an_exemption_that_matches_nothing_is_refused_or_pauses_retention(timed):
+    user, group = FtpUser(timed, timed.files), timed.record()["username"]
+    for words in [
+        ["user", "update", user.name, "--retention", "/*/contracts=keep"],
+        ["user", "update", user.name, "--retention", "/%username%=keep", "--dry-run"],
+        ["group", "add", group, "--retention", "/%username%/20??=keep"],
+    ]:
+        with pytest.raises(CommandFailed, match="matches nothing"):
+            timed.cli(*words)
+    stored = timed.get(f"users/{user.name}") | {"filters": rules("/", keep=["/*/contracts"])}
+    ok(timed.rest("POST", "loaddata", {"users": [stored], "version": 17}))
+    timed.cli("user", "update", user.name, "--disable")
+    ok(timed.rest("PUT", f"users/{user.name}", stored))
+    plant(user.home, "in/contracts/signed")
+    timed.age_files()
+    retention(user, "run")
+    assert "paused" in result(user)["error"] and (user.home / "in/contracts/signed").exists()
+
+
+@pytest.mark.long
+def test_a_metric_counts_the_users_whose_retention_is_paused(cluster):
+    record = cluster.record(filters=rules("/", keep=["/*/contracts"]))
+    ok(cluster.rest("POST", "loaddata", {"users": [record], "version": 17}))
+    soon(lambda: cluster.metric("flotilla_retention_paused_users") == 1, 60)
+
+
+def test_an_exemption_holds_against_renames_and_the_rules_of_others(timed):
+    share = Share(timed)
+    owner = share.guest(filters=rules(keep=["/shared/in/contracts"]))
+    other = share.guest(share.at("/all"), filters=rules("/all", "/all/in/contracts/2030"))
+    plant(share.path, "in/order", "in/contracts/signed", "in/contracts/2030/signed")
+    timed.set_clock(time.time() + 3600)
+    for sftp, at in [(owner.client(), "/shared"), (other.client(), "/all")]:
+        for source in ["in", "in/contracts", "in/contracts/2030"]:
+            for rename in [sftp.rename, sftp.posix_rename]:
+                fails("exempt from retention", rename, f"{at}/{source}", f"{at}/moved")
+    sftp.rename("/all/in/contracts/2030", "/all/in/contracts/2031")
+    sftp.rename("/all/in/contracts/2031", "/all/in/contracts/2030")
+    timed.age_files()
+    retention(other, "run")
+    assert result(other)["error"] == ""
+    assert sorted(share.files()) == ["in/contracts/2030/signed", "in/contracts/signed"]
+
+
+def test_a_file_that_is_open_for_writing_stays(timed):
+    user = FtpUser(timed, timed.files, filters=rules("/"))
+    plant(user.home, "appended", "exported", "read")
+    timed.age_files()
+    sftp = user.client()
+    with sftp.open("appended", "a"), sftp.open("read"), open(user.home / "exported", "a"):
+        retention(user, "run")
+        assert (result(user)["error"], sorted(user.files())) == ("", ["appended", "exported"])
 
 
 def test_a_user_without_a_rule_has_no_run(timed):

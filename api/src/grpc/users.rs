@@ -135,6 +135,8 @@ impl Users for GrpcAdapter {
             ending_sessions: preview.ending_sessions as u64,
             session_ids: preview.session_ids.iter().map(ToString::to_string).collect(),
             log_index: preview.log_index,
+            retention: preview.retention,
+            warnings: preview.warnings,
         };
         Ok(answer(preview.log_index, message))
     }

@@ -11,11 +11,12 @@ use super::ErrorResponse;
 use super::extract::{JsonBody, QueryParams};
 use super::json::UserBody;
 use super::reply::JsonResponse;
+use super::retention::RetentionPreview;
 use crate::WithSecret;
 use crate::service::dry_run::{AccessAnswer, AccessQuestion};
 use crate::service::{Caller, Service};
 
-/// What a change of a user would do to its sessions.
+/// What a change of a user would do to its sessions and files.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct UpdatePreview {
     open_sessions: usize,
@@ -23,6 +24,12 @@ pub(super) struct UpdatePreview {
     ending_sessions: usize,
     /// The first 500 sessions that would end.
     session_ids: Vec<String>,
+    /// What a retention run would remove afterwards. It is absent if the change does not concern that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    retention: Option<RetentionPreview>,
+    /// Warnings about the change, such as a dropped exemption from retention.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 pub(super) async fn preview(
@@ -39,6 +46,8 @@ pub(super) async fn preview(
         open_sessions: preview.open_sessions,
         ending_sessions: preview.ending_sessions,
         session_ids: preview.session_ids.iter().map(ToString::to_string).collect(),
+        retention: preview.retention.map(RetentionPreview::from),
+        warnings: preview.warnings,
     };
     Ok(JsonResponse::at(preview.log_index, shown))
 }

@@ -61,6 +61,8 @@ pub(super) struct TrialRule {
     path: String,
     /// The hours of that rule.
     hours: u32,
+    /// Whether that rule also removes empty folders.
+    delete_empty_dirs: bool,
 }
 
 pub(super) async fn get(
@@ -87,11 +89,17 @@ pub(super) async fn preview(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
-    QueryParams(TrialRule { path, hours }): QueryParams<TrialRule>,
+    QueryParams(TrialRule { path, hours, delete_empty_dirs }): QueryParams<TrialRule>,
 ) -> Result<JsonResponse<RetentionPreview>, ErrorResponse> {
-    let v1::PreviewRetentionRunResponse { expired, files, size, folders, skipped, error, log_index } =
-        service.preview_retention(&caller, &v1::PreviewRetentionRunRequest { username, path, hours }).await?;
-    let file = |v1::ExpiredFile { path, size, changed_at }| ExpiredFile { path, size, changed_at };
-    let expired = expired.into_iter().map(file).collect();
-    Ok(JsonResponse::at(log_index, RetentionPreview { expired, files, size, folders, skipped, error }))
+    let request = v1::PreviewRetentionRunRequest { username, path, hours, delete_empty_dirs };
+    let preview = service.preview_retention(&caller, &request).await?;
+    Ok(JsonResponse::at(preview.log_index, RetentionPreview::from(preview)))
+}
+
+impl From<v1::PreviewRetentionRunResponse> for RetentionPreview {
+    fn from(preview: v1::PreviewRetentionRunResponse) -> Self {
+        let v1::PreviewRetentionRunResponse { expired, files, size, folders, skipped, error, .. } = preview;
+        let file = |v1::ExpiredFile { path, size, changed_at }| ExpiredFile { path, size, changed_at };
+        RetentionPreview { expired: expired.into_iter().map(file).collect(), files, size, folders, skipped, error }
+    }
 }

@@ -8,16 +8,17 @@ use flotilla_model::command::{UpdateUser, UserChange};
 use flotilla_model::{
     Command, CommandId, Entry, Envelope, LogIndex, Referrer, Refusal, SessionId, State, UserPatch, Username, WallTime,
 };
+use flotilla_proto::admin::v1;
 
 pub use self::access::{AccessAnswer, AccessQuestion, Finding, operations};
 use super::filesystem::WithSecret;
 use super::mounts::{mounts_of, take_quotas};
 use super::users::{MAX_PAGE, keep_role};
-use super::{Caller, Service, unsupported, wall_ms};
+use super::{Caller, Service, request_context, retention_changes, unsupported, wall_ms};
 use crate::access::Verb;
 use crate::error::ApiError;
 
-/// What a change of a user would do to its sessions.
+/// What a change of a user would do to its sessions and files.
 #[derive(Clone, Debug)]
 pub struct UpdatePreview {
     pub log_index: LogIndex,
@@ -27,10 +28,13 @@ pub struct UpdatePreview {
     pub ending_sessions: usize,
     /// The first [`MAX_PAGE`] sessions that would end.
     pub session_ids: Vec<SessionId>,
+    /// What a retention run would remove afterwards, if the change concerns that.
+    pub retention: Option<v1::PreviewRetentionRunResponse>,
+    pub warnings: Vec<String>,
 }
 
 impl Service {
-    /// Returns the sessions that [`Service::update_user`] would end now, or its refusal. Nothing is changed, and a new
+    /// Returns what [`Service::update_user`] would do now, or its refusal. Nothing is changed, and a new
     /// store is not contacted.
     pub async fn preview_update(
         &self,
@@ -53,6 +57,7 @@ impl Service {
             prepared = apply_to_clone(&prepared, CommandId::Unnumbered, release).unwrap_or(prepared);
         }
         let after = apply_to_clone(&prepared, CommandId::Unnumbered, command)?;
+        let retention = self.preview_removals(&before, &after, &username).await;
 
         let is_open = |state: &State, id| state.session(id).is_some_and(|row| state.session_cut(row).is_none());
         let open = Vec::from_iter(before.user_sessions(&username).map(|row| row.id).filter(|id| is_open(&before, *id)));
@@ -62,7 +67,26 @@ impl Service {
             open_sessions: open.len(),
             ending_sessions: ending.clone().count(),
             session_ids: ending.take(MAX_PAGE).collect(),
+            retention,
+            warnings: request_context::warnings(),
         })
+    }
+
+    /// Lists what a run would remove after a change, unless the user's rules and their places stay the same.
+    async fn preview_removals(
+        &self,
+        before: &State,
+        after: &State,
+        username: &Username,
+    ) -> Option<v1::PreviewRetentionRunResponse> {
+        let (was, is) = (before.user(username)?, after.user(username)?);
+        retention_changes::warn_of_rules(&was.rules, &is.rules);
+        let is_same = was.rules.retention == is.rules.retention && was.rules.mounts == is.rules.mounts;
+        if !is.has_retention() || is_same && was.home == is.home && was.has_retention() {
+            return None;
+        }
+        let failed = |error: ApiError| v1::PreviewRetentionRunResponse { error: error.message, ..Default::default() };
+        Some(self.expired_files(before, is.clone()).await.unwrap_or_else(failed))
     }
 }
 

@@ -16,7 +16,7 @@ use super::mounts::take_quotas;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::visibility::sees_record;
-use super::{AppliedChange, Caller, Service, foreign_homes, wall_ms};
+use super::{AppliedChange, Caller, Service, foreign_homes, retention_changes, wall_ms};
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
 
@@ -24,6 +24,11 @@ use crate::error::ApiError;
 pub trait RecordPolicy: Spec {
     /// Checks that the caller may change a record from `before` to `after`. `after` is `None` for a deletion.
     fn guard(_caller: &Caller, _name: &Name, _before: &Self, _after: Option<&Self>) -> Result<(), ApiError> {
+        Ok(())
+    }
+
+    /// Checks a record that is about to be written. The records of a dump are not checked.
+    fn check(&self, _state: &State, _name: &Name) -> Result<(), ApiError> {
         Ok(())
     }
 
@@ -46,6 +51,10 @@ pub trait RecordPolicy: Spec {
 }
 
 impl RecordPolicy for GroupSpec {
+    fn check(&self, state: &State, name: &Name) -> Result<(), ApiError> {
+        retention_changes::check_group(state, name, self)
+    }
+
     fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
         if !before.is_active && !after.virtual_folders.is_empty() && after.is_active {
             foreign_homes::warn_of_joined(state, name);
@@ -182,6 +191,9 @@ impl Service {
         let changed = self.change(caller, id, put_command(put)).await?;
         let state = self.local_state();
         spec.warn_of_new(&state);
+        if S::KIND == RecordKind::Folder {
+            retention_changes::warn_of_folder(&state, &name);
+        }
         let there = state.record::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
         let called = format!("{} {name}", S::KIND.word());
         let now = wall_ms();
@@ -234,6 +246,9 @@ impl Service {
         id: Option<RequestId>,
         mut put: Put<S>,
     ) -> Result<(), ApiError> {
+        if !caller.in_bulk {
+            put.spec.check(&self.local_state(), &put.name)?;
+        }
         if let Some(sealed) = put.spec.new_store().filter(|_| !caller.in_bulk) {
             self.probe_store(SealedSecret::name_for_record(S::KIND, &put.name), sealed).await?;
         }
@@ -245,6 +260,9 @@ impl Service {
         let after = self.local_state();
         if let (Some(before), Some(row)) = (before.record::<S>(name), after.record::<S>(name)) {
             S::warn(&after, name, &before.spec, &row.spec);
+        }
+        if S::KIND == RecordKind::Group {
+            retention_changes::warn_of_group(before, &after, name);
         }
     }
 

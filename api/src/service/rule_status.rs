@@ -66,6 +66,15 @@ impl Service {
         if !user.has_retention() {
             return Err(ApiError::field("retention", format_args!("{} has no rule in force", user.username)));
         }
+        self.expired_files(&state, user).await
+    }
+
+    /// Lists what a run would remove for `user`, whose record need not be stored.
+    pub(super) async fn expired_files(
+        &self,
+        state: &State,
+        user: Arc<User>,
+    ) -> Result<v1::PreviewRetentionRunResponse, ApiError> {
         let core = self.core.as_ref().ok_or_else(|| ApiError::new(Code::Conflict, "this node serves no files"))?;
         // A part of the caller's time is left for the answer.
         let found = core.preview_retention(user, request_context::cap_timeout(PREVIEW_TIMEOUT) * 3 / 4).await;
@@ -96,7 +105,7 @@ fn with_trial_rule(mut user: Arc<User>, request: &v1::PreviewRetentionRunRequest
     let path = String::from_utf8_lossy(&folder.absolute()).into_owned();
     let rules = &mut Arc::make_mut(&mut user).rules.retention;
     rules.retain(|rule| rule.path != path);
-    rules.push(Retention { path, hours: request.hours, delete_empty_dirs: false });
+    rules.push(Retention { path, hours: request.hours, delete_empty_dirs: request.delete_empty_dirs });
     Ok(user)
 }
 

@@ -188,6 +188,9 @@ impl Service {
         {
             request_context::warn(format!("password: the value is stored, but {why}"));
         }
+        if let Some(before) = &before {
+            super::retention_changes::warn_of_rules(&before.rules, &after.rules);
+        }
         if let Some(before) = before.filter(|user| user.own.is_some()) {
             warn_of_overridden(&before.spec(), after);
         }

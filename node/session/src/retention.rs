@@ -1,8 +1,9 @@
-//! Removes files that are older than their user's retention rules allow (protocol rules 20.3 to 20.5).
+//! Removes files that are older than their user's retention rules allow (protocol rules 20.3 to 20.6).
 
 mod remove;
 mod run;
 mod schedule;
+mod shared;
 mod tree;
 mod walk;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 
 use flotilla_model::{RetentionCounts, User};
 
+pub(crate) use self::shared::SharedRules;
 use self::walk::{Mode, Walk};
 use crate::{Core, FileStat, VPath};
 

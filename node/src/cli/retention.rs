@@ -6,11 +6,14 @@ use flotilla_api::human::size;
 use flotilla_api::human::value::sanitize;
 use flotilla_model::Retention;
 use flotilla_proto::admin::v1;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::connect::Client;
 use super::failure::CliError;
 use super::output::{Output, table};
+
+const RULE_IS_ADDED: &str = "--rule is tried together with the stored rules, but `user update --retention` replaces them \
+                             all: try that with its own --dry-run";
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum RetentionCommand {
@@ -20,7 +23,7 @@ pub enum RetentionCommand {
         /// Lists the files, and removes nothing.
         #[arg(long)]
         dry_run: bool,
-        /// Tries a rule such as /in=30d without storing it.
+        /// Tries a rule such as /in=30d together with the stored ones, without storing it.
         #[arg(long, requires = "dry_run", value_parser = parse_retention)]
         rule: Option<Retention>,
     },
@@ -50,10 +53,17 @@ async fn show(client: &Client, username: String) -> Result<Output, CliError> {
 }
 
 async fn preview(client: &Client, username: String, rule: Option<Retention>) -> Result<Output, CliError> {
-    let Retention { path, hours, .. } = rule.unwrap_or_default();
-    let request = v1::PreviewRetentionRunRequest { username, path, hours };
-    let v1::PreviewRetentionRunResponse { expired, files, size, folders, skipped, error, .. } =
-        client.retention_runs().preview_retention_run(request).await?.into_inner();
+    let is_trial = rule.is_some();
+    let Retention { path, hours, delete_empty_dirs } = rule.unwrap_or_default();
+    let request = v1::PreviewRetentionRunRequest { username, path, hours, delete_empty_dirs };
+    let (value, text) = describe(client.retention_runs().preview_retention_run(request).await?.into_inner());
+    let output = Output::preformatted(value, text);
+    Ok(if is_trial { output.with_note(RULE_IS_ADDED) } else { output })
+}
+
+/// Returns what a run would remove, as JSON and as text.
+pub(super) fn describe(preview: v1::PreviewRetentionRunResponse) -> (Value, String) {
+    let v1::PreviewRetentionRunResponse { expired, files, size, folders, skipped, error, .. } = preview;
     let row = |file: &v1::ExpiredFile| json!({"path": file.path, "size": file.size, "changed_at": file.changed_at});
     let rows = Vec::from_iter(expired.iter().map(row));
     let mut text = if rows.is_empty() { String::new() } else { table(&["path", "size", "changed_at"], &rows) };
@@ -63,5 +73,5 @@ async fn preview(client: &Client, username: String, rule: Option<Retention>) -> 
     let value = json!({
         "expired": rows, "files": files, "size": size, "folders": folders, "skipped": skipped, "error": error,
     });
-    Ok(Output::preformatted(value, text))
+    (value, text)
 }

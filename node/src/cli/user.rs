@@ -84,7 +84,7 @@ pub enum UserCommand {
         /// Disables the user and ends their sessions.
         #[arg(long)]
         disable: bool,
-        /// Shows which sessions would end, and changes nothing.
+        /// Shows which sessions would end and which files retention would remove, and changes nothing.
         #[arg(long)]
         dry_run: bool,
         /// Fails unless the record still has this revision.

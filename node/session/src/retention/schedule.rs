@@ -22,12 +22,29 @@ const USERS_PER_SLICE: usize = 1_024;
 const FIRST_PASS: Duration = Duration::from_mins(5);
 /// The time after which a search for expired files is left to a run, which operators can see and end.
 const PROBE_TIMEOUT: Duration = Duration::from_mins(10);
+const COUNT_INTERVAL: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Core {
     /// Takes open runs, and looks for expired files once per `interval`, unless that is zero. It never returns.
     pub async fn run_retention(self: Arc<Self>, interval: Duration) {
-        tokio::join!(take_open_runs(&self), make_passes(&self, interval));
+        tokio::join!(take_open_runs(&self), make_passes(&self, interval), count_paused(&self));
+    }
+}
+
+/// Publishes the number of users whose retention is paused. Every node counts all users.
+async fn count_paused(core: &Core) {
+    loop {
+        let (state, mut paused) = (core.services.cluster.state(), 0_u32);
+        for (seen, user) in state.users_after(None).enumerate() {
+            paused += u32::from(user.retention_pause().is_some());
+            if (seen + 1).is_multiple_of(USERS_PER_SLICE) {
+                tokio::task::yield_now().await;
+            }
+        }
+        drop(state);
+        metrics::gauge!("flotilla_retention_paused_users").set(paused);
+        sleep(COUNT_INTERVAL).await;
     }
 }
 

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use flotilla_model::{Retention, Root, State, User, WallTime};
 use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 
+use super::SharedRules;
 use crate::mount::{open_folder_root, open_home_root};
 use crate::rules::patterns::path_below;
 use crate::services::Services;
 use crate::{FileStat, VPath};
 
 pub(super) const SEPARATE: &str = "it is another home, or a virtual folder";
+pub(super) const EXEMPT: &str = "an exemption of another user or mount keeps it";
 
 pub(super) struct Tree<'a> {
     pub user: &'a User,
@@ -23,6 +25,8 @@ pub(super) struct Tree<'a> {
     /// The mount's path within `account_root`.
     subpath: VPath,
     case_folding: bool,
+    /// The exemptions of all users who reach the mount's files.
+    exemptions: SharedRules,
     /// What was last changed before this time has expired. Seconds since 1970.
     cutoff: i64,
 }
@@ -55,6 +59,8 @@ impl<'a> Tree<'a> {
             Some(target) => open_folder_root(services, user, target).await?,
             None => open_home_root(services, user, user.account).await.map_err(VfsError::StorageRefused)?,
         };
+        let account = target.as_ref().map_or(user.account, |target| target.account);
+        let case_folding = storage.storage.capability().case_folding;
         Ok(Some(Tree {
             user,
             rule,
@@ -63,7 +69,8 @@ impl<'a> Tree<'a> {
             mount_point: relative(mount.map_or("", |mount| &mount.virtual_path)),
             account_root: account_root.clone(),
             subpath: relative(subpath),
-            case_folding: storage.storage.capability().case_folding,
+            case_folding,
+            exemptions: SharedRules::exemptions(&services.cluster.state(), account, case_folding, user),
             cutoff: (now.0 / 1_000).cast_signed() - i64::from(rule.hours) * 3_600,
         }))
     }
@@ -87,6 +94,20 @@ impl<'a> Tree<'a> {
         let mut named =
             rules.retention.iter().map(|rule| &rule.path).chain(rules.mounts.iter().map(|it| &it.virtual_path));
         named.any(|named| self.is_same(named.as_bytes(), path.as_bytes()))
+    }
+
+    fn in_storage(&self, path: &VPath) -> VPath {
+        relative(self.account_root.path()).join(self.subpath.as_bytes()).join(path.as_bytes())
+    }
+
+    /// Returns whether the rule's own folder lies in an exemption of another user or mount.
+    pub fn is_exempt(&self) -> bool {
+        self.exemptions.keeps(&self.in_storage(&self.top))
+    }
+
+    /// Returns whether an exemption of any user names a path.
+    pub fn is_exemption(&self, path: &VPath) -> bool {
+        self.exemptions.names(&self.in_storage(path))
     }
 
     /// Returns whether the user's settings name a folder. Such a folder stays when it is empty.

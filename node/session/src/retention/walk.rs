@@ -8,7 +8,7 @@ use flotilla_model::{Retention, RetentionCounts, RetentionStage, User, WallTime}
 use flotilla_vfs::{NoGuard, VfsError};
 use futures::future::join_all;
 
-use super::tree::{SEPARATE, Tree};
+use super::tree::{EXEMPT, SEPARATE, Tree};
 use super::{RetentionFindings, remove};
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
@@ -57,6 +57,10 @@ impl<'a> Walk<'a> {
     /// Walks all rules. A problem with one file or folder does not stop it.
     pub async fn run(&mut self) -> ControlFlow<()> {
         let user = self.user;
+        if let Some(pause) = user.retention_pause() {
+            self.found.problem = Some(pause);
+            return self.proceed();
+        }
         for rule in &user.rules.retention {
             if rule.hours > 0 && user.has_retention() {
                 self.rule(rule).await?;
@@ -82,6 +86,7 @@ impl<'a> Walk<'a> {
             Ok(Some(tree)) if tree.is_in_other_account(&self.services.cluster.state(), &tree.top) => {
                 self.problem(&rule.path, SEPARATE);
             }
+            Ok(Some(tree)) if tree.is_exempt() => self.skip(&rule.path, EXEMPT),
             Ok(Some(tree)) => _ = self.folder(&tree, &tree.top, 0).await?,
             Ok(None) => {}
             Err(error) => self.problem(&rule.path, error),
@@ -134,6 +139,7 @@ impl<'a> Walk<'a> {
             let path = folder.join(&name);
             match stat.kind {
                 _ if name.starts_with(b".flotilla-move") || tree.is_overridden(&path) => {}
+                _ if tree.is_exemption(&path) => self.skip(&tree.client_path(&path).to_log_string(), EXEMPT),
                 FileKind::Directory => {
                     removed += usize::from(Box::pin(self.subfolder(tree, &path, &stat, depth + 1)).await?)
                 }

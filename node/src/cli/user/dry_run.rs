@@ -51,10 +51,23 @@ pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Outpu
 }
 
 pub(super) async fn update(client: &Client, change: UserEdit) -> Result<Output, CliError> {
-    let v1::UpdatePreview { open_sessions, ending_sessions, session_ids, .. } =
+    let sets_retention = change.mask.iter().any(|field| field == "rules.retention");
+    let v1::UpdatePreview { open_sessions, ending_sessions, session_ids, retention, warnings, .. } =
         client.users().preview_update(change.request(client)).await?.into_inner();
     let mut text = format!("this would end {ending_sessions} of {open_sessions} sessions; nothing is changed\n");
     text.extend(session_ids.iter().map(|id| format!("{id}\n")));
-    let value = json!({"open_sessions": open_sessions, "ending_sessions": ending_sessions, "session_ids": session_ids});
-    Ok(Output::preformatted(value, text))
+    let mut value =
+        json!({"open_sessions": open_sessions, "ending_sessions": ending_sessions, "session_ids": session_ids});
+    match retention.map(crate::cli::retention::describe) {
+        Some((removals, listing)) => {
+            value["retention"] = removals;
+            text += &listing;
+        }
+        None if sets_retention => {
+            text += "no files are listed: the rules are the same or remove nothing, or the node is too old\n"
+        }
+        None => {}
+    }
+    let output = Output::preformatted(value, text);
+    Ok(warnings.iter().fold(output, |output, warning| output.with_note(&format!("warning: {warning}"))))
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Root, SessionId, State, User, Username, WallTime};
+use crate::{Retention, Root, SessionId, State, User, Username, WallTime};
 
 /// A user has at most one open run. The state also retains the last finished one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +57,29 @@ impl RetentionRun {
     }
 }
 
+impl Retention {
+    /// Returns why this exemption protects nothing, if that shows from its path. Retention takes a path literally.
+    /// `filled` lists the parts of the path that are or will be a name, such as a group's placeholders.
+    pub fn flaw(&self, filled: &[&str]) -> Option<&'static str> {
+        let path = filled.iter().fold(self.path.clone(), |path, part| path.replace(part, "_"));
+        let is_template = self.path.contains("%username%") || self.path.contains("%role%");
+        match self.hours {
+            0 if path.contains(['*', '?']) => Some("retention has no wildcards, so name each folder"),
+            0 if is_template && !filled.contains(&"%username%") => Some("only a group's rules have placeholders"),
+            _ => None,
+        }
+    }
+}
+
 impl User {
+    /// Returns why the user's retention is paused, if it is. A run would remove what an exemption was meant to keep.
+    pub fn retention_pause(&self) -> Option<String> {
+        let flaw = |rule: &Retention| Some((rule.flaw(&[self.username.as_str()])?, rule.path.clone()));
+        let (why, path) = self.rules.retention.iter().filter(|rule| rule.hours == 0).find_map(flaw)?;
+        self.has_retention()
+            .then(|| format!("retention is paused, because the exemption {path} matches nothing: {why}"))
+    }
+
     /// Returns whether any of the user's files can expire. A locked-out user's rules may be outdated, so none apply.
     pub fn has_retention(&self) -> bool {
         self.rules.retention.iter().any(|rule| rule.hours > 0) && self.lockout().is_none()

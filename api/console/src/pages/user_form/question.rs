@@ -37,6 +37,11 @@ impl Edit<'_> {
                 @if !self.base.get("filesystem").is_empty() { " The old store's keys and passphrase are not kept." }
             } }
             @if self.deletes_files { (retention_warning()) }
+            @if let Some(removals) = &preview.retention { p {
+                "The next run would remove " @if !removals.error.is_empty() { "at least " }
+                b { (ui::plural(removals.files, "file")) } "."
+            } }
+            @for warning in &preview.warnings { p { (ui::text(ui::sentence(warning))) } }
             p.soft { "Changed: " (ui::text(labels)) }
         };
         Question {
