@@ -238,3 +238,30 @@ def test_an_interrupted_upload_resumes_on_another_node(cluster, tmp_path):
     cluster.sftp(user.name, f"reput {tmp_path}/f /shared/f")
     assert other.read("/shared/in/f") == data
     share.assert_holds({"in/f": 5000})
+
+
+def test_no_link_in_the_home_leads_past_a_read_only_mount(cluster):
+    user = User(cluster, cluster.files)
+    sftp = user.client()
+    for folder in ["/a", "/a/docs"]:
+        sftp.mkdir(folder)
+    sftp.write("/a/docs/f", b"old")
+    for target, link in [(".", "/here"), ("here/a/docs/f", "/file"), ("here/a/docs/.", "/folder")]:
+        sftp.symlink(target, link)
+    share = Share(cluster, place=f"{user.place}/a/docs")
+    cluster.cli("user", "mount", user.name, f"{share.name}=/a/docs:ro")
+    sftp = user.client()
+    for call, *arguments in [
+        (sftp.write, "/here/a/docs/g", b""),
+        (sftp.write, "/file", b"x", "a"),
+        (sftp.remove, "/here/a/docs/f"),
+        (sftp.rename, "/here/a/docs/f", "/f"),
+        (sftp.rename, "/here/a/docs", "/mine"),
+        (sftp.posix_rename, "/here/a", "/mine"),
+        (sftp.chmod, "/here/a/docs", 0),
+        (sftp.chmod, "/folder", 0),
+        (sftp.open("/file").utime, (1, 1)),
+    ]:
+        fails("denied", call, *arguments)
+    sftp.write("/here/a/own", b"x")
+    assert (sftp.read("/file"), share.files()) == (b"old", {"f": 3})

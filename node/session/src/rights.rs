@@ -10,10 +10,14 @@
 //! of a rename, and no symlink can be created there.
 //!
 //! File patterns are checked and pinned in the same way. Paths are relative to the mount.
+//!
+//! A symlink in the home can lead to what a mount point hides, and that may be the mounted folder itself. For a user
+//! with a read-only mount, all such places are read-only and pinned.
 
 use std::borrow::Cow;
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_model::rights::{PathMatch, Permissions, deciding_entry, entry_from, rights_in};
 use flotilla_model::{Permission, User};
@@ -22,7 +26,7 @@ use parking_lot::Mutex;
 
 use crate::files::FileError;
 use crate::path::VPath;
-use crate::rules::patterns::{NameAccess, Patterns, lowercase};
+use crate::rules::patterns::{NameAccess, Patterns, lowercase, path_below};
 
 /// A user's record, with the properties of one mount.
 pub(crate) struct StorageUser {
@@ -32,15 +36,32 @@ pub(crate) struct StorageUser {
     /// The mount point.
     at: VPath,
     read_only: bool,
+    /// Whether this is the home of a user with a read-only mount.
+    protects_mount_points: bool,
 }
 
 impl StorageUser {
     pub fn new(user: Arc<User>, case_folding: bool) -> Self {
-        StorageUser { user, case_folding, at: VPath::root(), read_only: false }
+        StorageUser { user, case_folding, at: VPath::root(), read_only: false, protects_mount_points: false }
     }
 
     pub fn in_mount(self, at: VPath, read_only: bool) -> Self {
-        StorageUser { at, read_only, ..self }
+        let protects_mount_points = at.is_root() && self.rules.mounts.iter().any(|mount| mount.read_only);
+        StorageUser { at, read_only, protects_mount_points, ..self }
+    }
+
+    fn protected_points(&self) -> impl Iterator<Item = &[u8]> {
+        self.rules.mounts.iter().filter(|_| self.protects_mount_points).map(|mount| mount.virtual_path.as_bytes())
+    }
+
+    fn is_read_only(&self, folder: &VPath) -> bool {
+        self.read_only
+            || self.protected_points().any(|at| path_below(at, folder.as_bytes(), self.case_folding).is_some())
+    }
+
+    /// Returns whether `path` is a protected mount point or one of its parents.
+    fn leads_to_protected(&self, path: &VPath) -> bool {
+        self.protected_points().any(|at| path_below(path.as_bytes(), at, self.case_folding).is_some())
     }
 
     fn client_path(&self, path: &VPath) -> VPath {
@@ -105,9 +126,13 @@ fn in_both(one: &[Permission], other: &[Permission]) -> Vec<Permission> {
     of_one.chain(other.iter().filter(|right| held(one, **right))).copied().collect()
 }
 
+fn is_change(right: Permission) -> bool {
+    !matches!(right, Permission::List | Permission::Download)
+}
+
 /// Returns whether the user has a permission in `folder`.
 pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> bool {
-    if user.read_only && !matches!(wanted, Permission::List | Permission::Download) {
+    if is_change(wanted) && user.is_read_only(folder) {
         return false;
     }
     let (entries, folder) = user.normalized(folder);
@@ -123,7 +148,7 @@ pub fn explain(user: Arc<User>, case_folding: bool, folder: &VPath, wanted: Perm
 
 /// Returns whether a symlink could lead to a folder with other permissions or file patterns.
 pub(crate) fn differ_by_folder(user: &StorageUser) -> bool {
-    user.permissions.len() > 1 || !user.rules.file_patterns.is_empty()
+    user.permissions.len() > 1 || !user.rules.file_patterns.is_empty() || user.protects_mount_points
 }
 
 /// Requires all of the `needed` permissions in `folder`.
@@ -152,7 +177,7 @@ pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
 /// a pattern exempts regular files, because it matches many of them. The exemption is safe in a race, since no folder
 /// or symlink can be renamed to a matching name.
 fn is_pinned(user: &StorageUser, path: &VPath, kind: FileKind) -> bool {
-    if user.patterns().pins(&user.client_path(path)) {
+    if user.patterns().pins(&user.client_path(path)) || user.leads_to_protected(path) {
         return true;
     }
     let (entries, path) = user.normalized(path);
@@ -196,6 +221,12 @@ fn refuse_pinned_symlink(user: &StorageUser, link: &VPath, needed: &[Permission]
     if stands_in { Err(FileError::NotAllowed(right.name())) } else { Ok(()) }
 }
 
+/// Refuses to change the directory that a protected mount point hides, or one of its parents.
+fn refuse_protected(user: &StorageUser, folder: &VPath, name: &[u8], needed: &[Permission]) -> Result<(), FileError> {
+    let changes = user.protects_mount_points && !name.is_empty() && needed.iter().copied().any(is_change);
+    if changes && user.leads_to_protected(&folder.join(name)) { Err(FileError::Denied) } else { Ok(()) }
+}
+
 /// Refuses to move a folder to a path with other file patterns, because its contents would pass them unchecked.
 fn require_same_patterns(user: &StorageUser, paths: [&VPath; 3]) -> Result<(), FileError> {
     let [from, to, resolved] = paths.map(|path| user.patterns().entry_in(&user.client_path(path)));
@@ -220,6 +251,8 @@ pub(crate) struct RightsGuard {
     needed: RequiredRights,
     /// The folder that the operation last accessed, with symlinks resolved.
     reached: Mutex<Option<VPath>>,
+    /// Whether the folder that is renamed is known to hold only folders. Otherwise it needs `rename_files` too.
+    moves_no_file: AtomicBool,
 }
 
 impl RightsGuard {
@@ -250,7 +283,12 @@ impl RightsGuard {
     }
 
     fn with(gate: &GuardRef, user: StorageUser, needed: RequiredRights) -> Arc<Self> {
-        Arc::new(RightsGuard { gate: Arc::clone(gate), user, needed, reached: Mutex::new(None) })
+        let (reached, moves_no_file) = Default::default();
+        Arc::new(RightsGuard { gate: Arc::clone(gate), user, needed, reached, moves_no_file })
+    }
+
+    pub fn note_moves_no_file(&self) {
+        self.moves_no_file.store(true, Ordering::Relaxed);
     }
 
     pub fn guard(self: &Arc<Self>) -> GuardRef {
@@ -279,6 +317,7 @@ impl RightsGuard {
             (NameUse::Replace(_), _) => require(&self.user, folder, &[Permission::Overwrite]),
             (NameUse::Operate, RequiredRights::All(needed)) => {
                 require(&self.user, folder, needed)?;
+                refuse_protected(&self.user, folder, name, needed)?;
                 refuse_pinned_symlink(&self.user, &folder.join(name), needed)
             }
             (NameUse::Operate, RequiredRights::Any(any)) => require_any(&self.user, folder, any),
@@ -286,7 +325,15 @@ impl RightsGuard {
             (NameUse::Move(kind), RequiredRights::Move { from, to }) => {
                 let paths = [from, to, &folder.join(name)];
                 paths.into_iter().try_for_each(|path| require_rename(&self.user, path, kind))?;
-                if kind == FileKind::Directory { require_same_patterns(&self.user, paths) } else { Ok(()) }
+                if kind != FileKind::Directory {
+                    return Ok(());
+                }
+                if !self.moves_no_file.load(Ordering::Relaxed) {
+                    paths
+                        .iter()
+                        .try_for_each(|path| require(&self.user, &path.parent(), &[Permission::RenameFiles]))?;
+                }
+                require_same_patterns(&self.user, paths)
             }
             // Only a rename may move a file.
             (NameUse::Move(kind), RequiredRights::All(_) | RequiredRights::Any(_)) => {

@@ -16,6 +16,7 @@ mod remove;
 mod remove_dir;
 mod rename;
 mod rename_across;
+mod rename_folder;
 mod rename_guard;
 mod resume;
 mod set_stat;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::{FileVerb, Permission};
-use flotilla_vfs::{FileKind, VfsError};
+use flotilla_vfs::{FileKind, GuardRef, VfsError};
 
 use super::move_objects::ObjectRename;
 use super::rename::authorize_upload;
@@ -40,9 +40,10 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     }
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     authorize_replace(&mount, &work, &rights, &to).await?;
+    let rights = super::rename_folder::guard(&mount, &work, &rights, &from).await?;
     let change = mount.begin_change(&work).await?;
     let replaced = mount.find_upload(&work, &to).await?;
-    if let Err(failure) = replace(&mount, &change, &rights, [&from, &to], replaced).await {
+    if let Err(failure) = replace(&mount, &change, rights, [&from, &to], replaced).await {
         return Err(mount.explain(&work, &from, failure).await);
     }
     mount.end_notes_at(&work, &to).await?;
@@ -53,17 +54,17 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
 async fn replace(
     mount: &Mount,
     change: &Change<'_>,
-    rights: &Arc<RightsGuard>,
+    rights: GuardRef,
     [from, to]: [&VPath; 2],
     replaced: Option<Arc<Upload>>,
 ) -> Result<(), FileError> {
     let (root, durability) = (change.root(), mount.config().durability);
     if let Some(objects) = root.objects() {
-        ObjectRename { mount, change, objects, replaces: true }.run(from, to, &rights.guard()).await?;
+        ObjectRename { mount, change, objects, replaces: true }.run(from, to, &rights).await?;
         replace_own(mount, replaced).await;
         return Ok(());
     }
-    let (guard, measuring) = (RenameGuard::guard(mount, change, rights.guard()), change.account.begin_capture());
+    let (guard, measuring) = (RenameGuard::guard(mount, change, rights), change.account.begin_capture());
     let renamed = root.rename_over(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
     drop(guard);
     if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {

@@ -37,12 +37,13 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     if mount.find_upload(&work, &to).await?.is_some() {
         return Err(FileError::Exists);
     }
+    let rights = super::rename_folder::guard(&mount, &work, &rights, &from).await?;
     let change = mount.begin_change(&work).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
-        ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights.guard()).await
+        ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights).await
     } else {
-        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights.guard()));
+        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights));
         root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {

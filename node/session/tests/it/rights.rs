@@ -91,6 +91,17 @@ async fn delete_and_rename_are_split_by_kind() {
 }
 
 #[tokio::test]
+async fn a_folder_with_files_needs_rename_files_too() {
+    let (house, admitted) = with_rights(&[("/", &[RenameDirs])]).await;
+    let session = admitted.session();
+    std::fs::create_dir_all(house.path("demo/tree/a/b")).unwrap();
+    session.rename(b"/tree", b"/moved").await.unwrap();
+    std::fs::write(house.path("demo/moved/a/b/file"), "x").unwrap();
+    assert!(denied(session.rename(b"/moved", b"/tree").await, "rename_files"));
+    assert!(denied(session.posix_rename(b"/moved", b"/tree").await, "rename_files"));
+}
+
+#[tokio::test]
 async fn rename_needs_the_right_on_both_sides_and_overwrite_to_replace() {
     let (house, admitted) = with_rights(&[("/", &[Rename, List]), ("/shut", &[List])]).await;
     let session = admitted.session();
