@@ -8,12 +8,17 @@ use flotilla_cluster::{Cluster, new_request_id};
 use flotilla_model::command::PutNode;
 use flotilla_model::{Command, CommandId, NodeId};
 use flotilla_raft::pki;
+use tokio::time::sleep;
 
 use crate::authority::ClusterAuthority;
 use crate::config::Config;
 use crate::reload::RunningConfig;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause between two checks of the certificate. It is short, because a corrected clock can make it invalid at once.
+const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(2);
+/// The pause after a renewal that failed.
+const FAILURE_PAUSE: Duration = Duration::from_secs(30);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Builds a [`PutNode`] from the configured name and addresses. The caller sets the node id.
@@ -29,19 +34,32 @@ pub fn addresses(config: &Config) -> PutNode {
     }
 }
 
-/// Runs the maintenance loop until the task is aborted.
+/// Runs the maintenance loops until the task is aborted. They are separate, because an announcement waits for a quorum,
+/// and the quorum may wait for a renewal.
 pub async fn run(authority: Arc<ClusterAuthority>, running: Arc<RunningConfig>, tls: Option<Arc<flotilla_api::Tls>>) {
-    let mut every = tokio::time::interval(CHECK_INTERVAL.min(authority.certificate_life / 6));
+    tokio::join!(keep_announced(&authority, &running), keep_renewed(&authority, &running, tls));
+}
+
+async fn keep_announced(authority: &ClusterAuthority, running: &RunningConfig) {
     loop {
-        every.tick().await;
-        if let Err(error) = announce(&authority, &running.current()).await {
+        if let Err(error) = announce(authority, &running.current()).await {
             tracing::debug!(
                 sender = "node",
                 error = format!("{error:#}"),
                 "the node's addresses are not in the log yet"
             );
         }
-        let (own, current, tls) = (Arc::clone(&authority), Arc::clone(&running), tls.clone());
+        sleep(ANNOUNCE_INTERVAL).await;
+    }
+}
+
+async fn keep_renewed(
+    authority: &Arc<ClusterAuthority>,
+    running: &Arc<RunningConfig>,
+    tls: Option<Arc<flotilla_api::Tls>>,
+) {
+    loop {
+        let (own, current, tls) = (Arc::clone(authority), Arc::clone(running), tls.clone());
         let renewed = running.apply(move || {
             if renew(&own, &current.current())? { reload_admin_tls(&current.current(), tls.as_deref()) } else { Ok(()) }
         });
@@ -51,7 +69,9 @@ pub async fn run(authority: Arc<ClusterAuthority>, running: Arc<RunningConfig>, 
                 error = format!("{error:#}"),
                 "the node's certificate could not be renewed"
             );
+            sleep(FAILURE_PAUSE).await;
         }
+        sleep(CERTIFICATE_INTERVAL).await;
     }
 }
 
@@ -83,14 +103,17 @@ fn reload_admin_tls(config: &Config, tls: Option<&flotilla_api::Tls>) -> Result<
     Ok(())
 }
 
-/// Renews the certificate if at most a third of its lifetime remains, or if it lacks a required name. Returns whether
-/// it did.
+/// Renews the certificate if at most a third of its lifetime remains, if it is not valid yet, or if it lacks a required
+/// name. Returns whether it did.
+///
+/// A certificate is not valid yet if it was issued while the clock was ahead.
 fn renew(authority: &ClusterAuthority, config: &Config) -> Result<bool> {
     let current = authority.handle.certificate();
-    let left = pki::valid_until(&current)?.duration_since(SystemTime::now()).unwrap_or_default();
+    let (validity, now) = (pki::validity(&current)?, SystemTime::now());
+    let left = validity.end.duration_since(now).unwrap_or_default();
     let names = crate::admin_tls::names(config);
     let is_named = names.iter().map(|name| pki::covers_name(&current, name)).collect::<Result<Vec<_>, _>>()?;
-    if left > authority.certificate_life / 3 && !is_named.contains(&false) {
+    if validity.contains(&now) && left > authority.certificate_life / 3 && !is_named.contains(&false) {
         return Ok(false);
     }
     authority.renew_own(&names)?;

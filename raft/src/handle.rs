@@ -162,7 +162,14 @@ impl Handle {
 
     fn trouble(&self) -> Vec<String> {
         let failed = self.shared.failed.borrow().clone().map(|why| format!("consensus has stopped: {why}"));
-        failed.into_iter().chain(self.peers.us().refused.borrow().clone()).collect()
+        let us = self.peers.us();
+        let mut trouble = Vec::from_iter(failed.into_iter().chain(us.refused.borrow().clone()));
+        // A node with a lease reaches a quorum, so a peer's wrong clock does not keep it out.
+        if self.lease().is_none_or(|lease| lease.remaining_ns() == 0) {
+            let roster = us.rosters.current();
+            trouble.extend(us.clock_conflicts.describe(|peer| roster.members.contains_key(&peer)));
+        }
+        trouble
     }
 
     async fn confirm(&self, node: NodeId, index: LogIndex, within: Duration) -> bool {

@@ -3,6 +3,7 @@
 
 mod append_stream;
 mod calls;
+mod clock_conflicts;
 mod codec;
 mod connect;
 mod factory;

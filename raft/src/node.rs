@@ -181,6 +181,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
         voucher: config.voucher.clone(),
         refused: watch::Sender::new(None),
         logged: Default::default(),
+        clock_conflicts: Default::default(),
     });
     let runtime = tokio::runtime::Handle::current();
     let route = Arc::clone(&config.route);

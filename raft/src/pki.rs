@@ -2,6 +2,7 @@
 //!
 //! A node keeps its key for life, and the log holds the public half. Its certificate is renewed before it expires.
 
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use aws_lc_rs::rand::SystemRandom;
@@ -116,10 +117,15 @@ pub fn fingerprint(certificate_pem: &str) -> Result<[u8; 32], PkiError> {
 
 /// Returns a certificate's expiry time.
 pub fn valid_until(certificate_pem: &str) -> Result<SystemTime, PkiError> {
+    validity(certificate_pem).map(|times| times.end)
+}
+
+/// Returns the times at which a certificate is valid.
+pub fn validity(certificate_pem: &str) -> Result<Range<SystemTime>, PkiError> {
     let der = der(certificate_pem)?;
     let (_, parsed) = x509_parser::parse_x509_certificate(&der).map_err(|error| PkiError::Read(error.to_string()))?;
-    let seconds = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
-    Ok(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+    let time = |seconds: i64| SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(seconds).unwrap_or(0));
+    Ok(time(parsed.validity().not_before.timestamp())..time(parsed.validity().not_after.timestamp()))
 }
 
 /// Returns whether the certificate covers this address or DNS name.

@@ -108,6 +108,7 @@ async fn refuse_if_quorum(
         voucher: config.voucher.clone(),
         refused: watch::Sender::new(None),
         logged: Default::default(),
+        clock_conflicts: Default::default(),
     };
     let mut answering = Vec::new();
     for (node, address) in others.iter().filter(|(node, _)| voters.contains(&node.0)) {

@@ -110,6 +110,50 @@ async fn certificates_are_renewed_in_time_under_running_transfers_and_the_old_on
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_whose_clocks_were_ahead_name_the_cause_and_heal_by_themselves() {
+    let (time, mut fleet) = (Time::new(), Fleet::cluster(3).await.unwrap());
+    fleet.set("LD_PRELOAD", &library());
+    fleet.set("FAKETIME_TIMESTAMP_FILE", &time.file());
+    fleet.set("FAKETIME_NO_CACHE", "1");
+    fleet.set("DONT_FAKE_MONOTONIC", "1");
+
+    renew_ahead(&mut fleet, &time, &[3]).await;
+    fleet.serve(3).await.unwrap();
+    for (offset, cause) in [("+25d", "refuses this node's certificate"), ("+40d", "this node refuses the certificate")]
+    {
+        time.set(offset);
+        fleet.until(cause, async || Ok(fleet.readiness(3).await?.1.contains(cause))).await.unwrap();
+        fleet.until_ready(1).await.unwrap();
+    }
+    time.set("+0");
+    fleet.until_ready(3).await.unwrap();
+
+    renew_ahead(&mut fleet, &time, &[1, 2, 3]).await;
+    time.set("+0");
+    for machine in 1..=3 {
+        fleet.serve(machine).await.unwrap();
+    }
+    for machine in 1..=3 {
+        fleet.until_ready(machine).await.unwrap();
+    }
+}
+
+/// Runs these machines with a clock that is 25 days ahead until they have renewed their certificates, and kills them.
+async fn renew_ahead(fleet: &mut Fleet, time: &Time, machines: &[usize]) {
+    for &machine in machines {
+        fleet.kill(machine).await.unwrap();
+    }
+    time.set("+25d");
+    for &machine in machines {
+        let file = fleet.data(machine).join("identity/node.pem");
+        let before = std::fs::read(&file).unwrap();
+        fleet.serve(machine).await.unwrap();
+        fleet.until("the certificate is renewed", async || Ok(std::fs::read(&file)? != before)).await.unwrap();
+        fleet.kill(machine).await.unwrap();
+    }
+}
+
 /// Returns a node's Ed25519 and ECDSA host keys.
 fn host_keys(port: u16) -> BTreeSet<String> {
     let scan = std::process::Command::new("ssh-keyscan")

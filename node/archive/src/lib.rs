@@ -12,6 +12,7 @@ mod place;
 mod request;
 mod run;
 mod segment;
+mod steady_clock;
 mod store;
 mod term;
 pub mod text;

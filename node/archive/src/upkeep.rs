@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use flotilla_cluster::{Cluster, EventArchive};
+use flotilla_cluster::{Clock, Cluster, EventArchive, SystemClock};
 use flotilla_model::NodeId;
 use tokio::time::{Instant, sleep};
 
 use crate::error::{ArchiveError, Result, blocking};
 use crate::request::{Answer, READ_TIMEOUT, RUNS_TIMEOUT, Request, ask_peer, peer_runs};
+use crate::steady_clock::SteadyClock;
 use crate::store::numbers_of;
 use crate::{Archive, DAY_MS, Numbers, Run, Search, Store, run};
 
@@ -38,6 +39,7 @@ pub struct Upkeep {
     checked: BTreeMap<u64, Instant>,
     next_check: Instant,
     next_trim: Instant,
+    clock: SteadyClock,
 }
 
 impl Upkeep {
@@ -49,6 +51,7 @@ impl Upkeep {
             checked: BTreeMap::new(),
             next_check: Instant::now(),
             next_trim: Instant::now(),
+            clock: SteadyClock::new(SystemClock.wall().0),
         }
     }
 
@@ -100,7 +103,8 @@ impl Upkeep {
 
     /// Removes the oldest segments while they are too old or the archive is too large.
     async fn expire(&mut self) -> Result<()> {
-        let (sizes, cutoff) = (self.sizes().await?, self.cutoff());
+        let now = self.clock.confirmed(SystemClock.wall().0);
+        let (sizes, cutoff) = (self.sizes().await?, self.cutoff(now));
         let (mut bytes, evicted) = (sizes.values().sum::<u64>(), self.cluster.state().events_compacted_through());
         let runs = self.archive.store.runs();
         for (segment, size) in sizes {
@@ -129,9 +133,8 @@ impl Upkeep {
         Ok(())
     }
 
-    /// Returns the time before which events have expired. Both this node's clock and the leader's must say so.
-    fn cutoff(&self) -> u64 {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);
+    /// Returns the time before which events have expired. Both `now` and the leader's clock must say so.
+    fn cutoff(&self, now: u64) -> u64 {
         let logged = self.cluster.state().events_in(0..=u64::MAX).next_back().map_or(0, |event| event.wall.0);
         now.min(logged).saturating_sub(u64::from(self.retention.days) * DAY_MS)
     }
@@ -177,7 +180,7 @@ impl Upkeep {
     async fn fetch(&self, node: NodeId, offer: Run, gap: &Numbers) -> Result<bool> {
         // Before the archive's first event, fetch only as much as `expire` would leave.
         let (is_oldest, sizes) = (*gap.start() == 1, self.sizes().await?);
-        let cutoff = if is_oldest { self.cutoff() } else { 0 };
+        let cutoff = if is_oldest { self.cutoff(SystemClock.wall().0) } else { 0 };
         let is_full = sizes.values().chain(sizes.values().max()).sum::<u64>() >= self.retention.bytes;
         if is_oldest && is_full || offer.latest < cutoff {
             return Ok(false);

@@ -85,8 +85,8 @@ pub struct Status {
     pub quorum_ack_age_ms: Option<u64>,
     /// Whether this node has caught up since its start and needs no snapshot.
     pub caught_up: bool,
-    /// Human-readable problems that keep this node out of the cluster: a peer refuses its store, or its store has
-    /// failed.
+    /// Human-readable problems that keep this node out of the cluster: a peer refuses its store, its store has
+    /// failed, or a clock is wrong.
     pub trouble: Vec<String>,
     /// Members that have not answered this node for some seconds.
     pub away: Vec<NodeId>,

@@ -73,3 +73,7 @@ pub const TRUNCATIONS: u32 = 11;
 pub const RECORDS_TLS: u32 = 11;
 /// Apply keeps the files of roles apart for every writer, and confines a tenant within mounts and ceilings.
 pub const TENANTS: u32 = 11;
+/// From this level on, apply corrects a transfer quota's month and the floor of request ids if they lie in the future.
+pub const CORRECTS_DATES: u32 = 11;
+/// The state records the periods that a restore or a recovery has lost, and hook ids skip them.
+pub const LOST_PERIODS: u32 = 11;

@@ -57,7 +57,9 @@ async fn connect(
     address: &str,
     within: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
-    handshake(tls, us, dial(address, within).await?, node, address, within).await
+    let tcp = dial(address, within).await.inspect_err(|_| us.clock_conflicts.forget(node))?;
+    let stream = handshake(tls, us, tcp, node, address, within).await;
+    stream.inspect(|_| us.clock_conflicts.forget(node)).inspect_err(|error| us.clock_conflicts.record(node, error))
 }
 
 async fn dial(address: &str, within: Duration) -> io::Result<TcpStream> {

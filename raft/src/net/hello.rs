@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::clock_conflicts::ClockConflicts;
 use super::memory::{PeerMemory, validate_start};
 use super::{codec, tls};
 use crate::folder::StoreStart;
@@ -60,6 +61,7 @@ pub struct HelloContext {
     /// The reason that a peer last gave for refusing this node's handshake. It is shown to operators and in `/readyz`.
     pub refused: watch::Sender<Option<String>>,
     pub logged: LoggedRefusals,
+    pub clock_conflicts: ClockConflicts,
 }
 
 /// The last logged reason for a refused handshake, for each peer. A refusal repeats many times a second, so it is

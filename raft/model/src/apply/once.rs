@@ -1,6 +1,7 @@
 //! Deduplicates commands. A repeated id gets the same reply and has no effect (protocol rule 2.4).
 
 use super::{Scope, dispatch};
+use crate::level::CORRECTS_DATES;
 use crate::{
     AnsweredNumber, AnsweredRequest, Command, CommandId, CommandOutput, Envelope, Epoch, MarkedRequest, Node, NodeId,
     Refusal, Reply, RequestDigest, RequestId, State, WallTime,
@@ -8,6 +9,8 @@ use crate::{
 
 /// How far a request id's timestamp may be ahead of the entry's wall clock.
 const MAX_AHEAD_MS: u64 = 5 * 60 * 1_000;
+/// How far `Meta::request_floor` may be ahead of the entry's wall clock before it counts as wrong.
+const MAX_FLOOR_AHEAD_MS: u64 = 60 * 60 * 1_000;
 /// How far a node's command number may be ahead of `Node::floor`, the number up to which the node has all replies.
 pub(crate) const NUMBER_WINDOW: u64 = 4_096;
 /// The maximum number of stored replies that one command deletes after their node has received them. It is more than
@@ -22,6 +25,7 @@ pub(crate) const MAX_ANSWERED: u64 = 250_000;
 const MAX_EVICTED: usize = 4;
 
 pub(super) fn apply(scope: &mut Scope<'_>, envelope: &Envelope) -> Reply {
+    correct_floor(scope);
     match envelope.id {
         CommandId::Unnumbered => dispatch(scope, envelope.id, &envelope.command),
         CommandId::Request(id) => apply_request(scope, id, None, envelope),
@@ -29,6 +33,14 @@ pub(super) fn apply(scope: &mut Scope<'_>, envelope: &Envelope) -> Reply {
         CommandId::Node { node, epoch, number, answered_below } => {
             apply_numbered(scope, (node, epoch), number, answered_below, envelope)
         }
+    }
+}
+
+/// Lowers a floor that was raised while the clocks were ahead. It would refuse every new request until its date.
+fn correct_floor(scope: &mut Scope<'_>) {
+    let is_misdated = scope.state.meta.request_floor.unix_ms() > scope.wall.0.saturating_add(MAX_FLOOR_AHEAD_MS);
+    if is_misdated && scope.state.feature_level() >= CORRECTS_DATES {
+        scope.state.meta.request_floor = RequestId(u128::from(scope.wall.0) << 80);
     }
 }
 

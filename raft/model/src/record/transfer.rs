@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::level::CORRECTS_DATES;
 use crate::{Epoch, NodeId, State, TransferQuota, User, Username, WallTime};
+
+const DAY_MS: u64 = 86_400_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Direction {
@@ -71,11 +74,15 @@ impl State {
         };
         let (shares, lost): (Vec<TransferShare>, _) =
             row.shares.iter().partition(|share| self.epoch_alive(share.node, share.epoch));
-        let used = match user.rules.transfer_quota.monthly && month > row.month {
+        // A month that is over a day away was stored under a wrong clock. It would put off every reset until then.
+        let is_misdated =
+            self.feature_level() >= CORRECTS_DATES && row.month > month_of(WallTime(wall.0.saturating_add(DAY_MS)));
+        let month = if is_misdated { month } else { month.max(row.month) };
+        let used = match user.rules.transfer_quota.monthly && month != row.month {
             true => Transferred::default(),
             false => lost.iter().fold(row.used, |sum, share| sum.plus(share.direction, share.bytes)),
         };
-        TransferUsage { username, month: month.max(row.month), used, shares }
+        TransferUsage { username, month, used, shares }
     }
 
     /// Returns the bytes that count against a user's transfer quota.
@@ -90,7 +97,7 @@ fn month_of(wall: WallTime) -> u64 {
     const DAYS_BEFORE_1970: u64 = 719_468;
     const DAYS_IN_400_YEARS: u64 = 146_097;
     const DAYS_IN_4_YEARS: u64 = 1_461;
-    let quarter_days = 4 * (wall.0 / 86_400_000 + DAYS_BEFORE_1970) + 3;
+    let quarter_days = 4 * (wall.0 / DAY_MS + DAYS_BEFORE_1970) + 3;
     let in_century = (quarter_days % DAYS_IN_400_YEARS) | 3;
     let year = quarter_days / DAYS_IN_400_YEARS * 100 + in_century / DAYS_IN_4_YEARS;
     let day = in_century % DAYS_IN_4_YEARS / 4;

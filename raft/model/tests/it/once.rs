@@ -230,3 +230,22 @@ fn a_command_of_an_unknown_node_is_refused() {
     let open = world.open_command("demo");
     assert_eq!(world.run_as(id, open), Err(Refusal::NodeNotFound { node: NodeId(9) }));
 }
+
+#[test]
+fn requests_under_a_clock_that_was_ahead_block_no_later_request() {
+    for (level, is_corrected) in [(level::CORRECTS_DATES - 1, false), (level::CORRECTS_DATES, true)] {
+        let mut world = World::new(1);
+        world.run(Command::RaiseFeatureLevel(level)).unwrap();
+        let (right_time, early) = (world.wall, request(&world, 0, 1));
+        world.run_as(early, create("early")).unwrap();
+        world.wall += 25 * 86_400_000;
+        let idle = || Command::RaiseFeatureLevel(1);
+        for low in 0..world.state.settings().unwrap().request_window + 2 {
+            world.run_as(request(&world, -3_600_000, low.into()), idle()).unwrap();
+        }
+        world.wall = right_time + 60_000;
+        world.run(idle()).unwrap();
+        assert_eq!(world.run_as(early, create("early")), Err(Refusal::RequestExpired));
+        assert_eq!(world.run_as(request(&world, 0, 1), create("later")).is_ok(), is_corrected);
+    }
+}

@@ -71,6 +71,18 @@ fn a_month_resets_a_monthly_quota_once_even_if_the_clock_goes_back() {
     }
 }
 
+#[test]
+fn a_month_from_a_wrong_clock_puts_off_no_reset() {
+    const MONTH_MS: u64 = 31 * 86_400_000;
+    let mut world = world(true);
+    let start = world.wall;
+    let given = [12, 0, 0, 1].map(|months| {
+        world.wall = start + months * MONTH_MS;
+        exchange(&mut world, 1, Upload, 0, QUOTA) + exchange(&mut world, 1, Upload, 0, 0)
+    });
+    assert_eq!(given, [QUOTA, QUOTA, 0, QUOTA]);
+}
+
 fn open_runner(world: &mut World, node: u64, method: &str) -> Option<SessionId> {
     let (id, Command::OpenSession(open)) = (world.id(node), world.open_command("ann")) else { unreachable!() };
     let open = OpenSession { protocol: RetentionRun::PROTOCOL.into(), method: method.into(), ..open };
