@@ -137,6 +137,15 @@ pub fn certificate_file(data: &Path) -> PathBuf {
     data.join(FOLDER).join(CERTIFICATE)
 }
 
+/// Returns the path of the CA's certificate.
+pub fn ca_file(data: &Path) -> PathBuf {
+    data.join(FOLDER).join(CA)
+}
+
+pub fn cluster_key_file(data: &Path) -> PathBuf {
+    data.join(FOLDER).join(CLUSTER_KEY)
+}
+
 /// Replaces a file atomically and durably, with mode 0600.
 pub fn replace_private(file: &Path, content: &[u8]) -> Result<()> {
     let temporary = file.with_extension("new");

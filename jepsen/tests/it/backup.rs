@@ -107,7 +107,7 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
     assert!(!ok && text.contains("cut off") && !history.exists(), "a damaged history leaves nothing: {text}");
     std::fs::write(file, whole).unwrap();
     let (ok, text) = flotilla(&lab, &restore).await;
-    assert!(ok && text.contains("restored 2 users"), "{text}");
+    assert!(ok && text.contains("restored 2 users") && text.contains("identity/ca.pem"), "{text}");
     let (ok, text) = flotilla(&lab, &["-o", "json", "events", "verify", history.to_str().unwrap()]).await;
     assert!(ok && first_json(&text)["events"] == saved["events"], "{text}");
     let (ok, text) = flotilla(&lab, &restore).await;

@@ -15,7 +15,7 @@ use super::{gap_notes, load_key, read_history, read_state};
 use crate::bootstrap::{CA_KEY, HOST_KEYS};
 use crate::config::ConfigArgs;
 use crate::confirm::confirm;
-use crate::identity::{Identity, Member, NewIdentity};
+use crate::identity::{Identity, Member, NewIdentity, ca_file, cluster_key_file};
 use crate::owner;
 use crate::secrets::{Keyring, new_cluster_key};
 use crate::upkeep;
@@ -31,7 +31,7 @@ pub struct RestoreArgs {
     #[arg(long)]
     key_file: Option<PathBuf>,
     /// File with the cluster key of the saved cluster. It decrypts the SSH host keys and the users' store settings.
-    /// Without it, new host keys are generated.
+    /// The new cluster keeps this key. Without it, a new cluster key and new host keys are generated.
     #[arg(long)]
     old_cluster_key_file: Option<PathBuf>,
     #[command(flatten)]
@@ -54,8 +54,11 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
     owner::run(data, || Identity::refuse_used(data))?;
     let authority = pki::make_ca(&cluster_id)?;
     let own = pki::make_node(&authority, &cluster_id, FIRST_NODE.0)?;
-    let cluster_keys = new_cluster_key();
-    let ring = Keyring::of(&cluster_keys)?;
+    // The new cluster keeps the old keys, so that the operator's copy opens its backups too.
+    let ring = match &arguments.old_cluster_key_file {
+        Some(file) => Keyring::load(file)?,
+        None => Keyring::of(&new_cluster_key())?,
+    };
     let (mut secrets, notes) = reseal(arguments, &state, &reader.manifest.cluster_id, &cluster_id, &ring)?;
     secrets.insert(CA_KEY.to_owned(), ring.seal(&cluster_id, CA_KEY, authority.key_pem.as_bytes())?);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).context("the clock is set before 1970")?;
@@ -73,7 +76,7 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         ca_pem: authority.certificate_pem,
         certificate_pem: own.certificate_pem,
         key_pem: own.key_pem,
-        cluster_keys,
+        cluster_keys: ring.text(),
         bootstrap: None,
     };
     let history = owner::run(data, || {
@@ -93,7 +96,21 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
         "limited accounts accept no uploads until their automatic scan has finished; a storage that carries the old \
          cluster's marker (.flotilla/marker) is refused until you remove that file"
             .to_owned();
-    Ok([vec![first], history, notes, vec![storages]].concat())
+    let lost = "the events since the backup are gone, and searches of the history name that period".to_owned();
+    Ok([vec![first], history, vec![lost], notes, identity_notes(arguments, data), vec![storages]].concat())
+}
+
+/// Tells the operator which files of the new identity to copy.
+fn identity_notes(arguments: &RestoreArgs, data: &Path) -> Vec<String> {
+    let key = match &arguments.old_cluster_key_file {
+        Some(file) => format!("the cluster key is unchanged: keep {}, which also opens later backups", file.display()),
+        None => format!(
+            "the cluster key is new: copy {} to a safe place. It opens later backups, but no earlier one",
+            cluster_key_file(data).display()
+        ),
+    };
+    let ca = format!("the CA is new: admins and Prometheus need {} in place of the old one", ca_file(data).display());
+    vec![key, ca]
 }
 
 /// Writes the backup's history, if it has one, into the archive in `data`. Returns notes for the operator.
@@ -128,29 +145,28 @@ fn store_owners(state: &State) -> Vec<String> {
 /// The cluster's secrets by name, each encrypted with the cluster key.
 type SealedSecrets = BTreeMap<String, Vec<u8>>;
 
-/// Re-encrypts the backup's secrets with the new cluster's key. Without the old key, generates new host keys instead.
+/// Re-encrypts the backup's secrets for the new cluster's id. Without the old key, generates new host keys instead.
 /// Also returns messages for the operator.
 fn reseal(
     arguments: &RestoreArgs,
     state: &State,
     old_cluster: &str,
     new_cluster: &str,
-    new_key: &Keyring,
+    ring: &Keyring,
 ) -> Result<(SealedSecrets, Vec<String>)> {
     let mut secrets = BTreeMap::new();
     let mut notes = Vec::new();
     match &arguments.old_cluster_key_file {
         Some(file) => {
-            let old_key = Keyring::load(file)?;
             for secret in state.secrets().chain(state.filesystems()) {
-                let plain = old_key.open(old_cluster, secret.sealed_as(), &secret.sealed).with_context(|| {
+                let plain = ring.open(old_cluster, secret.sealed_as(), &secret.sealed).with_context(|| {
                     format!(
                         "{} does not open this backup: each `cluster remove` makes a new cluster key, so a copy from after the last one \
                          is needed. Without --old-cluster-key-file new SSH host keys are made",
                         file.display()
                     )
                 })?;
-                secrets.insert(secret.name.clone(), new_key.seal(new_cluster, secret.sealed_as(), &plain)?);
+                secrets.insert(secret.name.clone(), ring.seal(new_cluster, secret.sealed_as(), &plain)?);
             }
         }
         None => {
@@ -174,7 +190,7 @@ fn reseal(
                 ));
             }
             let pems = crate::bootstrap::new_host_keys()?;
-            secrets.insert(HOST_KEYS.to_owned(), new_key.seal(new_cluster, HOST_KEYS, &pems)?);
+            secrets.insert(HOST_KEYS.to_owned(), ring.seal(new_cluster, HOST_KEYS, &pems)?);
             notes.push(
                 "new SSH host keys were made: clients will warn of a changed host key. With --old-cluster-key-file the saved ones are kept"
                     .to_owned(),
