@@ -112,7 +112,7 @@ async fn refuse_if_quorum(
     };
     let mut answering = Vec::new();
     for (node, address) in others.iter().filter(|(node, _)| voters.contains(&node.0)) {
-        match reach(&tls, &us, *node, address, config.timing.connect).await {
+        match reach(&tls, &us, *node, &(config.route)(*node, address), config.timing.connect).await {
             Ok(Ok(())) => answering.push(format!("node {node} answers")),
             Ok(Err(why)) => answering.push(format!("node {node} is there, but does not welcome this node ({why})")),
             Err(nobody) => tracing::info!(node = node.0, %nobody, "nobody takes the connection"),

@@ -20,6 +20,7 @@ mod grpc;
 mod history;
 mod import;
 mod life;
+mod life_addresses;
 mod life_drain;
 mod life_join;
 mod life_keys;
