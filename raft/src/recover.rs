@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
-use flotilla_model::command::RemoveNode;
-use flotilla_model::{Command, CommandId, Entry, Envelope, NodeId};
+use flotilla_model::command::{Note, RemoveNode};
+use flotilla_model::{Command, CommandId, Entry, Envelope, NodeId, State, WallTime, level};
 use openraft::impls::BasicNode;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::vote::RaftLeaderId;
@@ -138,14 +138,9 @@ async fn write(
 ) -> Result<(), RecoverError> {
     let leader = openraft::impls::leader_id_std::LeaderId::new(term, config.node.0);
     let id = LogId::new(leader.to_committed(), last + 1);
-    let known: Vec<NodeId> = machine.state().nodes().map(|row| row.id).filter(|node| dropped.contains(node)).collect();
-    let remove = |node| Envelope {
-        id: CommandId::Unnumbered,
-        actor: "cluster recover".to_owned(),
-        command: Command::RemoveNode(RemoveNode { node, lost: true }),
-    };
-    let commands = known.into_iter().map(remove).collect();
-    let entry = Entry { time: machine.state().time(), wall: config.clock.wall(), commands };
+    // The lost nodes may have replaced the entries that this node does not know to be committed.
+    let committed = log.read_committed().await?.max(machine.snapshot_log_id()?).map_or(0, |id| id.index);
+    let entry = recovery_entry(machine.state(), committed, dropped, config.clock.wall());
     let own = BTreeSet::from([config.node.0]);
     let address = machine.state().node(config.node).map_or_else(String::new, |row| row.peer_address.clone());
     let nodes = BTreeMap::from([(config.node.0, BasicNode::new(address))]);
@@ -158,4 +153,15 @@ async fn write(
     let roster = Roster::of(machine.state());
     folder::write_value(&folder.roster_file(), &roster).map_err(StartError::from)?;
     Ok(())
+}
+
+/// Builds the entry that records the lost period and removes the `dropped` nodes.
+fn recovery_entry(state: &State, committed: u64, dropped: &[NodeId], wall: WallTime) -> Entry {
+    // The only member runs this program, so the level can rise at once.
+    let raise = Command::RaiseFeatureLevel(level::LOST_PERIODS);
+    let note = Command::Note(Note::Recovered { since: state.history_complete_until(committed, wall) });
+    let known = state.nodes().map(|row| row.id).filter(|node| dropped.contains(node));
+    let removals = known.map(|node| Command::RemoveNode(RemoveNode { node, lost: true }));
+    let envelope = |command| Envelope { id: CommandId::Unnumbered, actor: "cluster recover".to_owned(), command };
+    Entry { time: state.time(), wall, commands: [raise, note].into_iter().chain(removals).map(envelope).collect() }
 }

@@ -54,26 +54,26 @@ impl Service {
     ) -> Result<ActionPage, ApiError> {
         caller.authorize(Verb::ListActions)?;
         let state = self.state(false).await?;
-        let ids = first_ids(&state, only_given_up, after, limit + 1);
+        let numbers = first_numbers(&state, only_given_up, state.event_at_hook_id(after), limit + 1);
         let (mut actions, began) = (Vec::new(), Instant::now());
-        for &(id, stage) in ids.iter().take(limit) {
-            let described = self.event_of_action(&state, id).await.map(describe).unwrap_or_default();
-            actions.push(v1::Action { id, state: stage.to_owned(), ..described });
+        for &(number, stage) in numbers.iter().take(limit) {
+            let described = self.event_of_action(&state, number).await.map(describe).unwrap_or_default();
+            actions.push(v1::Action { id: state.hook_id(number), state: stage.to_owned(), ..described });
             if began.elapsed() >= PAGE_TIME {
                 break;
             }
         }
-        let next_after = actions.last().map(|last| last.id).filter(|_| actions.len() < ids.len());
+        let next_after = actions.last().map(|last| last.id).filter(|_| actions.len() < numbers.len());
         let owed = state.pending_actions().count() as u64 + state.action_count(Backlog);
         let given_up = state.action_count(GivenUp);
         Ok(ActionPage { log_index: state.applied_index(), actions, next_after, owed, given_up })
     }
 
-    async fn event_of_action(&self, state: &Arc<State>, id: u64) -> Option<FileEvent> {
-        if let Some(pending) = state.pending_action(id) {
+    async fn event_of_action(&self, state: &Arc<State>, number: u64) -> Option<FileEvent> {
+        if let Some(pending) = state.pending_action(number) {
             return Some(pending.event.clone());
         }
-        timeout(request_context::cap_timeout(DEADLINE), self.history.get(state, id)).await.ok()??.file().cloned()
+        timeout(request_context::cap_timeout(DEADLINE), self.history.get(state, number)).await.ok()??.file().cloned()
     }
 
     /// Resends or dismisses given-up actions, in batches.
@@ -109,7 +109,7 @@ impl Service {
 }
 
 impl ActionSelection {
-    /// Returns the selected ids in order. Fails if one of them is not given up.
+    /// Returns the event numbers of the selected actions, in order. Fails if one of them is not given up.
     fn resolve(self, state: &State) -> Result<Vec<u64>, ApiError> {
         let ActionSelection { mut ids, all } = self;
         if all != ids.is_empty() || ids.len() > MAX_SELECTED {
@@ -125,10 +125,13 @@ impl ActionSelection {
         }
         ids.sort_unstable();
         ids.dedup();
-        match ids.iter().find(|id| state.actions_in(GivenUp, id.saturating_sub(1)).next() != Some(**id)) {
-            Some(id) => Err(ApiError::not_found(format!("action {id} is not among the given-up ones")).at_state(state)),
-            None => Ok(ids),
-        }
+        let number_of = |id: u64| {
+            let next = state.actions_in(GivenUp, state.event_at_hook_id(id).saturating_sub(1)).next();
+            next.filter(|number| state.hook_id(*number) == id).ok_or_else(|| {
+                ApiError::not_found(format!("action {id} is not among the given-up ones")).at_state(state)
+            })
+        };
+        ids.into_iter().map(number_of).collect()
     }
 }
 
@@ -141,17 +144,17 @@ fn require_whole(changed: AppliedChange) -> Result<AppliedChange, ApiError> {
     Err(changed.error_after(ApiError::new(Code::Conflict, text)))
 }
 
-/// Returns the first `count` ids after `after`, each with the name of its state.
-fn first_ids(state: &State, only_given_up: bool, after: u64, count: usize) -> Vec<(u64, &'static str)> {
-    let mut ids = Vec::from_iter(state.actions_in(GivenUp, after).take(count).map(|id| (id, "given_up")));
+/// Returns the first `count` event numbers of actions after `after`, each with the name of its state.
+fn first_numbers(state: &State, only_given_up: bool, after: u64, count: usize) -> Vec<(u64, &'static str)> {
+    let mut numbers = Vec::from_iter(state.actions_in(GivenUp, after).take(count).map(|number| (number, "given_up")));
     if !only_given_up {
-        let pending = state.pending_actions().map(|pending| pending.number).filter(|id| *id > after);
-        ids.extend(pending.take(count).map(|id| (id, "pending")));
-        ids.extend(state.actions_in(Backlog, after).take(count).map(|id| (id, "backlog")));
+        let pending = state.pending_actions().map(|pending| pending.number).filter(|number| *number > after);
+        numbers.extend(pending.take(count).map(|number| (number, "pending")));
+        numbers.extend(state.actions_in(Backlog, after).take(count).map(|number| (number, "backlog")));
     }
-    ids.sort_unstable();
-    ids.truncate(count);
-    ids
+    numbers.sort_unstable();
+    numbers.truncate(count);
+    numbers
 }
 
 fn describe(event: FileEvent) -> v1::Action {

@@ -2,8 +2,8 @@
 
 use axum::http::Method;
 use flotilla_cluster::Cluster;
-use flotilla_model::command::{FileReport, FilesCommand, MAX_BATCH};
-use flotilla_model::{ActionSet, BatchId, Command, FileEvent, FileStatus, FileVerb, SessionId};
+use flotilla_model::command::{FileReport, FilesCommand, MAX_BATCH, Note};
+use flotilla_model::{ActionSet, BatchId, Command, FileEvent, FileStatus, FileVerb, SessionId, WallTime};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -92,4 +92,22 @@ async fn all_actions_are_resent_in_batches_and_a_retry_takes_no_later_ones() {
     server.actions().resend_actions(request).await.expect("answered again");
     let members = |set| Vec::from_iter(server.cluster.state().actions_in(set, 0));
     assert_eq!((members(ActionSet::Backlog), members(ActionSet::GivenUp)), (earlier, later));
+}
+
+#[tokio::test]
+async fn after_a_recovery_actions_go_by_the_ids_that_their_receiver_sees() {
+    let server = Server::start().await;
+    server.add("demo").await;
+    let session = server.log_in("demo");
+    let before = give_up(&server, session);
+    server.cluster.local.apply(Command::Note(Note::Recovered { since: WallTime(1) })).reply.expect("noted");
+    let number = give_up(&server, session);
+    let after = server.cluster.state().hook_id(number);
+    for (cursor, id, next) in [(0, before, before), (before, after, 0), (number + 9, after, 0)] {
+        let page = server.get(&format!("/actions?limit=1&after={cursor}")).await.json();
+        assert_eq!((&page["actions"][0]["id"], &page["next_after"]), (&json!(id), &json!(next)));
+    }
+    for (ids, status) in [(vec![number], 404), (vec![before, after], 202)] {
+        assert_eq!(server.send(Method::POST, "/actions/resend", &json!({"ids": ids})).await.status, status);
+    }
 }

@@ -154,6 +154,18 @@ async fn saved_cluster_begins_again_elsewhere_with_its_users_limits_and_host_key
         Sftp::login(lab.sftp_port(1), "saved").await.unwrap().is_err(),
         "broken promise P1: the limit of one session holds"
     );
+    let (ok, text) = flotilla(&lab, &["events", "--name", "after-the-save.bin"]).await;
+    assert!(!ok && text.contains("lost in a restore or recovery"), "{text}");
+
+    // The key that was kept before the first disaster serves in the second.
+    let (later, again) = (lab.folder().join("later.backup"), lab.folder().join("again"));
+    let later = later.to_str().unwrap();
+    let (ok, text) = flotilla(&lab, &["backup", "save", later]).await;
+    assert!(ok, "{text}");
+    std::fs::write(&config, old.replace(&node1, again.to_str().unwrap())).unwrap();
+    let restore = ["backup", "restore", later, "--old-cluster-key-file", &old_key, "--config", &config_path];
+    let (ok, text) = flotilla(&lab, &restore).await;
+    assert!(ok && text.contains("the cluster key is unchanged"), "{text}");
     serve.start_kill().unwrap();
     serve.wait().await.unwrap();
 }

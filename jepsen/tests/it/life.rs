@@ -1,5 +1,9 @@
 //! Tests a cluster's lifecycle with the commands that an operator types.
 
+use std::collections::BTreeSet;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
 use flotilla_jepsen::client::{Sftp, Upload};
 use flotilla_jepsen::fleet::Fleet;
 
@@ -183,7 +187,7 @@ async fn a_lost_disk_is_replaced_and_the_removed_node_never_comes_back() {
     fleet.until_ready(3).await.unwrap();
 }
 
-fn copy(from: &std::path::Path, to: &std::path::Path) {
+fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
@@ -197,9 +201,33 @@ fn copy(from: &std::path::Path, to: &std::path::Path) {
     }
 }
 
+/// Writes a hook that makes a file for each call in `folder`, named after the upload and holding the call's id.
+fn write_hook(folder: &Path) -> String {
+    let hook = folder.join("hook");
+    let script = format!("#!/bin/sh\necho $FLOTILLA_ACTION_ID >{}$FLOTILLA_ACTION_VIRTUAL_PATH\n", folder.display());
+    std::fs::write(&hook, script).unwrap();
+    std::fs::set_permissions(&hook, std::fs::Permissions::from_mode(0o755)).unwrap();
+    hook.to_str().unwrap().to_owned()
+}
+
+/// Uploads twenty files whose names begin with `prefix`, and returns the ids of their hook calls.
+async fn hook_ids(fleet: &Fleet, machine: usize, calls: &Path, prefix: &str) -> BTreeSet<u64> {
+    let session = Sftp::login(fleet.sftp_port(machine), "survivor").await.unwrap().expect("login");
+    let names = Vec::from_iter((0..20).map(|n| format!("{prefix}{n}")));
+    for name in &names {
+        assert!(matches!(session.upload(&format!("/{name}"), 1, 32768).await, Upload::Stored));
+    }
+    let id = |name: &String| std::fs::read_to_string(calls.join(name)).ok()?.trim().parse::<u64>().ok();
+    fleet.until("the hook is called", async || Ok(names.iter().all(|name| id(name).is_some()))).await.unwrap();
+    names.iter().filter_map(id).collect()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
-    let mut fleet = Fleet::cluster(3).await.unwrap();
+    let calls = tempfile::tempdir().unwrap();
+    let hook = write_hook(calls.path());
+    let actions = [("FLOTILLA_ACTIONS__HOOK", hook.as_str()), ("FLOTILLA_ACTIONS__EXECUTE_ON", r#"["upload"]"#)];
+    let mut fleet = Fleet::cluster_in(3, 3, &actions).await.unwrap();
     fleet.user(1, "survivor").await.unwrap();
     // Through the node that survives: the other two are a quorum without it.
     let session = Sftp::login(fleet.sftp_port(3), "survivor").await.unwrap().expect("login");
@@ -215,6 +243,8 @@ async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
     fleet.kill(3).await.unwrap();
     let text = fleet.run(&loud).await.unwrap().refused().unwrap();
     assert!(text.contains("are a quorum of 3 voters") && text.contains("nothing was changed"), "{text}");
+    fleet.until_ready(1).await.unwrap();
+    let lost_ids = hook_ids(&fleet, 1, calls.path(), "lost").await;
     fleet.kill(1).await.unwrap();
     fleet.kill(2).await.unwrap();
     let recovered = fleet.run(&loud).await.unwrap();
@@ -224,6 +254,10 @@ async fn a_survivor_of_a_lost_quorum_is_recovered_and_grows_again() {
     fleet.until_ready(3).await.unwrap();
     assert_eq!(fleet.with_role(3, &["leader", "voter", "learner"]).await.unwrap(), [3]);
     assert_eq!(stored(&fleet, 3, "survivor", "/kept").await.len(), 100_000, "broken promise P5");
+    let new_ids = hook_ids(&fleet, 3, calls.path(), "new").await;
+    assert!(new_ids.len() == 20 && new_ids.is_disjoint(&lost_ids), "{new_ids:?} after {lost_ids:?}");
+    let text = fleet.admin(3, &["events", "--name", "lost0"]).await.unwrap().refused().unwrap();
+    assert!(text.contains("lost in a restore or recovery"), "{text}");
 
     // The other nodes still have their data and form a majority of the old cluster, but must learn of their removal.
     for machine in [1, 2] {

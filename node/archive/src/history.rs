@@ -1,6 +1,7 @@
 //! Searches the whole history, wherever its parts are.
 
 mod life;
+mod lost;
 mod past_user;
 mod sources;
 
@@ -128,7 +129,7 @@ impl History {
             }
             search.numbers = search.beyond(through);
         }
-        Ok((totals, sources.missing))
+        Ok((totals, [sources.missing, Gap::lost_periods(state, &search.filter)].concat()))
     }
 
     /// Returns `longest`, capped by the time left until the deadline.

@@ -225,6 +225,9 @@ impl EventText {
             Noted(Note::Restored { from }) => {
                 event_text("cluster_restored", "cluster", &"", vec![("from", from.clone())])
             }
+            Noted(Note::Recovered { since }) => {
+                event_text("cluster_recovered", "cluster", &"", vec![("since", since.0.to_string())])
+            }
             FileEventsLost { count } => {
                 event_text("file_events_lost", "cluster", &"", vec![("count", count.to_string())])
             }

@@ -27,10 +27,18 @@ pub struct HookCall<'a> {
     pub event: &'a FileEvent,
     /// The id of an action that was queued in the Raft log. It stays the same if the action runs again. `None` for a
     /// synchronous call, which a client waits for.
-    pub id: Option<u64>,
+    pub id: Option<ActionId>,
     pub flags: OpenFlags,
     /// The path of an unpublished upload, relative to the storage.
     pub staged: Option<&'a [u8]>,
+}
+
+/// Identifies a queued action. The two numbers differ only after a restore or a recovery.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ActionId {
+    /// The id by which a receiver spots a repeat. No other call ever has it.
+    pub hook_id: u64,
+    pub event_number: u64,
 }
 
 /// The operator's handler for file events.

@@ -283,6 +283,9 @@ pub(super) async fn recover(config: &std::path::Path, others_are_lost: bool) -> 
     output.notes.push(
         "storages: a scan will count the files that the lost nodes accepted but this node's log lacks".to_owned(),
     );
+    output
+        .notes
+        .push("history: events that only the lost nodes had are gone, and searches name that period".to_owned());
     Ok(output)
 }
 

@@ -16,7 +16,7 @@ use crate::stores::Location;
 /// The details of a file operation that are sent to the hook, as pairs of JSON field name and value.
 pub(super) struct HookPayload {
     texts: [(&'static str, OsString); 18],
-    numbers: [(&'static str, u64); 7],
+    numbers: [(&'static str, u64); 8],
     /// Whether FTP used TLS. Other protocols lack this field.
     tls: Option<bool>,
 }
@@ -68,7 +68,8 @@ impl HookPayload {
             ("status", event.status as u64),
             ("open_flags", bits(flags)),
             ("timestamp", event.at_ms.saturating_mul(1_000_000)),
-            ("id", id.unwrap_or_default()),
+            ("id", id.unwrap_or_default().hook_id),
+            ("event_number", id.unwrap_or_default().event_number),
         ];
         HookPayload { texts, numbers, tls: event.protocol().tls }
     }

@@ -6842,6 +6842,7 @@ pub struct Event {
     pub proof: ::prost::alloc::vec::Vec<u8>,
 }
 /// A range of events that no reachable node has. They have expired, are lost, or are on a node that is away.
+/// If last is below first, a restore or recovery has lost the events of these times, just before event first.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MissingEvents {
     #[prost(uint64, tag = "1")]

@@ -14,12 +14,12 @@ impl State {
     /// Nodes with their leases and stored replies, sessions, moves and storage registrations are dropped. Reserved
     /// quota counts as used. Every account needs a scan, because files may have changed since the save. An account with
     /// a limit accepts no upload until then. Owed hook calls count as given up, because the saved cluster may have made
-    /// them since.
+    /// them since. The time since the last saved event becomes a [`LostPeriod`].
     ///
     /// `secrets` holds the re-encrypted secrets by name. All others are dropped.
     ///
     /// `first` is the new cluster's first node, and is added in an entry of its own. Log indices continue from the
-    /// saved one, so no id derived from an index is reused. Fails if `first` is invalid.
+    /// saved one, so no id in the saved state is reused. Fails if `first` is invalid.
     pub fn restored(
         &self,
         cluster_id: &str,
@@ -66,10 +66,11 @@ impl State {
             Some(SealedSecret { sealed, revision: index, ..row.clone() })
         });
         state.indices = Indices { sessions_by_age: Default::default(), slots: Default::default(), ..state.indices };
-        let saved = self.settings.iter().filter(|_| has_full_history);
-        let note = saved.map(|saved| Command::Note(Note::Restored { from: saved.cluster_id.clone() }));
+        // The only member runs this program, so the level can rise at once.
+        let raise = Command::RaiseFeatureLevel(level::LOST_PERIODS);
+        let note = self.settings.iter().map(|saved| Command::Note(Note::Restored { from: saved.cluster_id.clone() }));
         let envelope = |command| Envelope { id: CommandId::Unnumbered, actor: "restore".to_owned(), command };
-        let commands = note.chain([Command::PutNode(first)]).map(envelope).collect();
+        let commands = [raise].into_iter().chain(note).chain([Command::PutNode(first)]).map(envelope).collect();
         let applied = state.apply(index + 1, &Entry { time: state.meta.time, wall, commands });
         applied.replies.into_iter().collect::<Result<Vec<_>, _>>()?;
         Ok(state)

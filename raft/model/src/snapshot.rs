@@ -73,6 +73,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::ImportFailure>(),
     section::<crate::DirectoryLink>(),
     section::<crate::record::tenancy::Authorship>(),
+    section::<crate::LostPeriod>(),
 ];
 
 /// An error in reading a snapshot.

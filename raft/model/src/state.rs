@@ -38,6 +38,7 @@ pub struct State {
     pub(crate) moves: Table<Move>,
     pub(crate) activities: Table<Activity>,
     pub(crate) action_blocks: Table<ActionBlock>,
+    pub(crate) lost_periods: Table<crate::LostPeriod>,
     pub(crate) last_batches: Table<BatchId>,
     pub(crate) group_updates: Table<crate::GroupUpdate>,
     pub(crate) bans: Table<Ban>,

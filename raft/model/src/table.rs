@@ -192,6 +192,7 @@ row!(MarkedRequest, 16, marked_requests, RequestId, |row| row.id);
 row!(crate::Move, 24, moves, Username, |row| row.username.clone());
 row!(crate::Activity, 25, activities, Username, |row| row.username.clone());
 row!(crate::ActionBlock, 26, action_blocks, (crate::ActionSet, u64), |row| (row.set, row.first));
+row!(crate::LostPeriod, 43, lost_periods, u64, |row| row.next_event);
 row!(crate::BatchId, 27, last_batches, NodeId, |row| row.node);
 row!(crate::GroupUpdate, 28, group_updates, Name, |row| row.group.clone());
 row!(crate::Visit, 29, visits, (SessionId, u64), |row| (row.session, row.number));

@@ -97,6 +97,7 @@ impl Export {
         let (mut missing, events) = (MissingEvents::of(page.missing), page.events.len() as u64);
         missing.retain(|gap| gap.last > self.missing_through);
         self.missing_through = missing.last().map_or(self.missing_through, |gap| gap.last);
+        missing.extend(MissingEvents::lost_periods(&state, &search.filter, &search.numbers, &page.rest));
         self.events += events;
 
         let viewer = Viewer::new(&state, &search.filter, self.format == ExportFormat::JsonLines);

@@ -74,8 +74,9 @@ impl Service {
         let read = async {
             let end = state.last_event_number().min(before.checked_sub(1).unwrap_or(u64::MAX));
             let numbers = self.start_of(&state, &from, gaps).await? + 1..=end;
-            let mut search = Search { filter, numbers, newest_first, limit };
-            let page = self.fill_page(&state, &mut search, gaps, &options).await?;
+            let mut search = Search { filter, numbers: numbers.clone(), newest_first, limit };
+            let mut page = self.fill_page(&state, &mut search, gaps, &options).await?;
+            page.missing.extend(MissingEvents::lost_periods(&state, &search.filter, &numbers, &search.numbers));
             self.finish_page(&state, &search, page).await
         };
         Ok((state.applied_index(), in_time(read).await??))

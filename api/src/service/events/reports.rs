@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_archive::{PastUserError, Total, text};
-use flotilla_model::{LogIndex, Username};
+use flotilla_archive::{EventFilter, Gap, PastUserError, Total, text};
+use flotilla_model::{LogIndex, State, Username};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -66,14 +66,15 @@ impl Service {
         }
         let state = self.state(stale).await?;
         let viewer = Viewer::new(&state, &filter, false);
-        let life = in_time(self.bounded_history().file_life(&state, filter)).await?;
+        let life = in_time(self.bounded_history().file_life(&state, filter.clone())).await?;
         let mut bytes = 0;
         let events = Vec::from_iter(life.events.iter().map(|event| viewer.show(event)).take_while(|event| {
             bytes += event.size();
             bytes <= MAX_PARTIAL_BYTES
         }));
         let truncated = life.is_cut || events.len() < life.events.len();
-        Ok((state.applied_index(), FileLife { events, missing: MissingEvents::of(life.missing), truncated }))
+        let missing = MissingEvents::of([life.missing, lost_from_life(&state, &events, filter.until_time)].concat());
+        Ok((state.applied_index(), FileLife { events, missing, truncated }))
     }
 
     /// Returns the totals for the search's user and times.
@@ -130,9 +131,19 @@ impl Service {
             Err(PastUserError::DidNotExist) => {
                 Err(ApiError::not_found(format!("user {username} did not exist at {at}")))
             }
-            Err(error @ PastUserError::Missing(gap)) => {
+            Err(error @ (PastUserError::Missing(gap) | PastUserError::Lost(gap))) => {
                 Err(ApiError { message: error.to_string(), ..compacted(&gap, false) })
             }
         }
     }
+}
+
+/// Returns the lost periods that may hold events of a file, of which `events` were found.
+fn lost_from_life(state: &State, events: &[EventView], until_time: u64) -> Vec<Gap> {
+    let times = match events.first() {
+        None => EventFilter { until_time, ..EventFilter::default() },
+        Some(first) if first.kind == "upload" => EventFilter { from_time: first.timestamp, ..EventFilter::default() },
+        Some(_) => EventFilter::default(),
+    };
+    Gap::lost_periods(state, &times)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_archive::text::EventText;
-use flotilla_archive::{ChainedEvent, EventFilter, Gap};
+use flotilla_archive::{ChainedEvent, EventFilter, Gap, Numbers};
 use flotilla_model::{FieldChange, State};
 use schemars::JsonSchema;
 use serde::{Serialize, Serializer};
@@ -51,6 +51,8 @@ pub struct ChangeView {
 }
 
 /// A range of events that no reachable node has. They have expired, are lost, or are on a node that is away.
+///
+/// If `last` is below `first`, a restore or recovery has lost the events of these times, just before event `first`.
 #[derive(Clone, Copy, PartialEq, Serialize, JsonSchema)]
 pub struct MissingEvents {
     pub first: u64,
@@ -65,6 +67,17 @@ impl MissingEvents {
     pub(super) fn of(gaps: Vec<Gap>) -> Vec<MissingEvents> {
         let shown = |Gap { first, last, from_time, until_time }| MissingEvents { first, last, from_time, until_time };
         gaps.into_iter().map(shown).collect()
+    }
+
+    /// Returns the lost periods that a search of `numbers` has passed, if `rest` is left of them.
+    pub(super) fn lost_periods(state: &State, filter: &EventFilter, numbers: &Numbers, rest: &Numbers) -> Vec<Self> {
+        let mut periods = Gap::lost_periods(state, filter);
+        periods.retain(|period| numbers.contains(&period.first) && !rest.contains(&period.first));
+        MissingEvents::of(periods)
+    }
+
+    pub fn is_lost_period(&self) -> bool {
+        self.last < self.first
     }
 }
 

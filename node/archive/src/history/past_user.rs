@@ -17,6 +17,8 @@ pub enum PastUserError {
     DidNotExist,
     #[error("events {} to {} are missing, and may have changed the user", .0.first, .0.last)]
     Missing(Gap),
+    #[error("a restore or recovery has lost the events of that time, and they may have changed the user")]
+    Lost(Gap),
 }
 
 impl History {
@@ -28,6 +30,10 @@ impl History {
         username: &Username,
         time: u64,
     ) -> Result<BTreeMap<String, String>, PastUserError> {
+        let moment = EventFilter { from_time: time, until_time: time, ..EventFilter::default() };
+        if let Some(period) = Gap::lost_periods(state, &moment).pop() {
+            return Err(PastUserError::Lost(period));
+        }
         let user = state.user(username).filter(|user| user.created_at < time);
         let now = user.map(|user| user.spec().as_changes().into_iter().map(|change| (change.field, change.after)));
         let mut fields = now.map(BTreeMap::from_iter);

@@ -17,7 +17,7 @@ const KINDS: &str = "
     account_scanned account_marked account_removed scan_asked scan_given_up epoch_fenced
     import_begun import_shown import_finished import_undone dump_loaded
     move_begun move_paused move_resumed move_cancelled move_failed move_switched move_ended
-    cluster_initialised cluster_restored node_added node_removed node_up node_down join_token_made
+    cluster_initialised cluster_restored cluster_recovered node_added node_removed node_up node_down join_token_made
     transfer_asked drain_asked secret_changed storage_adopted marker_restored address_released";
 
 /// Returns every kind that an event can have.

@@ -10,7 +10,7 @@ use flotilla_model::command::{FilesCommand, MAX_BATCH};
 use flotilla_model::level::FULL_HISTORY;
 use tokio::time::{sleep, timeout};
 
-use super::{Actions, HookCall, HookError, record};
+use super::{ActionId, Actions, HookCall, HookError, record};
 use crate::files::OpenFlags;
 use crate::journal::submit;
 
@@ -58,7 +58,8 @@ impl Actions {
 
     async fn attempt(self: Arc<Self>, cluster: Arc<dyn Cluster>, pending: Arc<PendingAction>) {
         let (number, event, action) = (pending.number, &pending.event, pending.event.verb.name());
-        let call = HookCall { action, event, id: Some(number), flags: OpenFlags::default(), staged: None };
+        let id = ActionId { hook_id: cluster.state().hook_id(number), event_number: number };
+        let call = HookCall { action, event, id: Some(id), flags: OpenFlags::default(), staged: None };
         let outcome = self.hook.run(&call).await;
         let settled = match &outcome {
             Ok(()) | Err(HookError::Failed(_)) => {
@@ -67,7 +68,7 @@ impl Actions {
             }
             Err(error) => {
                 metrics::counter!("flotilla_action_retries_total").increment(1);
-                tracing::warn!(sender = "action", action, id = number, %error, "the hook did not take a call");
+                tracing::warn!(sender = "action", action, id = id.hook_id, %error, "the hook did not take a call");
                 self.schedule.lock().failed(number)
             }
         };

@@ -90,7 +90,7 @@ struct Recorder(mpsc::UnboundedSender<(Option<u64>, u64)>);
 #[async_trait]
 impl Hook for Recorder {
     async fn run(&self, call: &HookCall<'_>) -> Result<(), HookError> {
-        let _ = self.0.send((call.id, call.event.size));
+        let _ = self.0.send((call.id.map(|id| id.hook_id), call.event.size));
         Ok(())
     }
 }

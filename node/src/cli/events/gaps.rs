@@ -51,5 +51,8 @@ fn describe(gap: &v1::MissingEvents) -> String {
         0 => format!("up to {}", date::display(gap.until_time)),
         from => format!("{} to {}", date::display(from), date::display(gap.until_time)),
     };
+    if gap.last < gap.first {
+        return format!("the events of a period ({times}) were lost in a restore or recovery");
+    }
     format!("events {} to {} ({times}) are missing: no reachable node has them", gap.first, gap.last)
 }

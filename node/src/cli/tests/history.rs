@@ -2,9 +2,9 @@
 
 use flotilla_archive::{Archive, FOLDER};
 use flotilla_cluster::{Cluster, EventArchive};
-use flotilla_model::command::{FileReport, FilesCommand, MAX_BATCH};
+use flotilla_model::command::{FileReport, FilesCommand, MAX_BATCH, Note};
 use flotilla_model::event::Detail;
-use flotilla_model::{BatchId, Epoch, FileEvent, FileStatus, FileVerb, NodeId, Root, SessionId, Username};
+use flotilla_model::{BatchId, Epoch, FileEvent, FileStatus, FileVerb, NodeId, Root, SessionId, Username, WallTime};
 use serde_json::json;
 
 use super::*;
@@ -142,6 +142,34 @@ async fn a_long_result_is_streamed_and_what_no_node_has_is_named() {
     let saved = node.run(&["backup", "save", &file, "--with-history"]).await.unwrap();
     assert_eq!(value(&saved)["history"], json!({"events": last - lost, "gaps": [{"first": 1, "last": lost}]}));
     assert!(saved.notes[0].contains(&gap));
+}
+
+#[tokio::test]
+async fn every_search_that_touches_a_lost_period_names_it() {
+    const LOST: &str = "lost in a restore or recovery";
+    let node = Node::with_files().await;
+    let since = WallTime(flotilla_api::human::date::parse_from("3h").unwrap());
+    node.cluster.apply(Command::Note(Note::Recovered { since })).reply.unwrap();
+    let period = *node.cluster.state().lost_periods().next().unwrap();
+    node.record(vec![report("partner", FileVerb::Download, "/a.csv", "")]);
+
+    for words in ["--name gone.csv", "--user nobody --from 2h", "totals --user nobody", "file partner /gone.csv"] {
+        assert!(node.events_error(words).await.contains(LOST), "{words}");
+    }
+    for words in ["", "--user partner", "totals", "export", "file partner /a.csv"] {
+        assert_eq!(node.events(words).await.notes.concat().matches(LOST).count(), 1, "{words}");
+    }
+    let (later, resumed) = (format!("--from {}", period.until.0 + 1), format!("--since {}", period.next_event));
+    for words in ["--until 4h", "--limit 1", &later, &resumed] {
+        assert!(!node.events(words).await.notes.concat().contains(LOST), "{words}");
+    }
+    let past = node.run(&["user", "show", "partner", "--at", "2h"]).await.expect_err("it is not known");
+    assert!(past.to_string().contains("restore or recovery"), "{past}");
+
+    let (export, _) = node.streamed("export").await;
+    let mut lines = export.lines().skip_while(|line| !line.contains("events_missing"));
+    assert!(lines.nth(1).unwrap().contains("cluster_recovered"), "{export}");
+    node.events(&format!("verify {}", node.file("export", &export))).await;
 }
 
 #[tokio::test]

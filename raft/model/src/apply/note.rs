@@ -1,12 +1,25 @@
 //! Adds an event to the history for an administrator's action that has no Raft command of its own, such as draining a
-//! node.
+//! node. The note of a restore or a recovery also records the lost period.
 
 use super::Scope;
 use crate::command::Note;
 use crate::event::EventKind;
-use crate::{CommandOutput, Reply};
+use crate::level::LOST_PERIODS;
+use crate::{CommandOutput, LostPeriod, Reply, WallTime};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &Note) -> Reply {
+    if let Some(from) = lost_since(scope, command).filter(|_| scope.state.feature_level() >= LOST_PERIODS) {
+        scope.put(LostPeriod::after(scope.state, from, scope.wall));
+    }
     scope.event(EventKind::Noted(command.clone()));
     Ok(CommandOutput::Revision(scope.index))
+}
+
+/// Returns the time from which events are lost, if the note ends such a period.
+fn lost_since(scope: &Scope<'_>, note: &Note) -> Option<WallTime> {
+    match note {
+        Note::Restored { .. } => Some(scope.state.history_complete_until(scope.index, scope.wall)),
+        Note::Recovered { since } => Some(*since),
+        _ => None,
+    }
 }

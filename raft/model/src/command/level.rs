@@ -26,6 +26,7 @@ impl Command {
                 Some((FULL_HISTORY, "the list of given-up actions"))
             }
             Command::Ban(super::BanCommand::Add { .. }) => Some((crate::level::EXTENDS_BANS, "adding to a list entry")),
+            Command::Note(super::Note::Recovered { .. }) => Some((crate::level::LOST_PERIODS, "a recovery")),
             Command::Ban(_) => Some((crate::level::ACCOUNTS, "a block or safe list")),
             Command::RemoveUpload(_) => Some((FULL_HISTORY, "removing a kept upload")),
             Command::Directory(super::DirectoryCommand::Identified(_) | super::DirectoryCommand::Link(_)) => {

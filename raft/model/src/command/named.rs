@@ -64,6 +64,10 @@ pub enum Note {
     Restored {
         from: String,
     },
+    /// A survivor was made a cluster of one. Events from the time `since` on may be lost.
+    Recovered {
+        since: crate::WallTime,
+    },
 }
 
 /// Issues a login token after the admin's password was verified.

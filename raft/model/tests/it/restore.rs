@@ -76,3 +76,44 @@ fn a_restored_state_travels_as_a_snapshot_and_lives_on() {
     again.open(1, "limited").unwrap();
     assert!(again.open(1, "limited").is_err(), "the limit of one session holds");
 }
+
+const HOUR_MS: u64 = 3_600_000;
+
+fn restored_at(state: &State, wall: u64) -> State {
+    state.restored("another", &BTreeMap::new(), put_node(1), WallTime(wall)).unwrap()
+}
+
+#[test]
+fn the_lost_period_starts_at_the_last_event_with_a_right_date() {
+    let mut world = lived_in();
+    let saved_at = world.wall;
+    world.wall += 1_000 * HOUR_MS;
+    world.create("misdated", spec("misdated"));
+    let state = restored_at(&world.state, saved_at + HOUR_MS);
+    let periods = Vec::from_iter(state.lost_periods().map(|period| (period.next_event, period.from.0, period.until.0)));
+    assert_eq!(periods, [(world.state.last_event_number() + 1, saved_at, saved_at + HOUR_MS)]);
+}
+
+#[test]
+fn no_two_histories_share_a_hook_id_for_different_events() {
+    const EVENTS: u64 = 100_000;
+    let world = lived_in();
+    let once = restored_at(&world.state, world.wall + HOUR_MS);
+    let again = restored_at(&world.state, world.wall + HOUR_MS + 1_000);
+    let of_restored = restored_at(&once, world.wall + 2 * HOUR_MS);
+    let [behind, behind_again] = [0, 1_000].map(|later| restored_at(&once, world.wall - HOUR_MS + later));
+    let mut series = Vec::from_iter(std::iter::once(1..EVENTS));
+    for state in [&once, &again, &of_restored, &behind, &behind_again] {
+        let next = state.lost_periods().next_back().unwrap().next_event;
+        series.push(state.hook_id(next)..state.hook_id(next + EVENTS));
+        for number in 1..next + 3 {
+            let (id, next_id) = (state.hook_id(number), state.hook_id(number + 1));
+            assert!(id < next_id && next_id < 1 << 53);
+            assert_eq!([id, next_id - 1].map(|id| state.event_at_hook_id(id)), [number; 2]);
+        }
+        let saved = world.state.last_event_number();
+        assert_eq!(state.hook_id(saved), saved, "a repeat keeps its id");
+    }
+    series.sort_by_key(|ids| ids.start);
+    assert!(series.windows(2).all(|pair| pair[0].end <= pair[1].start), "{series:?}");
+}

@@ -78,6 +78,7 @@ impl Coverage {
 fn describe(gap: &MissingEvents) -> Markup {
     html! {
         "Events from " (ui::time(gap.from_time)) " to " (ui::time(gap.until_time))
-        " are missing: no reachable node has them."
+        @if gap.is_lost_period() { " were lost in a restore or recovery." }
+        @else { " are missing: no reachable node has them." }
     }
 }

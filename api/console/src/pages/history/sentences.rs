@@ -52,6 +52,7 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("move_ended", "The move of {user} ended"),
     ("cluster_initialised", "The cluster was created"),
     ("cluster_restored", "The cluster was restored from a backup of {from}"),
+    ("cluster_recovered", "The cluster was recovered from a lost quorum"),
     ("node_added", "{name} joined the cluster"),
     ("node_removed", "{name} was removed from the cluster"),
     ("node_up", "{node} came up"),
