@@ -1,5 +1,8 @@
 //! Checks a sequence of events against their hash chain.
 
+use flotilla_model::command::Note;
+use flotilla_model::event::EventKind;
+
 use crate::error::{ArchiveError, Result};
 use crate::{ChainedEvent, Run};
 
@@ -15,6 +18,8 @@ pub struct Verifier {
     pub head: Option<ChainedEvent>,
     /// The number and hash of an event that is known from elsewhere. It must match if it occurs.
     pub known: Option<(u64, [u8; 32])>,
+    /// The number of the event that ends the last lost period. The chain has no gap there.
+    pub after_loss: Option<u64>,
 }
 
 impl Verifier {
@@ -34,6 +39,9 @@ impl Verifier {
         }
         if self.known.is_some_and(|(number, hash)| number == event.number && hash != event.hash) {
             return Err(ArchiveError::BrokenChain(event.number));
+        }
+        if matches!(event.fact, EventKind::Noted(Note::Restored { .. } | Note::Recovered { .. })) {
+            self.after_loss = Some(event.number);
         }
         Run::of(event).append_to(&mut self.runs);
         self.head = Some(event.clone());

@@ -119,6 +119,10 @@ impl Seen {
                     None => self.checked.unproven += 1,
                 }
             }
+            // A lost period has no numbers, so it explains no gap.
+            (None, Some(MISSING)) if line["last"].as_u64() < line["first"].as_u64() => {
+                verifier.after_loss = line["first"].as_u64();
+            }
             (None, Some(MISSING)) => self.checked.missing += 1,
             (None, Some(END)) => self.end(line)?,
             _ => bail!("it is not an exported event"),

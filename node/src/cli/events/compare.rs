@@ -51,7 +51,9 @@ impl Comparison {
                 let ends = format!("it ends at event {}, and the cluster's history at {}", scope.last, page.last);
                 return Err(CliError::other(format!("the export is from another history: {ends}")));
             }
-            found.missing = found.missing.or(page.missing.into_iter().find(|gap| gap.first <= scope.last));
+            // A lost period has no numbers, so it hides no event from the comparison.
+            let mut gaps = page.missing.into_iter().filter(|gap| gap.first <= gap.last);
+            found.missing = found.missing.or(gaps.find(|gap| gap.first <= scope.last));
             for event in page.events {
                 if event.number > scope.last {
                     return Ok(Comparison { later: Some(event), ..found });

@@ -87,6 +87,9 @@ pub(super) async fn run(arguments: &VerifyArgs, globals: &Globals, out: &mut imp
     if proven.is_empty() {
         proven.push(proven_alone(&export, arguments.path.is_dir()).to_owned());
     }
+    proven.extend(verifier.after_loss.map(|number| {
+        format!("a period before event {number} was lost in a restore or recovery. The chain cannot show its events")
+    }));
     let output = Output::one(summary(&verifier, &export));
     if !doubts.is_empty() && !arguments.allow_gaps {
         write(out, output.data.text(globals.output))?;

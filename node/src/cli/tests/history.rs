@@ -169,7 +169,10 @@ async fn every_search_that_touches_a_lost_period_names_it() {
     let (export, _) = node.streamed("export").await;
     let mut lines = export.lines().skip_while(|line| !line.contains("events_missing"));
     assert!(lines.nth(1).unwrap().contains("cluster_recovered"), "{export}");
-    node.events(&format!("verify {}", node.file("export", &export))).await;
+    for export in [export, node.streamed("export --user partner").await.0] {
+        let checked = node.events(&format!("verify {} --compare", node.file("export", &export))).await;
+        assert!(checked.notes.concat().contains(LOST), "{:?}", checked.notes);
+    }
 }
 
 #[tokio::test]
