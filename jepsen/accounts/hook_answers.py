@@ -94,9 +94,13 @@ PRE_LOGIN = [
     Step("", KEY, OUT),
     Step({"status": 1}, KEY, IN),
     Step({"password": "new"}, "right", OUT),
-    Step({"password": "new"}, "new", IN),
+    Step("", "right", OUT),
+    Step("", "new", IN),
     Step({"public_keys": []}, KEY, OUT),
+    Step("", KEY, OUT),
     Step({"public_keys": LISTED}, KEY, IN),
+    Step({"status": 0}, "wrong", OUT),
+    Step("", KEY, IN, there=OUT),
     Step(user(password="new"), KEY, OUT, there=IN),
 ]
 SCRIPTS = [

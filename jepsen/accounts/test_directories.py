@@ -393,6 +393,15 @@ def test_a_cached_answer_covers_only_the_accepted_password(nodes, name):
     assert [attempt(nodes, name), attempt(nodes, name, "other")] == [ACCEPTED, UNAVAILABLE]
 
 
+def test_an_offer_that_is_accepted_only_to_be_signed_is_not_cached(nodes, name):
+    user = whole(name, public_keys=[nodes.public_key], filters={"external_auth_cache_time": 600})
+    nodes.answer("auth", name, user)
+    assert attempt(nodes, name) == ACCEPTED
+    nodes.answer("auth", name, user | {"status": 0})
+    pytest.raises(paramiko.AuthenticationException, nodes.client, name)
+    assert nodes.get(f"users/{name}")["status"] == 0
+
+
 def test_a_cached_empty_answer_covers_only_a_key_that_is_still_stored(nodes, name, other_key):
     nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key], filters={"external_auth_cache_time": 600}))
     assert attempt(nodes, name) == ACCEPTED

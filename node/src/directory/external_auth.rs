@@ -4,6 +4,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_api::service::directories::Answer;
+use flotilla_session::Credential;
 use flotilla_session::directory::Question;
 use serde_json::{Map, Value, json};
 
@@ -23,8 +24,12 @@ impl Source for ExternalAuth {
     }
 
     fn takes(&self, question: &Question<'_>) -> bool {
+        // The offer may be a certificate's, whose bare key the hook does not know. The signed request follows.
+        let awaits_signature = matches!(question.credential, Credential::PublicKeyOffer(_))
+            && question.is_verified
+            && question.user.is_some_and(|user| user.rules.allow_certificates);
         (is_password(question) && self.scope != Some(Scope::PublicKey))
-            || (public_key(question).is_some() && self.scope != Some(Scope::Password))
+            || (public_key(question).is_some() && !awaits_signature && self.scope != Some(Scope::Password))
     }
 
     fn replaces_passwords(&self) -> bool {

@@ -79,10 +79,14 @@ impl Round<'_> {
                 let checked = certificate.check(self.state, user, question.address, wall_ms() / 1_000);
                 return Ok(checked.err().map(|refusal| refusal.to_string()));
             }
-            // A system login was verified for one user, and counts for no other.
-            _ => question.is_verified && question.user.is_some_and(|asked| asked.username == user.username),
+            _ => self.was_right(),
         };
         Ok((!is_right).then(|| "the credential is none of the user's".into()))
+    }
+
+    /// Returns whether the stored record has accepted the credential. That counts for no other user.
+    pub(super) fn was_right(&self) -> bool {
+        self.question.is_verified && self.question.user.is_some_and(|asked| asked.username == *self.username())
     }
 
     fn has_key(&self, user: &User, key: &PublicKey) -> bool {

@@ -79,8 +79,11 @@ impl Round<'_> {
         given.rules.extend([Rule::CheckedBy(checked_by)]);
         let merged = self.user.map_or_else(|| given.clone(), |user| self.state.merge_answer(user, given.clone()).spec);
         let unsaved = self.unsaved(&merged);
-        if let Some(why) = self.credential_refusal(&unsaved).await? {
-            return Ok(self.bounds.refused(&format!("knows the user, but {why}")));
+        let refused = |why: &String| self.bounds.refused(&format!("knows the user, but {why}"));
+        let refusal = self.credential_refusal(&unsaved).await?;
+        // A credential that the answer revokes is proof enough to store that, which ends its sessions.
+        if let Some(why) = refusal.as_ref().filter(|_| !self.was_right()) {
+            return Ok(refused(why));
         }
         let (before, sealed) = (self.user.map(|user| user.spec()), sealed.filter(|_| merged.home == given.home));
         self.bounds.check(self.service, before.as_ref(), &merged, sealed.as_ref().map(|_| &filesystem))?;
@@ -94,12 +97,17 @@ impl Round<'_> {
         let is_stored = sealed.is_none() && before.as_ref() == Some(&merged) && self.is_linked();
         let is_remembered =
             |user: &User| self.state.last_answer(user).is_some_and(|row| row.credentials == credentials);
+        let is_offer = matches!(self.question.credential, Credential::PublicKeyOffer(_));
         let user = match self.user {
             Some(user) if is_stored && is_remembered(user) => Arc::clone(user),
-            _ if self.question.is_trial || matches!(self.question.credential, Credential::PublicKeyOffer(_)) => unsaved,
+            // The client must sign even if it is then refused. Otherwise the answer would never be stored.
+            Some(user) if is_offer && self.was_right() => {
+                return Ok(DirectoryVerdict::Accepted(self.unsaved(&user.spec())));
+            }
+            _ if is_offer || self.question.is_trial => unsaved,
             _ => self.store(given, sealed, credentials, &merged).await?,
         };
-        Ok(DirectoryVerdict::Accepted(user))
+        Ok(refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused))
     }
 
     /// Decides about a user whom this directory does not check. If the directory only adds users, then a parallel login

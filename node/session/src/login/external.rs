@@ -25,9 +25,7 @@ impl Login<'_> {
         let mut directories = Vec::from_iter(self.core.directories());
         directories.retain(|one| user.as_ref().is_none_or(|user| one.directory.checks(user)));
         if let Some(user) = user.as_ref().filter(|user| !user.rules.checked_by.is_empty()) {
-            // The offer may be a certificate's, whose bare key no directory knows. The signed request follows.
-            let awaits_signature = self.is_offer() && is_verified && user.rules.allow_certificates;
-            if awaits_signature || self.is_disabled_by_admin(user) {
+            if self.is_disabled_by_admin(user) {
                 return verdict;
             }
             if directories.is_empty() {
@@ -62,8 +60,7 @@ impl Login<'_> {
                 Ok(DirectoryVerdict::Abstained) => {}
                 Ok(DirectoryVerdict::Refused(why)) => reasons.push(why),
                 Ok(DirectoryVerdict::Accepted(user)) => {
-                    let invites = self.is_offer() && user.rules.allow_certificates;
-                    self.connection.login.is_invited.fetch_or(invites, Ordering::Relaxed);
+                    self.connection.login.is_invited.fetch_or(self.is_offer(), Ordering::Relaxed);
                     return Some(self.unless_forbidden(user));
                 }
                 Ok(DirectoryVerdict::AcceptedByStore(user)) => {

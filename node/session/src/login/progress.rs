@@ -60,7 +60,7 @@ pub struct LoginProgress {
     pub(super) is_banned: AtomicBool,
     /// The uid and gid of a system user behind sshd.
     system_ids: OnceLock<(u32, u32)>,
-    /// Whether a directory has accepted an offer that may be a certificate's. The user may have no record yet.
+    /// Whether a directory has accepted an offer, so that the signature which follows is no guess.
     pub(super) is_invited: AtomicBool,
     pub(super) has_directory_failed: AtomicBool,
 }

@@ -143,6 +143,7 @@ impl Handler {
     }
 
     async fn decide(&mut self, user: &str, credential: Credential) -> Result<Auth, HandlerError> {
+        let is_key = matches!(credential, Credential::PublicKey(_) | Credential::Certificate(_));
         match self.authenticate(user, credential).await? {
             AuthOutcome::Accepted(admitted) => {
                 self.peer.complete_login(admitted.session());
@@ -155,6 +156,8 @@ impl Handler {
                 Ok(Auth::Accept)
             }
             AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
+            // A client in batch mode would show any reply to its signature as "Permission denied".
+            AuthOutcome::Unavailable(reason) if is_key => Err(HandlerError::Unavailable(reason)),
             // A client that can repeat no method and has one left shows the reason, and not "Permission denied".
             AuthOutcome::Unavailable(reason) => self.say_try_later(reason).await.map(|()| Auth::Reject {
                 proceed_with_methods: Some(MethodSet::from(&[MethodKind::KeyboardInteractive][..])),
