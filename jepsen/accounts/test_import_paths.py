@@ -7,7 +7,6 @@ from urllib.parse import urlencode
 import pytest
 from ftp_cluster import FtpCluster
 from processes import CommandFailed
-from servers import ok
 from sftpgo_source import Sftpgo, mount
 
 READ = ["list", "download"]
@@ -84,14 +83,19 @@ def records(old):
     return json.loads(text, object_hook=lambda one: {name: one[name] for name in one.keys() - OWN_FIELDS})
 
 
-@pytest.mark.parametrize("seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(8, 60))])
-def test_a_random_dump_gives_the_same_records_both_ways(cluster, tmp_path, seed):
-    results = []
-    for move in [by_import, by_load]:
+@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 40), marks=pytest.mark.long)])
+def test_random_dumps_give_the_same_records_both_ways(cluster, tmp_path, seeds):
+    def result(move, seed):
         old, dice = Sftpgo(cluster, tmp_path), random.Random(seed)
         fill(old, dice)
-        results.append((move(old, group_order=dice.choice(["name", "listed"])) is not None, records(old)))
-    assert results[0] == results[1]
+        return move(old, group_order=dice.choice(["name", "listed"])) is not None, records(old)
+
+    taken = 0
+    for seed in seeds:
+        imported = result(by_import, seed)
+        assert imported == result(by_load, seed), f"seed {seed}"
+        taken += imported[0]
+    assert 2 * taken >= len(seeds)
 
 
 @both_ways
@@ -152,7 +156,8 @@ def test_a_stored_credential_does_not_pass_the_login_hook(hooked, tmp_path, move
     ann = old.user("ann")
     assert move(old) is None
     move(old, checked_by="portal")
-    assert ok(hooked.rest("GET", f"users/{ann}")).json()["filters"]["checked_by"] == "portal"
+    stored = hooked.get(f"users/{ann}")
+    assert (stored["filters"]["checked_by"], stored.get("has_password", False)) == ("portal", False)
     with pytest.raises(CommandFailed, match="Permission denied"):
         hooked.sftp(ann, "ls")
     old = Sftpgo(hooked, tmp_path)

@@ -53,12 +53,13 @@ impl Service {
         let totp = json.pointer_mut(secrets::TOTP).map(serde_json::Value::take).unwrap_or_default();
         let (username, input) = user_of_json(&json.to_string())?;
         let made = self.spec(&username, UserInput { password_kind: PasswordKind::Hash, ..input }).await?;
-        let (spec, secrets) =
+        let (mut spec, secrets) =
             (made.record, UserSecrets { filesystem: made.sealed, totp: self.imported_totp(&username, &totp)? });
         if !spec.rules.is_empty() || spec.home.is_on_own_store() || secrets != *UserSecrets::NONE {
             self.require_feature_level(ACCOUNTS, "an import of rules, stores or one-time codes")?;
         }
-        Ok((ImportedUser { password: mark(username.as_str()), username, spec }, secrets))
+        let password = if self.drop_unused_password(&mut spec) { None } else { mark(username.as_str()) };
+        Ok((ImportedUser { password, username, spec }, secrets))
     }
 }
 

@@ -84,12 +84,12 @@ fn check_login_hook(user: &Value, settings: &Value, hooks: &[String]) -> Result<
     let caches = [user, settings].iter().any(|record| number(&record["filters"][CACHE_TIME]) > 0);
     let (sign, directory) = match hooks.first() {
         _ if !user["filters"]["checked_by"].is_null() => return Ok(()),
-        Some(hook) => (format!("directory {hook} is a login hook"), quoted(hook)),
-        None if caches => (format!("the user has {CACHE_TIME}"), "DIRECTORY".to_owned()),
+        Some(hook) => (format!("directory {hook} checks logins here"), quoted(hook)),
+        None if caches => (format!("{CACHE_TIME} shows a login hook"), "DIRECTORY".to_owned()),
         None => return Ok(()),
     };
     bail!(
-        "checked_by: {sign}, and stored passwords and keys would work without the hook: say `--checked-by {directory}`, \
+        "checked_by: {sign}, and stored passwords and keys would work without it: say `--checked-by {directory}`, \
          or `--checked-by ''` if no hook checked these users"
     )
 }

@@ -78,6 +78,9 @@ impl ValidatedDump {
             dump.omit_no_rules();
         } else {
             dump.check_served(service)?;
+            for (_, user, omitted) in &mut dump.users {
+                omitted.password &= !service.drop_unused_password(&mut user.record);
+            }
         }
         dump.check_rules(service)?;
         dump.complete_folders(&service.local_state())?;

@@ -1,19 +1,28 @@
 //! Completes the users of SFTPGo with what only a node knows. Imports and loads of dumps both use it.
 
 use flotilla_auth::name;
-use flotilla_model::{Name, State};
+use flotilla_model::{Name, State, UserSpec};
 use flotilla_sftpgo::Stored;
 use serde_json::Value;
 
 use crate::service::Service;
 
 impl Service {
-    /// Returns the names of this node's directories that run a login hook of SFTPGo.
+    /// Returns the names of this node's directories that do what a login hook does in SFTPGo.
     pub(crate) fn login_hooks(&self) -> Vec<String> {
         let all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
-        all.filter(|one| ["external-auth", "pre-login"].contains(&one.kind()))
+        all.filter(|one| ["external-auth", "pre-login", "ldap"].contains(&one.kind()))
             .map(|one| one.name().to_owned())
             .collect()
+    }
+
+    /// Removes the stored password of a user whose directory decides about passwords. The directory may refuse that
+    /// password by now, and it would work again if the user left the directory. Returns whether the directory decides.
+    pub(crate) fn drop_unused_password(&self, spec: &mut UserSpec) -> bool {
+        let mut all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
+        let decides = all.any(|one| one.name() == spec.rules.checked_by && one.replaces_passwords());
+        spec.password_hash.take_if(|_| decides);
+        decides
     }
 
     /// Settles a user from `source`, or from a dump that is loaded. Returns notes, or `None` if it needs no settling.
