@@ -1,171 +1,112 @@
-//! A model of an upload that overwrites a file, is interrupted, and resumes from the size that the server reports
-//! (protocol rules 11.7 to 11.9).
+//! A model of an upload over a stored file that is cut and resumed, while its user downloads that name (protocol rules
+//! 11.7 to 11.10 and 16.3).
 //!
 //! The model implements the protocol's rules itself, without calling the real code. A file is a list of blocks. The
-//! client may disconnect at any step, and the node may notice that much later, or die. Reads of the replicated state
-//! are never stale here, which also holds for a real session that has just begun.
+//! client may be cut at any step, and the node may notice that much later, or die. So an earlier attempt may still
+//! write or publish beside the retry. The retry's node may not have applied the notes yet.
+
+mod client;
+mod reader;
+mod server;
+mod variant;
 
 use stateright::{Model, Property};
 
-/// Selects the protocol to model-check: the real one, or a mutant that omits one rule.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Variant {
-    Product,
-    /// OPEN is answered before the Raft log has recorded the upload as resumable.
-    NotesLate,
-    /// The record of an interrupted upload is deleted when its partial file is evicted or cannot be kept.
-    ForgetsWithPart,
-    ForgetsBeforePublish,
-    /// The upload's recorded resume offset is not reset before the new and the old file swap places. A client could
-    /// then resume on the old file's data.
-    PublishesWithLength,
-    /// OPEN without TRUNC resumes a partial upload, even if its length differs from the size that was reported to the
-    /// client.
-    IgnoresShownSize,
-}
+pub use self::client::Uploader;
+use self::client::{Client, Shown};
+pub use self::reader::Downloader;
+use self::reader::Reader;
+use self::server::{Note, Upload};
+pub use self::variant::Variant;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Block {
     Old,
     New(usize),
+    Hole,
 }
 
 const NEW: [Block; 3] = [Block::New(0), Block::New(1), Block::New(2)];
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Client {
-    Starting,
-    Writing { offset: usize },
-    Reconnecting,
-    Shown { size: usize, is_part: bool },
-    Succeeded,
-    Failed,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-enum Writer {
-    Staging,
-    Closing,
-    Published,
-}
-
 /// A state of the model.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ModelState {
     stored: Vec<Block>,
-    /// The content of the upload's temporary file, whether the upload is running or interrupted.
-    staged: Vec<Block>,
-    noted_length: Option<usize>,
-    writer: Option<Writer>,
+    /// The notes of the name, oldest first.
+    notes: Vec<Note>,
+    /// The running uploads. Each is named by the number of its attempt.
+    uploads: Vec<Upload>,
     client: Client,
+    /// The number of the client's attempt, from 0.
+    attempt: usize,
+    /// What the client's session remembers of the size that it gave.
+    shown: Option<Shown>,
+    /// Whether the session's node has yet to apply the notes.
+    is_lagging: bool,
+    /// Whether the client acts on a size that its session could not check. Only the joining of versions is then
+    /// excluded.
+    is_unguarded: bool,
     has_resumed: bool,
+    reader: Reader,
 }
 
+/// A step of the model. A number names an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Client,
-    Disconnect,
-    Checkpoint,
-    Publish,
-    EndWriter,
+    Cut,
+    /// The client is cut, and retries in an old session whose node lags.
+    CutAndLag,
+    GiveUp,
+    Reader,
+    Checkpoint(usize),
+    Publish(usize),
+    /// The node sees the cut, or dies.
+    End(usize),
+    Fail(usize),
     DropPart,
+    Expire,
 }
 
-/// The model of resuming an interrupted overwrite, with the parameters of one search.
+/// The model of resuming an interrupted replacement, with the parameters of one search.
 pub struct ReplaceModel {
     pub variant: Variant,
-    pub old_size: usize,
-}
-
-impl ReplaceModel {
-    fn client(&self, s: &mut ModelState) -> Option<Client> {
-        let part = s.noted_length.filter(|_| s.writer.is_none());
-        Some(match s.client {
-            Client::Starting => {
-                (s.writer, s.noted_length) = (Some(Writer::Staging), (self.variant != Variant::NotesLate).then_some(0));
-                Client::Writing { offset: 0 }
-            }
-            Client::Writing { offset } if offset < NEW.len() => {
-                s.staged.push(NEW[offset]);
-                Client::Writing { offset: offset + 1 }
-            }
-            Client::Writing { .. } if s.writer == Some(Writer::Staging) => {
-                s.noted_length = match self.variant {
-                    Variant::ForgetsBeforePublish => None,
-                    Variant::PublishesWithLength => s.noted_length,
-                    _ => s.noted_length.map(|_| 0),
-                };
-                s.writer = Some(Writer::Closing);
-                s.client
-            }
-            Client::Reconnecting => Client::Shown { size: part.unwrap_or(s.stored.len()), is_part: part.is_some() },
-            Client::Shown { size, is_part } => self.resume(s, size, is_part),
-            _ => return None,
-        })
-    }
-
-    fn resume(&self, s: &mut ModelState, size: usize, is_part: bool) -> Client {
-        let fits = |length| (is_part && length == size) || self.variant == Variant::IgnoresShownSize;
-        match s.noted_length {
-            Some(length) if s.writer.is_none() && fits(length) => {
-                s.staged.truncate(length);
-                (s.writer, s.has_resumed) = (Some(Writer::Staging), length > 0);
-                Client::Writing { offset: size }
-            }
-            None if !is_part && size == s.stored.len() => {
-                s.stored.extend(NEW.iter().skip(size));
-                Client::Succeeded
-            }
-            _ => Client::Failed,
-        }
-    }
+    pub uploader: Uploader,
+    pub downloader: Option<Downloader>,
+    /// The number of times that the client may be cut.
+    pub cuts: usize,
 }
 
 impl Model for ReplaceModel {
     type State = ModelState;
     type Action = Step;
 
+    /// The old file is shorter than the new one, as long, or longer.
     fn init_states(&self) -> Vec<ModelState> {
-        let stored = vec![Block::Old; self.old_size];
-        vec![ModelState {
-            stored,
-            staged: Vec::new(),
-            noted_length: None,
-            writer: None,
-            client: Client::Starting,
-            has_resumed: false,
-        }]
+        (1..=4).map(|size| ModelState { stored: vec![Block::Old; size], ..ModelState::default() }).collect()
     }
 
-    fn actions(&self, _: &ModelState, steps: &mut Vec<Step>) {
-        steps.extend([
-            Step::Client,
-            Step::Disconnect,
-            Step::Checkpoint,
-            Step::Publish,
-            Step::EndWriter,
-            Step::DropPart,
-        ]);
+    fn actions(&self, s: &ModelState, steps: &mut Vec<Step>) {
+        use Step::*;
+        steps.extend([Client, Cut, CutAndLag, GiveUp, Reader, DropPart, Expire]);
+        steps.extend(s.uploads.iter().flat_map(|upload| [Checkpoint, Publish, End, Fail].map(|step| step(upload.id))));
     }
 
     fn next_state(&self, s: &ModelState, step: Step) -> Option<ModelState> {
-        let (mut s, is_connected) = (s.clone(), matches!(s.client, Client::Writing { .. }));
-        match (step, s.writer) {
-            (Step::Client, _) => s.client = self.client(&mut s)?,
-            (Step::Disconnect, _) if is_connected => s.client = Client::Reconnecting,
-            (Step::Checkpoint, Some(Writer::Staging)) => s.noted_length = Some(s.staged.len().saturating_sub(1)),
-            (Step::Publish, Some(Writer::Closing)) => {
-                std::mem::swap(&mut s.stored, &mut s.staged);
-                s.writer = Some(Writer::Published);
+        let mut s = s.clone();
+        match step {
+            Step::Client => s.client = self.client(&mut s)?,
+            Step::Cut | Step::CutAndLag if s.client.is_connected() && s.attempt < self.cuts => {
+                (s.client, s.attempt, s.is_lagging) = (Client::Retrying, s.attempt + 1, step == Step::CutAndLag);
             }
-            (Step::Publish, Some(Writer::Published)) => {
-                (s.writer, s.noted_length) = (None, None);
-                s.client = if is_connected { Client::Succeeded } else { s.client };
-            }
-            (Step::EndWriter, Some(_)) if !is_connected => s.writer = None,
-            (Step::DropPart, None) => {
-                s.noted_length = s.noted_length.filter(|_| self.variant != Variant::ForgetsWithPart).map(|_| 0)
-            }
+            Step::GiveUp if s.client == Client::Retrying => s.client = Client::Failed,
+            Step::Reader => s.reader = self.reader(&s)?,
+            Step::Checkpoint(id) => self.checkpoint(&mut s, id)?,
+            Step::Publish(id) => self.publish(&mut s, id)?,
+            Step::End(id) if id != s.attempt || !s.client.is_connected() => s.end(id, false),
+            Step::Fail(id) if id != s.attempt => s.end(id, true),
+            Step::DropPart => self.drop_part(&mut s)?,
+            Step::Expire if s.client == Client::Failed && s.uploads.is_empty() => s.notes.clear(),
             _ => return None,
         }
         Some(s)
@@ -173,14 +114,21 @@ impl Model for ReplaceModel {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
+            Property::always("no resume joins two versions", |_, s: &ModelState| {
+                !s.stored.contains(&Block::Old) || s.stored.iter().all(|block| *block == Block::Old)
+            }),
+            Property::always("the name holds a whole file", |_, s: &ModelState| {
+                s.is_unguarded || s.stored == NEW || s.stored.contains(&Block::Old)
+            }),
             Property::always("success means the new file", |_, s: &ModelState| {
-                s.client != Client::Succeeded || s.stored == NEW
+                s.is_unguarded || s.client != Client::Succeeded || s.stored == NEW
             }),
-            Property::always("the name holds a whole file", |model: &Self, s: &ModelState| {
-                s.stored == NEW || s.stored == vec![Block::Old; model.old_size]
+            Property::always("a download that succeeds is whole", |_, s: &ModelState| s.reader != Reader::Wrong),
+            Property::sometimes("the reader gets the old file beside a note", |model: &Self, s: &ModelState| {
+                model.downloader.is_none() || s.reader == Reader::Right { is_beside_note: true }
             }),
-            Property::sometimes("a part is resumed", |_, s: &ModelState| {
-                s.client == Client::Succeeded && s.has_resumed
+            Property::sometimes("a part is resumed", |model: &Self, s: &ModelState| {
+                model.uploader == Uploader::Script || (s.client == Client::Succeeded && s.has_resumed)
             }),
         ]
     }

@@ -1,23 +1,58 @@
-//! Model-checks resuming an interrupted overwrite, and checks that each deliberately broken rule is detected.
+//! Model-checks resumes and downloads beside an unfinished replacement, and checks that each broken rule is detected.
 
 use flotilla_check::explore::{Bound, SearchReport, explore};
-use flotilla_check::replace::ReplaceModel;
 use flotilla_check::replace::Variant::{self, *};
+use flotilla_check::replace::{Downloader, ReplaceModel, Uploader};
 
-fn search(variant: Variant) -> impl Iterator<Item = SearchReport> {
-    (1..=4).map(move |old_size| {
-        explore(&format!("replace {old_size} blocks"), ReplaceModel { variant, old_size }, Bound::default())
-    })
+/// Searches a model. A downloader changes nothing for the uploader, so one cut is enough beside it.
+fn search(variant: Variant, uploader: Uploader, downloader: Option<Downloader>) -> SearchReport {
+    let model = ReplaceModel { variant, uploader, downloader, cuts: if downloader.is_some() { 1 } else { 2 } };
+    explore(&format!("{variant:?}, {uploader:?}, {downloader:?}"), model, Bound::default())
 }
 
 #[test]
 fn a_resumed_replacement_never_joins_two_files() {
-    search(Product).for_each(|found| found.assert_holds());
+    use Uploader::*;
+    for uploader in [Lftp, Curl, OpenSsh, Putty, Ftp, FileZilla, Script] {
+        search(Product, uploader, None).assert_holds();
+    }
 }
 
 #[test]
-fn each_rule_of_replacements_is_needed() {
-    for variant in [NotesLate, ForgetsWithPart, ForgetsBeforePublish, PublishesWithLength, IgnoresShownSize] {
-        assert!(search(variant).any(|found| found.violation.is_some()), "{variant:?}");
+fn a_download_beside_a_replacement_is_whole_or_fails() {
+    use Downloader::*;
+    for downloader in [Mirror, Sftp, Ftp, Pooled] {
+        search(Product, Uploader::Lftp, Some(downloader)).assert_holds();
+    }
+}
+
+#[test]
+fn each_rule_of_resuming_is_needed() {
+    use Uploader::*;
+    for (variant, uploader) in [
+        (NotesLate, Lftp),
+        (ForgetsWithPart, Lftp),
+        (ForgetsBeforePublish, Lftp),
+        (EndsOthersBeforePublish, Lftp),
+        (PublishesWithLength, Lftp),
+        (IgnoresShownSize, OpenSsh),
+        (RefusesAtClose, Curl),
+        (WritesUnasked, Curl),
+        (SkipsBarrier, Lftp),
+        (AppendsBlindly, Script),
+        (GivesOldSize, Ftp),
+        (ListsOldSizeForAll, FileZilla),
+    ] {
+        search(variant, uploader, None).assert_caught();
+    }
+}
+
+#[test]
+fn each_rule_of_downloads_is_needed() {
+    use Downloader::*;
+    for (variant, downloader) in
+        [(ListsKeptLengthForAll, Mirror), (ReadsAfterWrongSize, Sftp), (ReadsBesidePart, Pooled)]
+    {
+        search(variant, Uploader::Lftp, Some(downloader)).assert_caught();
     }
 }

@@ -1,0 +1,154 @@
+//! The notes and the running uploads, and the sizes that the server gives.
+
+use super::client::Client;
+use super::{Block, ModelState, ReplaceModel, Variant};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Note {
+    pub id: usize,
+    pub length: usize,
+    pub state: NoteState,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum NoteState {
+    Running,
+    /// The value is the part.
+    Interrupted(Vec<Block>),
+    Failed,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Upload {
+    pub id: usize,
+    pub staged: Vec<Block>,
+    /// The size that CLOSE requires.
+    pub min_size: usize,
+    pub phase: Phase,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Phase {
+    Staging,
+    /// CLOSE has arrived.
+    Closing,
+    /// The note's length is withdrawn.
+    Publishing,
+    Published,
+}
+
+impl ModelState {
+    /// Returns the kept length, if the last note is that of an interrupted upload.
+    pub(super) fn kept(&self) -> Option<usize> {
+        self.notes.last().filter(|note| matches!(note.state, NoteState::Interrupted(_))).map(|note| note.length)
+    }
+
+    pub(super) fn upload(&mut self, id: usize) -> Option<&mut Upload> {
+        self.uploads.iter_mut().find(|upload| upload.id == id)
+    }
+
+    fn note(&mut self, id: usize) -> Option<&mut Note> {
+        self.notes.iter_mut().find(|note| note.id == id)
+    }
+
+    /// Ends an upload that has not answered its CLOSE.
+    pub(super) fn end(&mut self, id: usize, has_failed: bool) {
+        let Some(upload) = self.uploads.extract_if(.., |upload| upload.id == id).next() else { return };
+        let Some(note) = self.note(id) else { return };
+        if has_failed {
+            (note.length, note.state) = (0, NoteState::Failed);
+        } else {
+            note.state = NoteState::Interrupted(upload.staged.into_iter().take(note.length).collect());
+        }
+    }
+}
+
+impl ReplaceModel {
+    /// Returns the answer to SFTP's STAT.
+    pub(super) fn stat(&self, s: &ModelState) -> Option<usize> {
+        Some(s.kept().unwrap_or(s.stored.len())).filter(|size| *size > 0)
+    }
+
+    /// Returns the answer to FTP's SIZE.
+    pub(super) fn size(&self, s: &ModelState) -> Option<usize> {
+        let is_true = s.notes.is_empty() || self.variant == Variant::GivesOldSize;
+        s.kept().filter(|length| *length > 0).or(is_true.then_some(s.stored.len()))
+    }
+
+    /// Returns the size in a listing. `resumes` says that the client is known to resume from listings.
+    pub(super) fn listed(&self, s: &ModelState, resumes: bool) -> usize {
+        match self.variant {
+            Variant::ListsKeptLengthForAll if !resumes => s.kept().unwrap_or(s.stored.len()),
+            Variant::ListsOldSizeForAll => s.stored.len(),
+            _ if resumes && !s.notes.is_empty() => s.kept().unwrap_or(0),
+            _ => s.stored.len(),
+        }
+    }
+
+    /// Begins the upload of the client's attempt. Its note takes the place of all earlier ones.
+    pub(super) fn begin(&self, s: &mut ModelState, staged: Vec<Block>, min_size: usize) {
+        let (id, length) = (s.attempt, staged.len());
+        s.has_resumed = length > 0;
+        s.uploads.push(Upload { id, staged, min_size, phase: Phase::Staging });
+        if self.variant != Variant::NotesLate || length > 0 {
+            s.notes = vec![Note { id, length, state: NoteState::Running }];
+        }
+    }
+
+    pub(super) fn checkpoint(&self, s: &mut ModelState, id: usize) -> Option<()> {
+        let upload = s.upload(id).filter(|upload| upload.phase == Phase::Staging)?;
+        let length = upload.staged.iter().take_while(|block| **block != Block::Hole).count().saturating_sub(1);
+        if self.variant == Variant::NotesLate && s.notes.is_empty() {
+            s.notes.push(Note { id, length, state: NoteState::Running });
+        }
+        s.note(id).map(|note| note.length = note.length.max(length))
+    }
+
+    /// Takes the next step of a CLOSE.
+    pub(super) fn publish(&self, s: &mut ModelState, id: usize) -> Option<()> {
+        let is_awaited = id == s.attempt && s.client == Client::Closing;
+        let upload = s.uploads.iter_mut().find(|upload| upload.id == id)?;
+        match upload.phase {
+            Phase::Staging => return None,
+            Phase::Closing if upload.staged.contains(&Block::Hole) || upload.staged.len() < upload.min_size => {
+                s.end(id, true);
+                s.client = if is_awaited { self.uploader.after_refused_close() } else { s.client };
+            }
+            Phase::Closing => {
+                upload.phase = Phase::Publishing;
+                self.withdraw(s, id);
+            }
+            Phase::Publishing => {
+                upload.phase = Phase::Published;
+                std::mem::swap(&mut s.stored, &mut upload.staged);
+            }
+            Phase::Published => {
+                s.uploads.retain(|upload| upload.id != id);
+                s.notes.clear();
+                s.client = if is_awaited { Client::Succeeded } else { s.client };
+            }
+        }
+        Some(())
+    }
+
+    fn withdraw(&self, s: &mut ModelState, id: usize) {
+        match self.variant {
+            Variant::PublishesWithLength => return,
+            Variant::ForgetsBeforePublish => s.notes.retain(|note| note.id != id),
+            Variant::EndsOthersBeforePublish => s.notes.retain(|note| note.id == id),
+            _ => {}
+        }
+        if let Some(note) = s.note(id) {
+            note.length = 0;
+        }
+    }
+
+    pub(super) fn drop_part(&self, s: &mut ModelState) -> Option<()> {
+        s.kept()?;
+        let id = s.notes.pop()?.id;
+        if self.variant != Variant::ForgetsWithPart {
+            s.notes.push(Note { id, length: 0, state: NoteState::Interrupted(Vec::new()) });
+        }
+        Some(())
+    }
+}
