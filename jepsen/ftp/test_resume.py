@@ -1,4 +1,7 @@
-"""Tests REST and APPE. A resumed upload never joins two versions, and never stores a head or a tail alone."""
+"""Tests REST and APPE. A resumed upload never joins two versions, and never stores a head or a tail alone.
+
+A download beside an unfinished upload is whole, or fails.
+"""
 
 import ftplib
 import itertools
@@ -6,9 +9,9 @@ import os
 import subprocess
 
 import pytest
-from ftp_clients import reset
+from ftp_clients import refused, reset
 from ftp_cluster import FtpCluster, FtpUser
-from processes import CommandFailed, soon
+from processes import CommandFailed, run, soon
 from servers import ok
 
 NEW = os.urandom(300_000)
@@ -151,17 +154,98 @@ def test_rest_needs_the_exact_length_and_failed_attempts_leave_the_kept_upload(u
     each(check, ["none", "shorter"])
 
 
-def test_without_a_kept_upload_appe_creates_or_appends_and_rest_is_refused(user, source):
+def test_without_a_kept_upload_appe_creates_or_appends_and_rest_needs_the_end(user, source):
     ftp = user.ftp()
     assert refusal(ftp, b"tail", at=3) == "554"
     assert_stored(user, None)
     ftp.write("f", b"one", "APPE")
     ftp.write("f", b"two", "APPE")
-    assert [refusal(ftp, b"tail", at=at) for at in [5, 6, 7]] == ["554"] * 3
-    assert_stored(user, b"onetwo")
-    ftp.write("f", b"new", at=0)
-    assert_stored(user, b"new")
-    lftp(user, source)
+    assert [refusal(ftp, b"tail", at=at) for at in [5, 7]] == ["554"] * 2
+    ftp.write("f", b"three", at=6)
+    assert_stored(user, b"onetwothree")
+    ftp.write("f", NEW[:1000], at=0)
+    # Zeros in the place of the stored bytes expose a client that starts again.
+    tail = source.with_name(user.name)
+    tail.write_bytes(bytes(1000) + NEW[1000:])
+    lftp(user, tail)
+    assert_stored(user, NEW)
+
+
+def test_a_device_that_only_appends_goes_on_after_a_cut(user, user_with):
+    ftp = user.ftp()
+    data = ftp.transfercmd("APPE f")
+    data.sendall(b"first reading\n")
+    # An upload that begins later is kept, so this one has run long enough.
+    interrupt(user_with())
+    cut(ftp, data)
+    user.ftp(1).write("f", b"second reading\n", "APPE")
+    user.curl("f", "--append", "-T", "-", input="third reading\n")
+    assert_stored(user, b"second reading\nthird reading\n")
+
+
+def leave_nothing(user):
+    """Cuts an upload over `f` before its first byte."""
+    ftp = user.ftp()
+    cut(ftp, ftp.transfercmd("STOR f"))
+
+
+def lftp_by_sftp(user, script):
+    ssh = " ".join(["ssh", *user.cluster.ssh_options(1)])
+    start = f"set net:max-retries 1; set sftp:connect-program '{ssh}'; open sftp://{user.name}:@127.0.0.1"
+    run("lftp", "--norc", "-c", f"{start}; {script}")
+
+
+def test_a_mirror_keeps_its_copy_beside_an_unfinished_upload(user_with, tmp_path, each):
+    def check(unfinished, client):
+        user = with_old(user_with(), "shorter")
+        copy = tmp_path / user.name
+        client(user, f"mirror -e . {copy}")
+        unfinished(user)
+        client(user, f"mirror -e . {copy}")
+        assert (copy / "f").read_bytes() == OLD["shorter"]
+
+    each(check, [leave_nothing, interrupt], [FtpUser.lftp, lftp_by_sftp])
+
+
+def test_a_download_beside_an_unfinished_upload_is_whole_or_fails(user_with, tmp_path, each):
+    downloads = {
+        "curl": lambda user, copy: user.curl("f", "-C", "-", "-o", copy),
+        "lftp": lambda user, copy: user.lftp(f"get -c f -o {copy}"),
+        "lftp by SFTP": lambda user, copy: lftp_by_sftp(user, f"get -c f -o {copy}"),
+        "OpenSSH": lambda user, copy: user.cluster.sftp(user.name, f"reget f {copy}"),
+    }
+
+    def check(unfinished, client):
+        user = with_old(user_with(), "shorter")
+        copy = tmp_path / user.name
+        # This start of a copy is longer than the kept upload.
+        copy.write_bytes(OLD["shorter"][:-10])
+        unfinished(user)
+        if unfinished is leave_nothing and client != "OpenSSH":
+            downloads[client](user, copy)
+            assert copy.read_bytes() == OLD["shorter"]
+        else:
+            pytest.raises(CommandFailed, downloads[client], user, copy)
+
+    each(check, [leave_nothing, interrupt], downloads)
+
+
+def test_only_clients_that_resume_from_listings_see_the_kept_length_there(user):
+    def listed(ftp):
+        facts = ftp.sendcmd("MLST f").split("size=")[1].split(";")[0]
+        lines = [ftp.read(name, "LIST").split()[4] for name in ["", "f", "f*"]]
+        return {int(size) for size in [facts, *lines, dict(ftp.mlsd())["f"]["size"]]}
+
+    with_old(user, "shorter")
+    plain, named = user.ftp(1), user.ftp(1)
+    named.voidcmd("CLNT FileZilla")
+    for unfinished in [leave_nothing, interrupt]:
+        unfinished(user)
+        kept = plain.size("f") if unfinished is interrupt else 0
+        assert (listed(plain), listed(named)) == ({len(OLD["shorter"])}, {kept})
+        # A script may take the listed size for its progress, and append in another session.
+        assert refusal(user.ftp(), NEW[len(OLD["shorter"]) :], "APPE") == "554"
+    named.write("f", NEW[kept:], "APPE")
     assert_stored(user, NEW)
 
 
@@ -308,7 +392,7 @@ def test_mode_1_keeps_nothing_and_clients_start_again(modes, source, each):
         witness.leave()
         cut(ftp, data)
         assert refusal(ftp, NEW[1000:], "APPE") == refusal(ftp, NEW[999:], at=999) == "554"
-        assert ftp.size("f") == 0
+        refused(554, ftp.size, "f")
         assert_stored(user, OLD["shorter"])
         resume(user, source, 1)
         assert_stored(user, NEW)

@@ -80,7 +80,7 @@ pub async fn rename(ftps: &Ftps, from: &str, to: &str, limit: Duration) -> Chang
 pub async fn read(ftps: &Ftps, path: &str, limit: Duration) -> Result<Option<Vec<u8>>, String> {
     let steps = async {
         let mut transfer = match ftps.transfer(&format!("RETR {path}"), 0).await {
-            Err(error) if is_missing(&error) || error.to_string().contains("interrupted upload") => return Ok(None),
+            Err(error) if is_missing(&error) || error.to_string().contains(super::ssh::ONLY_A_PART) => return Ok(None),
             transfer => transfer?,
         };
         let mut content = Vec::new();

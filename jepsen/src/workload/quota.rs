@@ -237,8 +237,9 @@ impl<'a> Client<'a> {
                 true
             }
             Err(text) => {
+                let is_answered = text.contains(ssh::BEING_REPLACED);
                 open.fail(text);
-                false
+                is_answered
             }
         }
     }

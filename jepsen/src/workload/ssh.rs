@@ -223,13 +223,18 @@ pub async fn change(sftp: &Sftp, path: &str, change: Change, limit: Duration) ->
     timeout(limit, steps).await.unwrap_or_else(|_| ChangeOutcome::Unknown(format!("no answer within {limit:?}")))
 }
 
+/// The refusal of a download at a name that has an interrupted upload and no stored file.
+pub const ONLY_A_PART: &str = "this is an interrupted upload";
+/// The refusal of a download of a stored file, while an upload over it can be resumed.
+pub const BEING_REPLACED: &str = "an interrupted upload is replacing this file";
+
 /// Reads a whole file. Returns `None` if it does not exist.
 pub async fn read(sftp: &Sftp, path: &str, limit: Duration) -> Result<Option<Vec<u8>>, String> {
     let steps = async {
         let handle = match sftp.raw.open(path, OpenFlags::READ, FileAttributes::empty()).await {
             Ok(handle) => handle.handle,
             Err(Error::Status(status)) if status.status_code == StatusCode::NoSuchFile => return Ok(None),
-            Err(Error::Status(status)) if status.error_message.contains("interrupted upload") => return Ok(None),
+            Err(Error::Status(status)) if status.error_message.contains(ONLY_A_PART) => return Ok(None),
             Err(error) => return Err(error.to_string()),
         };
         let mut content = Vec::new();

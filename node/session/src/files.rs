@@ -42,7 +42,7 @@ pub enum FileError {
     UploadFailed(String),
     #[error("the interrupted upload was resumed or removed meanwhile: ask for the file's size again")]
     UploadTaken,
-    #[error("an earlier upload to this name cannot be resumed: upload the whole file")]
+    #[error("the upload cannot be resumed at this point: upload the whole file")]
     CannotResume,
     /// The session is over. The front end must close the channel without a reply.
     #[error("session ended: {0}")]
@@ -80,17 +80,48 @@ pub struct OpenFlags {
 /// What a client assumes about the bytes that its stream of data continues (protocol rule 16.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Continuation {
-    /// The data continues an interrupted upload of this length.
+    /// The data continues an interrupted upload or a stored file of this length.
     Upload(u64),
     /// The data goes to the end of the file. The value is the file's size, if the client has asked for it.
     End(Option<u64>),
 }
 
-/// The state of an upload over a stored file that cannot be resumed now (protocol rule 11.9).
+/// The kind of request that asks for a file's attributes. It decides which size the client gets while the user has an
+/// unfinished upload over the file (protocol rule 11.8).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StatView {
+    /// The stored file, for a request whose reply has no size.
+    NoSize,
+    /// The stored file.
+    Listing,
+    /// The kept length or 0, for a client that resumes from the sizes in listings.
+    ResumeListing,
+    /// The kept length. An interrupted upload that has kept nothing gives no size.
+    SftpStat,
+    /// The kept length. Any other unfinished upload gives no size.
+    FtpSize,
+}
+
+/// A file's attributes, as a [`StatView`] shows them.
+#[derive(Clone, Debug)]
+pub struct ShownStat {
+    pub stat: FileStat,
+    /// The upload because of which the reply must have no size. A client would take the size for its progress.
+    pub size_withheld: Option<Replacement>,
+}
+
+impl From<FileStat> for ShownStat {
+    fn from(stat: FileStat) -> Self {
+        ShownStat { stat, size_withheld: None }
+    }
+}
+
+/// The state of an upload over a stored file that cannot be resumed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replacement {
     Running,
-    Failed,
+    /// The upload has failed or was interrupted, and nothing of it is kept.
+    Ended,
 }
 
 /// The result of `statvfs`, capped by the quota.
@@ -107,6 +138,10 @@ pub trait Files: Send + Sync + 'static {
     async fn open(&self, path: &[u8], flags: OpenFlags, attributes: SetStat) -> Result<Arc<dyn OpenFile>, FileError>;
     async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError>;
     async fn stat(&self, path: &[u8]) -> Result<FileStat, FileError>;
+    /// Like [`Self::stat`], for a size that the client gets. The client may resume an upload from it.
+    async fn stat_as(&self, path: &[u8], _view: StatView) -> Result<ShownStat, FileError> {
+        self.stat(path).await.map(ShownStat::from)
+    }
     async fn lstat(&self, path: &[u8]) -> Result<FileStat, FileError>;
     async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError>;
     async fn remove(&self, path: &[u8]) -> Result<(), FileError>;

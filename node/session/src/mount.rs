@@ -16,8 +16,10 @@ mod points;
 mod quota;
 mod refusal;
 mod replaced_root;
+mod resume;
 mod route;
 mod series;
+mod shown;
 mod uploads;
 mod writers;
 
@@ -33,10 +35,10 @@ pub(crate) use change::{Change, ReadOnly};
 pub(crate) use claim::{Claim, split_side_name};
 pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
-pub(crate) use kept::Resume;
 pub(crate) use notes::target_of;
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
+pub(crate) use resume::Resume;
 
 use crate::file::Upload;
 use crate::ledger::AccountHandle;
@@ -71,7 +73,7 @@ pub(crate) struct MountState {
     pub last_published: Mutex<Option<InodeName>>,
     pub checkpoint_timer: crate::file::CheckpointTimer,
     series: Mutex<series::Series>,
-    shown_sizes: kept::ShownSizes,
+    shown_sizes: shown::ShownSizes,
 }
 
 impl Deref for Mount {
@@ -110,7 +112,7 @@ impl MountState {
             last_published: Mutex::default(),
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
-            shown_sizes: kept::ShownSizes::default(),
+            shown_sizes: shown::ShownSizes::default(),
         }
     }
 

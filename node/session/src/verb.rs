@@ -42,13 +42,16 @@ impl Files for Session {
         open::run(self, path, flags, attributes).await
     }
     async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
-        open_dir::run(self, path).await
+        self.open_dir_as(path, StatView::Listing).await
     }
     async fn stat(&self, path: &[u8]) -> Result<FileStat, FileError> {
-        stat::run(self, path, true).await
+        Ok(stat::run(self, path, true, StatView::NoSize).await?.stat)
+    }
+    async fn stat_as(&self, path: &[u8], view: StatView) -> Result<ShownStat, FileError> {
+        stat::run(self, path, true, view).await
     }
     async fn lstat(&self, path: &[u8]) -> Result<FileStat, FileError> {
-        stat::run(self, path, false).await
+        Ok(stat::run(self, path, false, StatView::Listing).await?.stat)
     }
     async fn set_stat(&self, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
         let outcome = set_stat::run(self, path, wanted).await;

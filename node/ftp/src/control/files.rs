@@ -1,6 +1,6 @@
 //! The commands on files and folders that need no data connection.
 
-use flotilla_session::{FileError, FileKind, FileStat, Files, Replacement, SetStat, VPath};
+use flotilla_session::{FileError, FileKind, Files, Replacement, SetStat, ShownStat, StatView, VPath};
 
 use super::client::Client;
 use crate::command::argument;
@@ -12,7 +12,8 @@ impl Client<'_, '_> {
         let path = self.path(name)?;
         let is_folder = match self.session.is_folder(&path.absolute()).await {
             Err(FileError::NotAllowed(_)) => {
-                self.session.stat_for_download(&path.absolute()).await.map(|found| found.kind == FileKind::Directory)
+                let found = self.session.stat_for_download(&path.absolute(), StatView::NoSize).await;
+                found.map(|found| found.stat.kind == FileKind::Directory)
             }
             known => known,
         };
@@ -60,27 +61,30 @@ impl Client<'_, '_> {
 
     pub async fn size(&mut self, name: &[u8]) -> Outcome {
         let path = self.path(name)?;
-        let found = self.show_size(&path).await?;
-        require(found.kind == FileKind::File, 550, "is not a regular file")?;
+        let found = self.show_size(&path, StatView::FtpSize).await?;
+        require(found.stat.kind == FileKind::File, 550, "is not a regular file")?;
         // Clients take any refusal but 550 for an unknown size. They still download, and they upload from the start.
-        match self.session.hidden_replacement(&path.absolute()).await? {
-            None => Ok(Reply::new(213, found.size.to_string())),
+        match found.size_withheld {
+            None => Ok(Reply::new(213, found.stat.size.to_string())),
             Some(Replacement::Running) => Err(Reply::new(450, "another connection of this user is replacing the file")),
-            Some(Replacement::Failed) => Err(FileError::CannotResume.into()),
+            Some(Replacement::Ended) => Err(Reply::new(554, "an upload over this file is unfinished: upload it whole")),
         }
     }
 
     pub async fn describe(&mut self, name: &[u8]) -> Outcome {
         let (path, mut line) = (self.path_or_folder(name)?, Vec::new());
-        Format::Facts(self.control.facts).write(&mut line, &path.absolute(), &self.show_size(&path).await?);
+        let format = Format::Facts(self.control.facts);
+        let found = self.show_size(&path, self.listing_view(format)).await?;
+        format.write(&mut line, &path.absolute(), &found.stat);
         Ok(Reply::list(250, "Facts", [line]))
     }
 
-    /// Returns a file's attributes, and remembers the size that the client learns from them.
-    async fn show_size(&mut self, path: &VPath) -> Outcome<FileStat> {
-        let found = self.session.stat_for_download(&path.absolute()).await;
+    /// Returns a file's attributes, and remembers the size that the client learns from them. A client takes a
+    /// missing size for 0.
+    async fn show_size(&mut self, path: &VPath, view: StatView) -> Outcome<ShownStat> {
+        let found = self.session.stat_for_download(&path.absolute(), view).await;
         if matches!(found, Ok(_) | Err(FileError::NotFound)) {
-            self.shown_size = Some((path.clone(), found.as_ref().map_or(0, |found| found.size)));
+            self.shown_size = Some((path.clone(), found.as_ref().map_or(0, |found| found.stat.size)));
         }
         Ok(found?)
     }
@@ -91,7 +95,7 @@ impl Client<'_, '_> {
     }
 
     pub async fn modified(&self, name: &[u8]) -> Outcome {
-        let found = self.session.stat_for_download(&self.path(name)?.absolute()).await?;
+        let found = self.session.stat_for_download(&self.path(name)?.absolute(), StatView::NoSize).await?.stat;
         let time = listing::modified(&found).ok_or_else(|| Reply::new(550, "the storage has no time for a folder"))?;
         Ok(Reply::new(213, listing::time(time)))
     }

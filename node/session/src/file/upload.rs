@@ -60,8 +60,11 @@ pub(crate) struct Upload {
     /// Whether publishing fails if the name is taken.
     pub is_exclusive: AtomicBool,
     /// The minimum file size for CLOSE to succeed, or 0 for no minimum. With a minimum, the written data must also have
-    /// no gaps. Used if the upload replaces a stored file but was opened without TRUNC.
-    min_size: AtomicU64,
+    /// no gaps. Used if an OPEN without TRUNC has found an unfinished upload.
+    pub min_size: AtomicU64,
+    /// Whether writes fail until the client has queried or set the size. Its offset may else be the old file's size,
+    /// and curl ignores a refusal at CLOSE (protocol rule 11.9).
+    pub must_ask_size: AtomicBool,
     /// Whether the client may be trying to resume an earlier upload whose data is gone. A hole at the start of the file
     /// then fails the CLOSE.
     ///
@@ -108,6 +111,7 @@ impl Upload {
             is_rename: AtomicBool::new(false),
             is_exclusive: AtomicBool::new(false),
             min_size: AtomicU64::new(0),
+            must_ask_size: AtomicBool::new(false),
             may_resume_blindly: AtomicBool::new(false),
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
@@ -165,7 +169,9 @@ impl Upload {
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
             let _ = self.close(mount, &work).await;
         }
-        let written = if append {
+        let written = if self.must_ask_size.load(Ordering::Acquire) {
+            Err(FileError::CannotResume)
+        } else if append {
             self.append(mount, &work, data).await
         } else {
             self.write_at(mount, &work, offset, data).await
@@ -317,6 +323,7 @@ impl Upload {
             self.give_up_part(mount).await?;
         }
         self.min_size.fetch_min(size, Ordering::AcqRel);
+        self.must_ask_size.store(false, Ordering::Release);
         if size > self.size.load(Ordering::Acquire) {
             self.may_resume_blindly.store(false, Ordering::Release);
         }
@@ -334,6 +341,7 @@ impl Upload {
     }
 
     pub async fn stat(&self, mount: &Mount, work: &Work) -> Result<FileStat, FileError> {
+        self.must_ask_size.store(false, Ordering::Release);
         if self.size.load(Ordering::Acquire) == 0 {
             self.may_resume_blindly.store(false, Ordering::Release);
         }

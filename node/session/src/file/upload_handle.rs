@@ -170,7 +170,7 @@ impl OpenFile for UploadHandle {
             && !self.upload.staged().is_published()
             && self.mount.session.log_supports_replacements()
         {
-            self.upload.note_replacement(&self.mount, 0).await?;
+            self.upload.note_replacement(&self.mount).await?;
         }
         self.mount.log_attributes(self.transfer.path(), wanted);
         Ok(())

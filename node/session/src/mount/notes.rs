@@ -1,6 +1,8 @@
 //! Finds and removes the Raft log's records of unfinished uploads ("notes") and their partial files ("parts"). See
 //! protocol section 11.
 
+use std::time::Duration;
+
 use flotilla_model::command::NoteStep;
 use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
 use flotilla_vfs::{InodeName, Parts, VfsError};
@@ -11,6 +13,7 @@ use crate::{FileError, VPath};
 
 /// The maximum number of interrupted uploads kept for resuming, per account. The oldest is evicted first.
 const MAX_KEPT: usize = 16;
+pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
     UploadTarget { folder: credited_inode(folder), name: path.name().to_vec() }
@@ -28,9 +31,36 @@ impl Mount {
         state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
     }
 
+    /// Returns the unexpired records of the user's unfinished uploads whose target matches `at`, oldest first. If an
+    /// uploading session's client is dead, first waits for that session to end.
+    pub(super) async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
+        let notes = |state: &State| {
+            self.own_notes(state, |noted| at(&noted.target) && !state.is_expired(self.account_id, noted))
+        };
+        if notes(&self.session.state()).iter().any(|noted| noted.writer != Some(self.session.id)) {
+            // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
+            let _ = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
+            self.session
+                .await_dead_sessions(|state| {
+                    notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect()
+                })
+                .await;
+        }
+        notes(&self.session.state())
+    }
+
+    /// Returns the folder and name that an upload to `path` would write, following a final symlink. Returns `None` if
+    /// no unfinished upload is known by that name.
+    pub(super) async fn followed_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
+        if self.session.state().noted_uploads(self.account_id).is_empty() && !self.shown_sizes.any(|_| true) {
+            return Ok(None);
+        }
+        self.noted_target(work, self.real_path(work, path).await.as_ref().unwrap_or(path)).await
+    }
+
     /// Resolves `path` to the folder and file name by which records of unfinished uploads identify it. Returns `None`,
     /// without accessing the storage, if no known upload has that file name.
-    pub(super) async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
+    async fn noted_target(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         let is_named = |target: &UploadTarget| target.name == path.name();
         if !self.shown_sizes.any(is_named)
             && self.own_notes(&self.session.state(), |noted| is_named(&noted.target)).is_empty()

@@ -3,12 +3,19 @@
 use flotilla_model::Permission;
 
 use crate::file::OpenDirectory;
-use crate::files::{FileError, OpenDir};
+use crate::files::{FileError, OpenDir, StatView};
 use crate::rules::patterns::NameAccess;
 use crate::session::Session;
 use flotilla_vfs::VfsError;
 
-pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
+impl Session {
+    /// Opens a folder for a listing, whose sizes are those of `view`.
+    pub async fn open_dir_as(&self, path: &[u8], view: StatView) -> Result<Box<dyn OpenDir>, FileError> {
+        run(self, path, view).await
+    }
+}
+
+async fn run(session: &Session, path: &[u8], view: StatView) -> Result<Box<dyn OpenDir>, FileError> {
     let (mount, path) = session.resolve(path).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path, &[Permission::List])?;
@@ -17,7 +24,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<Box<dyn OpenDi
     let handle = session.take_handle()?;
     let mounted = session.mount_entries(&mount.client_path(&path))?;
     let (dir, mut kept) = match mount.root.open_dir(path.as_bytes(), &rights.guard()).await {
-        Ok(dir) => (Some(dir), mount.kept_in(&work, &path).await?),
+        Ok(dir) => (Some(dir), mount.kept_in(&work, &path, view).await?),
         Err(VfsError::NotFound | VfsError::NotDirectory) if !mounted.is_empty() && !path.is_root() => {
             (None, Vec::new())
         }

@@ -9,7 +9,7 @@ use flotilla_vfs::SetStat;
 use super::resume;
 use super::stage::stage;
 use crate::file::{Transfer, Upload, UploadHandle};
-use crate::files::{FileError, OpenFile, OpenFlags};
+use crate::files::{Continuation, FileError, OpenFile, OpenFlags};
 use crate::mount::{Change, Mount, Resume};
 use crate::path::VPath;
 use crate::rights::RightsGuard;
@@ -35,9 +35,9 @@ pub(super) async fn begin(
     let is_staged = !config.in_place || mount.root.has_versions();
     let replaces = replaces && mount.session.log_supports_replacements();
     let (upload, min_size) = match &resume {
-        Resume::Part(kept) => (resume::run(mount, change, rights, &path, kept, replaces).await?, kept.length + 1),
-        // An append ignores offsets, so a missing prefix could not be detected.
-        Resume::OnlyWhole(_) if flags.append || flags.read || !is_staged => return Err(FileError::CannotResume),
+        Resume::Part { kept, .. } => {
+            (resume::run(mount, change, rights, &path, kept, replaces).await?, kept.length + 1)
+        }
         other => {
             if !replaces {
                 mount.end_notes_at(change, &path).await?;
@@ -52,15 +52,22 @@ pub(super) async fn begin(
     };
     upload.plan_review(mount, change, None, false).await;
     upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
+    if is_staged {
+        let is_unaware = matches!(resume, Resume::OnlyWhole(_) | Resume::Part { is_shown: false, .. });
+        upload.min_size.store(min_size, Ordering::Release);
+        upload.must_ask_size.store(replaces && is_unaware && !flags.create, Ordering::Release);
+    }
     let begun = match (is_staged, replaces) {
         (false, _) => upload.close(mount, change).await,
-        (true, true) => upload.note_replacement(mount, min_size).await,
+        (true, true) => upload.note_replacement(mount).await,
         (true, false) => Ok(()),
     };
     upload.end_on_error(mount, begun).await?;
     match resume {
         _ if !is_staged => {}
-        Resume::Part(_) => upload.spawn_checkpoints(mount, std::time::Duration::ZERO),
+        Resume::Part { .. } => upload.spawn_checkpoints(mount, std::time::Duration::ZERO),
+        // A client that appends without asking for a size never resumes, and a part would refuse its next append.
+        Resume::No if flags.continues == Some(Continuation::End(None)) => {}
         _ => mount.plan_checkpoints(&upload),
     }
     Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))

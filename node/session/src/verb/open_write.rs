@@ -9,7 +9,7 @@ use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
 
 use super::open_upload::TargetState;
 use super::stage::NEW_FILE_MODE;
-use super::{open_upload, resume, version};
+use super::{open_upload, version};
 use crate::file::{InPlaceFile, Transfer};
 use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
@@ -41,13 +41,10 @@ pub(super) async fn run(
         return exclusive(mount, &change, path, flags, attributes).await;
     }
     let existing = existing(mount, work, &path, flags).await?;
-    let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags.continues).await? };
-    if let Some(continues) = flags.continues {
-        resume::check_start(mount, work, &path, continues, &resume).await?;
-        mount.forget_shown_size(work, &path).await?;
-    }
+    let replaces = matches!(existing, Some(ExistingKind::File | ExistingKind::Link));
+    let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags, replaces).await? };
     let is_resumed = !matches!(resume, Resume::No);
-    let start = TargetState { resume, replaces: matches!(existing, Some(ExistingKind::File | ExistingKind::Link)) };
+    let start = TargetState { resume, replaces };
     match existing {
         None if !flags.create && !is_resumed => Err(FileError::NotFound),
         None => {

@@ -9,36 +9,11 @@ use flotilla_vfs::{SetStat, VfsError};
 
 use super::stage::stage;
 use crate::file::{Upload, UploadQuota};
-use crate::files::{Continuation, FileError};
-use crate::mount::{Change, Mount, ReadOnly, Resume};
+use crate::files::FileError;
+use crate::mount::{Change, Mount, ReadOnly};
 use crate::path::VPath;
 use crate::rights::RightsGuard;
 use crate::session::Work;
-
-/// Fails unless the client's data would begin exactly where the client assumes (protocol rule 16.3).
-pub(super) async fn check_start(
-    mount: &Mount,
-    work: &Work,
-    path: &VPath,
-    continues: Continuation,
-    resume: &Resume,
-) -> Result<(), FileError> {
-    let length = match resume {
-        Resume::Part(kept) => kept.length,
-        Resume::FromStart => 0,
-        Resume::OnlyWhole(_) => return Err(FileError::CannotResume),
-        Resume::No => mount.stored_at(work, path, true).await?.map_or(0, |stored| stored.size),
-    };
-    // Where uploads are written in place, an interrupted one is a stored file.
-    let is_in_place = mount.config().in_place && !mount.root.has_versions();
-    match (continues, resume) {
-        (Continuation::End(Some(size)), _) if size != length => Err(FileError::UploadTaken),
-        (Continuation::End(_), _) => Ok(()),
-        (Continuation::Upload(offset), Resume::Part(_)) if offset == length => Ok(()),
-        (Continuation::Upload(offset), Resume::No) if is_in_place && offset <= length => Ok(()),
-        (Continuation::Upload(_), _) => Err(FileError::CannotResume),
-    }
-}
 
 pub(super) async fn run(
     mount: &Mount,

@@ -2,28 +2,28 @@
 //! be resumed.
 
 use flotilla_model::Permission;
-use flotilla_vfs::FileStat;
 
-use crate::files::{FileError, Replacement};
+use crate::files::{FileError, ShownStat, StatView};
 use crate::mount::mount_point_stat;
 use crate::rules::patterns::NameAccess;
 use crate::session::Session;
 
-pub(super) async fn run(session: &Session, path: &[u8], follow: bool) -> Result<FileStat, FileError> {
-    with_permission(session, path, follow, Permission::List).await
+pub(super) async fn run(session: &Session, path: &[u8], follow: bool, view: StatView) -> Result<ShownStat, FileError> {
+    with_permission(session, path, follow, view, Permission::List).await
 }
 
 async fn with_permission(
     session: &Session,
     path: &[u8],
     follow: bool,
+    view: StatView,
     needed: Permission,
-) -> Result<FileStat, FileError> {
+) -> Result<ShownStat, FileError> {
     let sent = session.parse(path)?;
     if session.leads_to_mount(&sent) {
         let home = session.home();
         home.user()?.check_path(&sent, NameAccess::Look)?;
-        return home.authorize(&home.begin().await?, &sent.parent(), &[needed]).map(|_| mount_point_stat(&sent));
+        return home.authorize(&home.begin().await?, &sent.parent(), &[needed]).map(|_| mount_point_stat(&sent).into());
     }
     let (mount, path) = session.resolve(path).await?;
     let work = mount.begin().await?;
@@ -31,27 +31,20 @@ async fn with_permission(
     mount.user()?.check_path(&path, NameAccess::Look)?;
     if let Some(upload) = mount.find_upload(&work, &path).await? {
         mount.authorize_own(&work, &path, &upload, &[needed]).await?;
-        return upload.stat(&mount, &work).await;
+        return upload.stat(&mount, &work).await.map(ShownStat::from);
     }
     let found =
         async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
-    mount.or_kept(&work, &path, found).await
+    mount.show(&work, &path, view, found).await
 }
 
 impl Session {
     /// Returns the attributes of `path` to a user who may list or download it.
-    pub async fn stat_for_download(&self, path: &[u8]) -> Result<FileStat, FileError> {
-        match run(self, path, true).await {
-            Err(FileError::NotAllowed(_)) => with_permission(self, path, true, Permission::Download).await,
+    pub async fn stat_for_download(&self, path: &[u8], view: StatView) -> Result<ShownStat, FileError> {
+        match run(self, path, true, view).await {
+            Err(FileError::NotAllowed(_)) => with_permission(self, path, true, view, Permission::Download).await,
             found => found,
         }
-    }
-
-    /// Returns the user's unfinished upload over the stored file that the last stat of `path` showed. A client that
-    /// retries that upload would take the old size for its progress.
-    pub async fn hidden_replacement(&self, path: &[u8]) -> Result<Option<Replacement>, FileError> {
-        let (mount, path) = self.resolve(path).await?;
-        mount.hidden_replacement(&mount.begin().await?, &path).await
     }
 
     /// Returns whether `path` is a folder that the user may write to or list. Unlike a stat, it does not require

@@ -5,6 +5,9 @@ use flotilla_session::{FileKind, FileStat, SetStat};
 use super::numbers::{attribute, mode};
 use super::read::Cursor;
 
+/// The flags of the fields that follow the size in a reply.
+const AFTER_SIZE: u32 = attribute::OWNER | attribute::MODE | attribute::TIMES;
+
 /// Decodes a standalone ATTRS structure.
 pub fn read_attributes(bytes: &[u8]) -> Result<SetStat, &'static str> {
     take_attributes(&mut Cursor::new(bytes))
@@ -43,9 +46,17 @@ fn skip_pairs(from: &mut Cursor<'_>) -> Result<(), &'static str> {
 }
 
 pub(super) fn put_attributes(out: &mut Vec<u8>, stat: &FileStat) {
-    let flags = attribute::SIZE | attribute::OWNER | attribute::MODE | attribute::TIMES;
-    out.extend_from_slice(&flags.to_be_bytes());
+    out.extend_from_slice(&(attribute::SIZE | AFTER_SIZE).to_be_bytes());
     out.extend_from_slice(&stat.size.to_be_bytes());
+    put_fields_after_size(out, stat);
+}
+
+pub(super) fn put_attributes_without_size(out: &mut Vec<u8>, stat: &FileStat) {
+    out.extend_from_slice(&AFTER_SIZE.to_be_bytes());
+    put_fields_after_size(out, stat);
+}
+
+fn put_fields_after_size(out: &mut Vec<u8>, stat: &FileStat) {
     for field in [stat.uid, stat.gid, wire_mode(stat), wire_seconds(stat.atime.0), wire_seconds(stat.mtime.0)] {
         out.extend_from_slice(&field.to_be_bytes());
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use flotilla_session::{FileStat, SpaceLeft};
 
-use super::attributes::{put_attributes, put_no_attributes};
+use super::attributes::{put_attributes, put_attributes_without_size, put_no_attributes};
 use super::numbers::{VERSION, code, kind};
 use super::{MAX_PACKET, MAX_TRANSFER, long_name};
 
@@ -140,6 +140,12 @@ pub fn attributes(id: u32, stat: &FileStat) -> Bytes {
 }
 
 /// Builds a NAME reply with one name and no attributes, for REALPATH and READLINK.
+pub fn attributes_without_size(id: u32, stat: &FileStat) -> Bytes {
+    let mut out = begin_answer(kind::ATTRS, id, 24);
+    put_attributes_without_size(&mut out, stat);
+    finish(out)
+}
+
 pub fn one_name(id: u32, name: &[u8]) -> Bytes {
     let mut out = begin_answer(kind::NAME, id, 16 + 2 * name.len());
     put_u32(&mut out, 1);

@@ -108,8 +108,11 @@ impl Upload {
         }
         self.give_up_part(mount).await?;
         self.check_whole()?;
-        let target = self.noted_target();
-        mount.end_notes(|at| at.covers(&target), Some(self.staged.name())).await?;
+        // A later replacement has ended this one's note. Its own note must guard the old file until that is gone.
+        let replaces = self.replaces.load(Ordering::Acquire);
+        if !replaces {
+            self.end_other_notes(mount).await?;
+        }
         // Release the quota for bytes that were announced at OPEN but never written.
         self.room.lower_to(self.size.load(Ordering::Acquire)).await;
         // Replacing a file that has appeared at the name since OPEN needs the `overwrite` permission.
@@ -155,6 +158,9 @@ impl Upload {
         // After an error the old file may still be at the name.
         let step = if credited.is_ok() { NoteStep::Forget } else { NoteStep::DropPart { has_failed: true } };
         credited.and(self.end_replacement(mount, step).await)?;
+        if replaces {
+            self.end_other_notes(mount).await?;
+        }
         mount.before_answer(work).await
     }
 

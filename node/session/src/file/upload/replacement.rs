@@ -12,14 +12,18 @@ use crate::mount::Mount;
 impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
     /// earlier uploads to that name. Call it before replying to the client.
-    pub async fn note_replacement(&self, mount: &Mount, min_size: u64) -> Result<(), FileError> {
-        self.min_size.store(min_size, Ordering::Release);
-        let (file, target) = (self.staged.name(), self.noted_target());
-        let step = NoteStep::Replace { target: target.clone(), keep_ms: mount.note_lifetime_ms() };
-        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(file, step).await? {
+    pub async fn note_replacement(&self, mount: &Mount) -> Result<(), FileError> {
+        let step = NoteStep::Replace { target: self.noted_target(), keep_ms: mount.note_lifetime_ms() };
+        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(self.staged.name(), step).await? {
             return Err(FileError::Invalid("too many files are being replaced here: try again".into()));
         }
-        mount.end_notes(|at| at.covers(&target), Some(file)).await.map(drop)
+        self.end_other_notes(mount).await
+    }
+
+    /// Drops the records and partial files of the user's other uploads to this upload's name.
+    pub(super) async fn end_other_notes(&self, mount: &Mount) -> Result<(), FileError> {
+        let target = self.noted_target();
+        mount.end_notes(|at| at.covers(&target), Some(self.staged.name())).await.map(drop)
     }
 
     /// Fails if the client left out the start of the file to resume an earlier upload whose data is gone (protocol rule

@@ -36,8 +36,27 @@ async fn append(session: &Session, content: &[u8]) -> Result<Arc<dyn OpenFile>, 
     file.write(0, content.to_vec().into()).await.map(|()| file)
 }
 
+/// Returns the size that SFTP's STAT gives, if it gives one.
 async fn size(admitted: &AdmittedSession, path: &str) -> Option<u64> {
-    admitted.session().stat(path.as_bytes()).await.ok().map(|found| found.size)
+    size_as(admitted, path, StatView::SftpStat).await
+}
+
+async fn size_as(admitted: &AdmittedSession, path: &str, view: StatView) -> Option<u64> {
+    let shown = admitted.session().stat_as(path.as_bytes(), view).await.ok()?;
+    shown.size_withheld.is_none().then_some(shown.stat.size)
+}
+
+/// Returns the size of the only entry in the listing of `/`.
+async fn listed(admitted: &AdmittedSession, view: StatView) -> u64 {
+    let mut folder = admitted.session().open_dir_as(b"/", view).await.unwrap();
+    let entries = folder.next(10).await.unwrap();
+    assert_eq!((entries.len(), folder.next(10).await.unwrap().len()), (1, 0));
+    entries[0].stat.size
+}
+
+/// Opens `/f` as curl and PuTTY do to resume.
+async fn open_without_create(admitted: &AdmittedSession) -> Result<Arc<dyn OpenFile>, FileError> {
+    admitted.session().open(b"/f", OpenFlags { write: true, ..OpenFlags::default() }, SetStat::default()).await
 }
 
 #[tokio::test]
@@ -221,9 +240,7 @@ async fn an_interrupted_replacement_is_resumed_from_its_own_length_at_a_tight_qu
     let town = town_with(&vec![1; half]).await;
     town.interrupt("/f", b"new ").await;
     let second = town.session(1).await;
-    assert_eq!(get(second.session(), "/f").await.unwrap(), vec![1; half]);
-    assert_eq!((size(&second, "/f").await, list(second.session(), "/").await.unwrap()), (Some(4), vec!["f".into()]));
-    assert!(get(second.session(), "/f").await.unwrap_err().to_string().contains("interrupted upload"));
+    assert_eq!((listed(&second, StatView::Listing).await, size(&second, "/f").await), (half as u64, Some(4)));
     let rest = vec![2; QUOTA as usize - 4];
     append(second.session(), &rest).await.unwrap().close().await.unwrap();
     assert_eq!(town.on_disk("f").unwrap(), [b"new ", &rest[..]].concat());
@@ -252,7 +269,7 @@ async fn a_replacement_without_a_part_starts_again() {
             put(second.session(), "/other", &[2; 300_000]).await.unwrap();
         }
         let third = town.session(1).await;
-        assert_eq!((size(&third, "/f").await, town.on_disk("f").unwrap()), (Some(0), b"old".into()), "{how}");
+        assert_eq!((size(&third, "/f").await, town.on_disk("f").unwrap()), (None, b"old".into()), "{how}");
         append(third.session(), b"the new").await.unwrap().close().await.unwrap();
         assert_eq!(town.on_disk("f").unwrap(), b"the new", "{how}");
     }
@@ -279,4 +296,136 @@ async fn a_client_that_was_shown_the_old_file_can_only_upload_all_of_it() {
             assert_eq!(matches!(append(second.session(), b"").await, Err(FileError::CannotResume)), data != stored);
         }
     }
+}
+
+/// The ways in which an upload over the 9 bytes of `/f` can be unfinished.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Unfinished {
+    Running,
+    Failed,
+    NothingKept,
+    FourBytesKept,
+}
+
+/// Returns the fixture, and what keeps a running upload alive.
+async fn town_after(how: Unfinished) -> (Town, impl Sized) {
+    let town = town_with(b"old bytes").await;
+    let (first, file) = town.noted(0, "/f", b"new ").await;
+    match how {
+        Unfinished::Running => return (town, Some((first.session().connection().job(), first, file))),
+        Unfinished::Failed => _ = file.write(2 * QUOTA, b"x"[..].into()).await.unwrap_err(),
+        Unfinished::NothingKept => file.set_stat(SetStat { size: Some(0), ..SetStat::default() }).await.unwrap(),
+        Unfinished::FourBytesKept => {}
+    }
+    cut(first).await;
+    (town, None)
+}
+
+#[tokio::test]
+async fn listings_show_the_old_file_and_only_requests_for_the_size_show_progress() {
+    for (how, stat, ftp_size, resume_listing) in [
+        (Unfinished::Running, Some(9), None, 0),
+        (Unfinished::Failed, Some(9), None, 0),
+        (Unfinished::NothingKept, None, None, 0),
+        (Unfinished::FourBytesKept, Some(4), Some(4), 4),
+    ] {
+        let (town, _writer) = town_after(how).await;
+        let client = town.session(1).await;
+        let (lstat, plain) = (client.session().lstat(b"/f").await, client.session().stat(b"/f").await);
+        assert_eq!([listed(&client, StatView::Listing).await, lstat.unwrap().size, plain.unwrap().size], [9; 3]);
+        let sizes = (size(&client, "/f").await, size_as(&client, "/f", StatView::FtpSize).await);
+        assert_eq!(
+            (sizes, listed(&client, StatView::ResumeListing).await),
+            ((stat, ftp_size), resume_listing),
+            "{how:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_download_is_refused_only_where_its_client_may_hold_a_wrong_size() {
+    for (how, without_stat, after_stat) in [
+        (Unfinished::Running, true, true),
+        (Unfinished::Failed, true, true),
+        (Unfinished::NothingKept, true, false),
+        (Unfinished::FourBytesKept, false, false),
+    ] {
+        let (town, _writer) = town_after(how).await;
+        let client = town.session(1).await;
+        let expected = |is_allowed: bool| is_allowed.then(|| b"old bytes".to_vec());
+        listed(&client, StatView::Listing).await;
+        size_as(&client, "/f", StatView::FtpSize).await;
+        assert_eq!(get(town.session(0).await.session(), "/f").await.ok(), expected(without_stat), "{how:?}");
+        assert_eq!(get(client.session(), "/f").await.ok(), expected(without_stat), "{how:?}");
+        size(&client, "/f").await;
+        assert_eq!(get(client.session(), "/f").await.ok(), expected(after_stat), "{how:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_offset_from_the_old_file_is_refused_before_close() {
+    for how in [Unfinished::Running, Unfinished::Failed] {
+        let (town, _writer) = town_after(how).await;
+        let client = town.session(1).await;
+        assert_eq!(size(&client, "/f").await, Some(9));
+        // curl repeats a refused OPEN after it has made the folders.
+        for _ in 0..2 {
+            assert!(matches!(open_without_create(&client).await, Err(FileError::CannotResume)), "{how:?}");
+        }
+    }
+    for how in [Unfinished::NothingKept, Unfinished::FourBytesKept] {
+        let (town, _) = town_after(how).await;
+        let client = town.session(1).await;
+        assert_eq!(listed(&client, StatView::Listing).await, 9);
+        assert!(matches!(append(client.session(), b"tail").await, Err(FileError::CannotResume)), "{how:?}");
+        let to_edit = OpenFlags { read: true, write: true, ..OpenFlags::default() };
+        let opened = client.session().open(b"/f", to_edit, SetStat::default()).await;
+        assert!(matches!(opened, Err(FileError::CannotResume)), "{how:?}");
+        let file = open_without_create(&client).await.unwrap();
+        assert!(matches!(file.write(9, b"tail"[..].into()).await, Err(FileError::CannotResume)), "{how:?}");
+        file.close().await.unwrap_err();
+        assert_eq!(town.on_disk("f").unwrap(), b"old bytes");
+    }
+}
+
+#[tokio::test]
+async fn a_client_that_asks_the_open_file_for_its_size_finishes_the_upload() {
+    for how in [Unfinished::Failed, Unfinished::NothingKept, Unfinished::FourBytesKept] {
+        let (town, _) = town_after(how).await;
+        let client = town.session(1).await;
+        listed(&client, StatView::Listing).await;
+        let file = open_without_create(&client).await.unwrap();
+        let from = file.stat().await.unwrap().size;
+        assert_eq!(from, if how == Unfinished::FourBytesKept { 4 } else { 0 });
+        file.write(from, b"new and longer"[from as usize..].into()).await.unwrap();
+        file.close().await.unwrap();
+        assert_eq!(town.on_disk("f").unwrap(), b"new and longer");
+    }
+}
+
+#[tokio::test]
+async fn a_resume_beyond_the_kept_length_stores_no_hole() {
+    let town = Town::of_today().await;
+    town.interrupt("/f", b"one ").await;
+    let client = town.session(1).await;
+    let file = open_without_create(&client).await.unwrap();
+    file.write(8, b"three"[..].into()).await.unwrap();
+    assert!(matches!(file.close().await, Err(FileError::CannotResume)));
+    assert_eq!(town.on_disk("f"), None);
+}
+
+#[tokio::test]
+async fn an_earlier_upload_that_fails_to_publish_leaves_the_note_of_a_later_one() {
+    let town = town_with(b"old").await;
+    let earlier = town.session(0).await;
+    let (file, _alive) = (begin(earlier.session(), "/f", b"earlier").await, earlier.session().connection().job());
+    town.interrupt("/f", b"new ").await;
+    let (name, aside) = (town.folder.path().join("demo/f"), town.folder.path().join("demo/aside"));
+    // A folder at the name makes the publishing fail.
+    std::fs::rename(&name, &aside).unwrap();
+    std::fs::create_dir(&name).unwrap();
+    file.close().await.unwrap_err();
+    std::fs::remove_dir(&name).unwrap();
+    std::fs::rename(&aside, &name).unwrap();
+    assert_eq!(size(&town.session(1).await, "/f").await, Some(4));
 }

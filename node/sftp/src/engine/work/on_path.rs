@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_session::{Files, OpenFlags, SetStat};
+use flotilla_session::{Files, OpenFlags, SetStat, StatView};
 use tokio::sync::Mutex;
 
 use super::{Listing, Outcome, Target, extension};
@@ -98,7 +98,12 @@ impl PathWork {
         match self {
             Self::Open { path, flags, attributes } => open(files, path, flags, attributes).await,
             Self::OpenDir { path } => open_dir(files, path).await,
-            Self::Stat { path } => Outcome::of(files.stat(&path).await, |stat| reply::attributes(id, &stat)),
+            Self::Stat { path } => {
+                Outcome::of(files.stat_as(&path, StatView::SftpStat).await, |shown| match shown.size_withheld {
+                    None => reply::attributes(id, &shown.stat),
+                    Some(_) => reply::attributes_without_size(id, &shown.stat),
+                })
+            }
             Self::LinkStat { path } => Outcome::of(files.lstat(&path).await, |stat| reply::attributes(id, &stat)),
             Self::SetStat { path, wanted } => Outcome::of(files.set_stat(&path, wanted).await, done),
             Self::Remove { path } => Outcome::of(files.remove(&path).await, done),
