@@ -7,6 +7,7 @@ import pytest
 from cluster import MIB
 from ftp_clients import await_reset, refused, reset
 from ftp_cluster import STRICT
+from processes import run
 from servers import ok
 
 
@@ -75,3 +76,9 @@ def test_sessions_events_the_log_and_the_hook_say_whether_tls_was_used(cluster, 
     assert told(heard) == [("FTP", data), ("FTP", data), ("FTP", control)]
     events = user.events("kind=session_opened,upload,delete")
     assert told(events) == [("FTP", json.dumps(tls)) for tls in [control, data, control]]
+
+
+@pytest.mark.parametrize("command", ["", "totals", "export"])
+def test_an_empty_time_range_gets_a_warning(cluster, command):
+    line = f". {cluster.folder}/env; flotilla events {command} --from today --until yesterday 2>&1"
+    assert "the range is empty" in run("bash", "-c", line)

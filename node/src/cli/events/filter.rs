@@ -7,7 +7,6 @@ use clap::builder::NonEmptyStringValueParser;
 use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 
-use crate::cli::failure::CliError;
 
 /// A special value for a request's `resume_token`. It limits the listed events to changes made by admins.
 pub(super) const CHANGES: &str = "changes";
@@ -58,10 +57,11 @@ pub struct Times {
 }
 
 impl Times {
-    /// Fails for an empty range, because its empty answer would look like proof that nothing happened.
-    pub(super) fn check(&self) -> Result<(), CliError> {
-        let checked = date::check_range(self.from.unwrap_or_default(), self.until.unwrap_or_default());
-        checked.map_err(|why| CliError::usage(format!("--from and --until: {why}")))
+    /// Warns of an empty range, because its empty answer would look like proof that nothing happened.
+    pub(super) fn warn_if_empty(&self) {
+        if let Err(why) = date::check_range(self.from.unwrap_or_default(), self.until.unwrap_or_default()) {
+            eprintln!("warning: --from and --until: {why}");
+        }
     }
 }
 

@@ -60,7 +60,7 @@ pub(in crate::cli) async fn list(
     format: Format,
     out: &mut impl Write,
 ) -> Result<Output, CliError> {
-    arguments.filter.times.check()?;
+    arguments.filter.times.warn_if_empty();
     let mut pages = Pages::open(client, arguments).await?;
     let mut printer = Printer::new(format, out);
     if arguments.is_tail() && !arguments.newest_first {
@@ -98,7 +98,7 @@ pub(super) async fn follow(
     format: Format,
     out: &mut impl Write,
 ) -> Result<Output, CliError> {
-    arguments.filter.times.check()?;
+    arguments.filter.times.warn_if_empty();
     let (filter, node) = (&arguments.filter, probe(client, arguments).await?);
     let since = filter.since.or(filter.changes.then_some(node.last));
     let request = v1::WatchEventsRequest {

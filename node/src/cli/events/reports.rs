@@ -46,7 +46,7 @@ pub(super) async fn totals(
     times: Times,
     stale: bool,
 ) -> Result<Output, CliError> {
-    times.check()?;
+    times.warn_if_empty();
     let (from_time, until_time) = (times.from.unwrap_or_default(), times.until.unwrap_or_default());
     let request = v1::ListTotalsRequest {
         username: user.unwrap_or_default(),
@@ -78,7 +78,7 @@ pub(super) async fn export(
     format: String,
     out: &mut impl Write,
 ) -> Result<Output, CliError> {
-    filter.times.check()?;
+    filter.times.warn_if_empty();
     let (since, resume_token) = (filter.since.unwrap_or_default(), filter.resume_token());
     let request = v1::ExportEventsRequest { search: filter.search(), format, since, resume_token };
     let mut parts = client.events().export_events(request).await.map_err(new_call_error)?.into_inner();

@@ -111,9 +111,6 @@ async fn searches_select_and_order_events_and_the_table_has_the_answer() {
         "downloads": 1, "bytes_downloaded": 77, "failures": 1,
     }]);
     assert_eq!(totals, expected);
-    for words in ["", "--follow", "totals", "export"] {
-        assert!(node.events_error(&format!("{words} --from today --until yesterday")).await.contains("is empty"));
-    }
     assert!(node.events_error("--user office export").await.contains("after the subcommand"));
 }
 
