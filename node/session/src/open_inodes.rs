@@ -72,8 +72,8 @@ impl OpenInode {
         GrowthLock { inode: self, _held: held }
     }
 
-    /// Forgets what earlier writers have charged, if only readers have the file open. The file may have left the account
-    /// since, and come back smaller.
+    /// Forgets what earlier writers have charged, if only readers have the file open. The file may have left the
+    /// account since, and come back smaller.
     fn forget_writers(self: &Arc<Self>, state: &HandleState) {
         // The caller and each handle hold one reference. A writer holds a second one.
         if state.held.is_none() && Arc::strong_count(self) == state.handles + 1 {

@@ -49,8 +49,8 @@ pub(crate) enum Setting {
     Patterns,
 }
 
-/// Reorders `groups` and the user's list if the order changes the user's rights. Returns a note if the order is a guess.
-/// Fails if the databases would disagree.
+/// Reorders `groups` and the user's list if the order changes the user's rights. Returns a note if the order is a
+/// guess. Fails if the databases would disagree.
 pub(crate) fn fit(
     user: &mut Value,
     groups: &mut [Membership<'_>],

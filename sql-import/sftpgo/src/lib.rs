@@ -1,7 +1,8 @@
 //! Rewrites SFTPGo's users, groups and folders, so that they give the same rights here, or refuses them.
 //!
 //! `flotilla import` and `loaddata` both pass their records through an [`Installation`]. A rule about what SFTPGo's
-//! records mean belongs here, so that neither can lack it. Records are JSON in the form of a dump. This crate has no IO.
+//! records mean belongs here, so that neither can lack it. Records are JSON in the form of a dump. This crate has no
+//! IO.
 //!
 //! The caller fits all groups, then all users, then all folders. A node then [settles](settle) each user.
 

@@ -75,8 +75,8 @@ impl Mount {
         self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size)
     }
 
-    /// Returns the client's path of the file that `path` leads to through symlinks, for the `target` of its event. It is
-    /// empty if `path` has no symlink.
+    /// Returns the client's path of the file that `path` leads to through symlinks, for the `target` of its event. It
+    /// is empty if `path` has no symlink.
     pub(crate) async fn link_target(&self, work: &Work, path: &VPath) -> Vec<u8> {
         if self.root.has_objects() {
             return Vec::new();

@@ -19,7 +19,8 @@ const MAX_SHOWN_BYTES: usize = 256;
 type RefusedPath = Result<VPath, Vec<u8>>;
 
 impl Session {
-    /// Takes the outcome of a command that removes, renames or truncates `path`, and returns it once a failure is reported.
+    /// Takes the outcome of a command that removes, renames or truncates `path`, and returns it once a failure is
+    /// reported.
     pub(crate) async fn report_if_failed(
         &self,
         verb: FileVerb,
@@ -124,7 +125,8 @@ impl Mount {
     }
 }
 
-/// Returns whether the command may have changed the storage before this error. It then counts as failed, not as refused.
+/// Returns whether the command may have changed the storage before this error. It then counts as failed, not as
+/// refused.
 fn may_have_had_effect(error: &FileError) -> bool {
     matches!(
         error,

@@ -27,7 +27,8 @@ impl SharedRules {
         Self::of(state, account, case_folding, users_in(state, account).map(|user| &**user))
     }
 
-    /// Returns only the rules of users with exemptions. `user` replaces its stored record, because a dry run changes it.
+    /// Returns only the rules of users with exemptions. `user` replaces its stored record, because a dry run changes
+    /// it.
     pub(super) fn exemptions(state: &State, account: AccountId, case_folding: bool, user: &User) -> Self {
         let others = users_in(state, account).map(|other| &**other).filter(|other| other.username != user.username);
         let exempting = others.chain([user]).filter(|user| user.rules.retention.iter().any(|rule| rule.hours == 0));

@@ -7,7 +7,6 @@ use clap::builder::NonEmptyStringValueParser;
 use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 
-
 /// A special value for a request's `resume_token`. It limits the listed events to changes made by admins.
 pub(super) const CHANGES: &str = "changes";
 

@@ -35,8 +35,8 @@ impl OpenRoot {
         self.move_over([&from, &to], || self.authorize_move(&from, &to, guard), epoch, durability, guard)
     }
 
-    /// Renames `from` over `to`, which lies in this root. `authorize` runs before each attempt, and returns the source's
-    /// file type.
+    /// Renames `from` over `to`, which lies in this root. `authorize` runs before each attempt, and returns the
+    /// source's file type.
     pub(super) fn move_over(
         &self,
         [from, to]: [&ResolvedPath; 2],

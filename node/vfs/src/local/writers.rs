@@ -48,8 +48,8 @@ pub(super) fn mark_writer(file: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
     Ok(())
 }
 
-/// Marks a file that was just opened for writing, and returns whether it still has its name. If it has not, whoever took
-/// it away may have missed the mark.
+/// Marks a file that was just opened for writing, and returns whether it still has its name. If it has not, whoever
+/// took it away may have missed the mark.
 pub(super) fn mark_writer_at(resolved: &ResolvedPath, file: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
     mark_writer(file, guard)?;
     let opened = identity(&stat_of(guard, file)?);

@@ -108,7 +108,8 @@ fn not_for_tenants(field: &str, action: &str) -> Refusal {
     super::validate::invalid(field, format_args!("only an admin without a role may {action}"))
 }
 
-/// Records the user's former home, if the home has changed. From level [`TENANTS`] on, every change of a user does that.
+/// Records the user's former home, if the home has changed. From level [`TENANTS`] on, every change of a user does
+/// that.
 fn record_former_home(scope: &mut Scope<'_>, before: &User) {
     let has_moved = scope.state.user(&before.username).is_some_and(|after| after.home != before.home);
     if has_moved && scope.state.feature_level() < TENANTS {

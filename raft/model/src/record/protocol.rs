@@ -1,6 +1,7 @@
 //! The `protocol` of a session or a file event, which also says whether FTP used TLS.
 //!
-//! From feature level `RECORDS_TLS` on, FTP is stored as `FTP:tls` or `FTP:plain`. A suffix keeps the records' encoding.
+//! From feature level `RECORDS_TLS` on, FTP is stored as `FTP:tls` or `FTP:plain`. A suffix keeps the records'
+//! encoding.
 
 const TLS: &str = ":tls";
 const PLAIN: &str = ":plain";

@@ -101,8 +101,8 @@ impl State {
         run.runner.filter(|runner| run.finished_at.is_none() && self.live_session(*runner).is_some())
     }
 
-    /// Returns whether `root` is a home, a former home, a virtual folder's root or an end of a move. Retention stays out
-    /// of such a folder. `within` is a root that contains it.
+    /// Returns whether `root` is a home, a former home, a virtual folder's root or an end of a move. Retention stays
+    /// out of such a folder. `within` is a root that contains it.
     pub fn is_separate_root(&self, within: &Root, root: &Root, case_folding: bool) -> bool {
         let mut moved = self.moves().flat_map(|row| [&row.from, &row.to]);
         if !case_folding {

@@ -18,7 +18,9 @@ pub fn list(cx: &Context) -> Content {
     }
     sources.sort_by_key(|(source, _)| Reverse(source.run));
     Ok(html! {
-        ul.list { @for (source, users) in sources.iter().take(ROWS) { (row(source, *users, state.import_failure(&source.name).map(|failure| &**failure))) } }
+        ul.list { @for (source, users) in sources.iter().take(ROWS) {
+            (row(source, *users, state.import_failure(&source.name).map(|failure| &**failure)))
+        } }
         (cut_note(ROWS, sources.len(), "flotilla import list"))
     })
 }
