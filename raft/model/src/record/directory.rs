@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::extensible::extensible;
+use crate::record::session::key_text;
 use crate::{Filters, KeyFingerprint, LogIndex, State, Status, User, UserSpec, Username};
 
 /// A user as a directory gave it.
@@ -82,11 +83,19 @@ fn api_name(field: &'static str) -> &'static str {
 }
 
 impl State {
-    /// Gives the values of `answer` to those fields of `user` that no admin has edited.
+    /// Gives the values of `answer` to those fields of `user` that no admin has edited. A key that the directory
+    /// has revoked leaves an edited list too.
     pub fn merge_answer(&self, user: &User, answer: UserSpec) -> MergedAnswer {
         // Without an earlier answer, only disabling counts as an edit.
         let assumed = || UserSpec { status: Status::Enabled, ..user.spec() };
-        MergedAnswer::new(user.spec(), self.last_answer(user).map_or_else(assumed, |row| row.given.clone()), answer)
+        let last = self.last_answer(user).map_or_else(assumed, |row| row.given.clone());
+        let has = |spec: &UserSpec, line: &str| spec.public_keys.iter().any(|other| key_text(other) == key_text(line));
+        let revoked = Vec::from_iter(last.public_keys.iter().filter(|line| !has(&answer, line)).cloned());
+        let mut merged = MergedAnswer::new(user.spec(), last, answer);
+        if self.feature_level() >= crate::level::DIRECTORY_LINKS {
+            merged.spec.public_keys.retain(|line| revoked.iter().all(|gone| key_text(gone) != key_text(line)));
+        }
+        merged
     }
 
     /// Returns the last answer of the user's present directory, unless an import has replaced the user since.

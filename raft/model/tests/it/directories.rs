@@ -129,3 +129,13 @@ fn a_key_that_a_hook_accepted_counts_without_changing_the_user() {
     edit(&mut world, UserPatch { public_keys: Some(vec![own.into()]), ..UserPatch::default() });
     assert_eq!(world.state.accepted_keys(ann(&world)), Vec::from_iter(KeyFingerprint::of(own)));
 }
+
+#[test]
+fn a_key_that_the_directory_revokes_leaves_a_list_that_an_admin_has_edited() {
+    let [theirs, added] = ["ssh-ed25519 AAAA theirs", "ssh-ed25519 BBBB added"].map(String::from);
+    let mut world = World::current(1);
+    answer(&mut world, "corp", |spec| spec.public_keys = vec![theirs.clone()]).unwrap();
+    edit(&mut world, UserPatch { public_keys: Some(vec![theirs, added.clone()]), ..UserPatch::default() });
+    answer(&mut world, "corp", |spec| spec.public_keys.clear()).unwrap();
+    assert_eq!(ann(&world).public_keys, [added]);
+}
