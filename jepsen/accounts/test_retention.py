@@ -226,6 +226,14 @@ def test_an_exemption_holds_against_renames_and_the_rules_of_others(timed):
     assert sorted(share.files()) == ["in/contracts/2030/signed", "in/contracts/signed"]
 
 
+def test_an_exemption_on_shared_files_does_not_end_in_silence(timed):
+    share = Share(timed)
+    moved, removed = [share.guest(filters=rules(keep=["/shared/legal"])) for _ in range(2)]
+    record = timed.get(f"users/{moved.name}") | {"virtual_folders": [share.at("/elsewhere")]}
+    for answer in [timed.rest("PUT", f"users/{moved.name}", record), timed.rest("DELETE", f"users/{removed.name}")]:
+        assert "no longer keeps its files" in str(ok(answer).json()["warnings"])
+
+
 def test_a_file_that_is_open_for_writing_stays(timed):
     user = FtpUser(timed, timed.files, filters=rules("/"))
     plant(user.home, "appended", "exported", "read")

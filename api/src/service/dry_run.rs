@@ -80,7 +80,7 @@ impl Service {
         username: &Username,
     ) -> Option<v1::PreviewRetentionRunResponse> {
         let (was, is) = (before.user(username)?, after.user(username)?);
-        retention_changes::warn_of_rules(&was.rules, &is.rules);
+        retention_changes::warn_of_user(after, was, Some(is));
         let is_same = was.rules.retention == is.rules.retention && was.rules.mounts == is.rules.mounts;
         if !is.has_retention() || is_same && was.home == is.home && was.has_retention() {
             return None;

@@ -51,7 +51,7 @@ fn exempts(rules: &[Retention], path: &str) -> bool {
 
 /// Adds a warning for each exemption that a change drops, and for each folder that it mounts under a rule. Returns
 /// whether there was any.
-pub(super) fn warn_of_rules(before: &Rules, after: &Rules) -> bool {
+fn warn_of_rules(before: &Rules, after: &Rules) -> bool {
     let dropped = before.retention.iter().filter(|rule| rule.hours == 0 && !exempts(&after.retention, &rule.path));
     let dropped = dropped.map(|rule| format!("retention: the exemption {} is dropped", display_retention(rule)));
     let place = |mount: &Mount| (mount.folder.clone(), mount.subpath.clone(), mount.read_only);
@@ -66,6 +66,31 @@ pub(super) fn warn_of_rules(before: &Rules, after: &Rules) -> bool {
     let is_any = !warnings.is_empty();
     warnings.into_iter().for_each(request_context::warn);
     is_any
+}
+
+/// Warns of a user's change or removal. An exemption also protects shared files from the rules of other users, and
+/// stays behind when its user leaves that place.
+pub(super) fn warn_of_user(state: &State, before: &User, after: Option<&User>) {
+    if let Some(after) = after {
+        warn_of_rules(&before.rules, &after.rules);
+    }
+    let place = |user: &User, path: &str| match user.rules.mount_of(path.as_bytes()) {
+        Some((mount, rest)) => (state.mounted_root(user, mount), rest.to_vec()),
+        None => (Some(user.home.clone()), path.as_bytes().to_vec()),
+    };
+    let shares_home = state.users_of_account(before.account).any(|other| other.username != before.username);
+    for rule in before.rules.retention.iter().filter(|rule| rule.hours == 0) {
+        let is_shared = shares_home || before.rules.mount_of(rule.path.as_bytes()).is_some();
+        let stays = after.is_some_and(|after| {
+            exempts(&after.rules.retention, &rule.path) && place(after, &rule.path) == place(before, &rule.path)
+        });
+        if is_shared && !stays {
+            request_context::warn(format!(
+                "retention: {} no longer keeps its files from the rules of other users, which no dry run here shows",
+                display_retention(rule)
+            ));
+        }
+    }
 }
 
 /// Warns of a group's change, or else of its effect on the first member that it concerns. A group's new rule can

@@ -178,6 +178,9 @@ impl Service {
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
         let changed = self.change(caller, id, command).await?;
         let state = self.local_state();
+        if let Some(before) = &before {
+            super::retention_changes::warn_of_user(&state, before, state.user(&username).map(|after| &**after));
+        }
         let Some(after) = state.user(&username) else { return Ok(changed) };
         // The warning may name another tenant's user.
         if caller.role.is_none() && before.as_ref().is_none_or(|before| has_new_places(before, after)) {
@@ -187,9 +190,6 @@ impl Service {
             && let Some(why) = self.unused_password(after)
         {
             request_context::warn(format!("password: the value is stored, but {why}"));
-        }
-        if let Some(before) = &before {
-            super::retention_changes::warn_of_rules(&before.rules, &after.rules);
         }
         if let Some(before) = before.filter(|user| user.own.is_some()) {
             warn_of_overridden(&before.spec(), after);
