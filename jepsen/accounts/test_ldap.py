@@ -213,3 +213,13 @@ def test_the_first_login_can_use_a_certificate(node, ldap, name, tmp_path):
         run("ssh-keygen", "-s", authority, "-I", "test", "-n", principal, key.with_suffix(".pub"))
         assert openssh(user, "PreferredAuthentications=publickey", key=key) == (principal == name)
     assert name not in str([line for line in node.log() if line.get("sender") == "connection_failed"])
+
+
+def test_the_check_shows_an_answer_that_apply_would_refuse(node, ldap, name):
+    ldap.person(name)
+    log_in(node, name).open("ledger", "w").close()
+    node.cli("role", "add", name)
+    node.cli("user", "update", name, "--role", name)
+    node.cli("user", "remove", name)
+    assert attempt(node, name) == UNAVAILABLE
+    assert "former home" in node.get(f"directories/names/{name}")[0]["reason"]

@@ -13,8 +13,11 @@ import pytest
 from cluster import PROGRAM
 from ftp_clients import PASSWORD
 from ftp_cluster import FtpCluster, FtpUser
+from ldap_recipes import OPENLDAP, PPOLICY, ExampleLdap, RecipeNode
 from logins import ftp, openssh, reasons
 from servers import ok
+from test_ldap import serving
+from test_tenants import Tenant
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another system user")
 MANUAL = Path(__file__).parents[2] / "docs/subsystem.md"
@@ -96,3 +99,26 @@ def test_a_folder_with_sftpgos_configuration_is_refused_by_name(cluster, etc, na
     (folder / name).write_text("{}")
     done = sftp("nobody", folder, "ls\n")
     assert (done.returncode != 0, f"{name} is SFTPGo's" in done.stderr) == (True, True), done.stderr
+
+
+def test_a_tenant_gets_no_system_users_files_by_taking_its_name(cluster, etc, create):
+    record = Tenant(cluster, create("roles")).add(username="sync")
+    assert "must confirm" in sftp("sync", etc, "ls\n").stderr
+    cluster.cli("user", "update", "sync", "--home-dir", record["home_dir"])
+    assert sftp("sync", etc, "ls\n").returncode == 0
+
+
+def test_a_system_user_without_a_record_gets_what_its_directory_says(tmp_path_factory, etc):
+    (own := etc / "ldap").mkdir()
+    (own / "flotilla.toml").write_text(section := f"[subsystem]\nsocket = '{own}/socket'\nmin_uid = 2\n")
+    recipe = re.sub("filter = .*\n", PPOLICY, OPENLDAP) + section
+    with (
+        serving(ExampleLdap(tmp_path_factory.mktemp("ppolicy")), True) as ldap,
+        serving(RecipeNode(tmp_path_factory.mktemp("node")), recipe, ldap) as node,
+    ):
+        ldap.group("audit", ldap.person("sys"))
+        ldap.replace(ldap.person("games"), "pwdAccountLockedTime", "000001010000Z")
+        assert "books" in sftp("sys", own, "ls\n").stdout
+        assert "the filter leaves it out" in sftp("games", own, "ls\n").stderr
+        assert not node.rest("GET", "users/games").ok
+        assert "is in no [[storage]]" in sftp("bin", own, "ls\n").stderr, "a local account goes on as before"

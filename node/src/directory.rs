@@ -117,7 +117,8 @@ impl Directory for Configured {
         let (entry, warnings) = answer.map(|answer| (answer.entry, answer.warnings)).unwrap_or_default();
         let mut notes = Vec::from_iter(entry.iter().map(|entry| format!("the entry is {}", entry.dn)));
         notes.extend(entry.iter().flat_map(|entry| &entry.member_of).map(|dn| format!("it is a member of {dn}")));
-        Some(Finding { entry: entry.map(|entry| entry.id), notes: [notes, warnings].concat(), verdict })
+        let is_unknown = matches!(&verdict, Ok(DirectoryVerdict::Refused(why)) if why.ends_with(source::NO_SUCH_USER));
+        Some(Finding { entry: entry.map(|entry| entry.id), is_unknown, notes: [notes, warnings].concat(), verdict })
     }
 
     async fn log_in(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable> {

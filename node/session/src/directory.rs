@@ -59,6 +59,8 @@ pub struct Question<'a> {
 pub struct Finding {
     /// The stable id of the name's entry. It is `None` without an entry, and empty if the entry shows none.
     pub entry: Option<String>,
+    /// Whether the directory has answered that it has no user of this name.
+    pub is_unknown: bool,
     /// What the directory has said, and what was doubtful or left out. Each is a sentence.
     pub notes: Vec<String>,
     /// The error is the reason why no login can be decided.

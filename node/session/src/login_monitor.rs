@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 pub use self::cause::{RefusalCause, RefusalReason};
 use self::history::RefusalHistory;
 pub(crate) use self::offers::{KeyOffer, KeyOffers};
-pub(crate) use self::shared::GuessedName;
+pub(crate) use self::shared::Guessed;
 use self::shared::SharedAddresses;
 
 /// Longer usernames are truncated to this many characters in logs and lists.

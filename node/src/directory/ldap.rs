@@ -53,7 +53,9 @@ impl Source for LdapServer {
     fn takes(&self, question: &Question<'_>) -> bool {
         let has_keys = self.section.key_attribute.is_some();
         let needs_no_secret = question.is_verified || question.may_be_certificate || question.is_trial;
-        is_password(question) || needs_no_secret || (has_keys && public_key(question).is_some())
+        let is_new_system_user =
+            question.user.is_none() && matches!(question.credential, flotilla_session::Credential::System);
+        is_password(question) || needs_no_secret || is_new_system_user || (has_keys && public_key(question).is_some())
     }
 
     async fn ask(&self, question: &Question<'_>, _stored: Option<Value>) -> Result<Reply> {

@@ -12,7 +12,8 @@ use crate::config::directory::GroupMapping;
 
 pub const MAX_ANSWER_BYTES: usize = 1 << 20;
 pub const REFUSED: Reply = Reply::No("has refused the login");
-pub const UNKNOWN: Reply = Reply::No("does not know this user");
+pub const NO_SUCH_USER: &str = "does not know this user";
+pub const UNKNOWN: Reply = Reply::No(NO_SUCH_USER);
 
 /// Marks an error that any other credential would meet too.
 #[derive(Debug, thiserror::Error)]

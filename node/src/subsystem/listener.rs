@@ -91,13 +91,21 @@ impl Listener {
         }
     }
 
-    /// Creates a Flotilla user for the system user `user`, if none exists. An existing Flotilla user must have the same
+    /// Creates a Flotilla user for the system user `user`, if no record and no directory has it. An existing Flotilla user must have the same
     /// home that a new user would get, unless `hello.preserve_home` is set.
     async fn ensure_record(&self, user: &User, hello: &Hello) -> Result<()> {
         ensure!(user.uid.as_raw() >= self.section.min_uid, "uid {} is below subsystem.min_uid", user.uid);
         let username = Username::parse(&user.name)?;
         self.cluster.barrier(LOGIN_TIMEOUT).await?;
-        if let Some(known) = self.cluster.state().user(&username) {
+        let stored = self.cluster.state().user(&username).cloned();
+        let known = match stored {
+            Some(known) => Some(known),
+            None => self.core.system_user_in_directory(&user.name).await.map_err(anyhow::Error::msg)?,
+        };
+        if let Some(known) = known {
+            // A tenant can take any free name, and would get that system user's files.
+            let is_claimed = self.cluster.state().has_tenants_home(&known);
+            ensure!(!is_claimed, "a tenant has set this user's home: an admin without a role must confirm it");
             let is_meant = hello.preserve_home || self.home(user, hello).is_ok_and(|home| home == known.home);
             ensure!(is_meant, "the record has another home than the system: add -p in sshd_config");
             return Ok(());

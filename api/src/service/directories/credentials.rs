@@ -79,6 +79,10 @@ impl Round<'_> {
                 let checked = certificate.check(self.state, user, question.address, wall_ms() / 1_000);
                 return Ok(checked.err().map(|refusal| refusal.to_string()));
             }
+            // sshd has verified this very name. A search also finds its other spellings.
+            Credential::System if question.user.is_none() => {
+                self.answer.entry.iter().flat_map(|entry| &entry.names).any(|name| name.as_str() == question.username)
+            }
             _ => self.was_right(),
         };
         Ok((!is_right).then(|| "the credential is none of the user's".into()))

@@ -6,7 +6,7 @@ use flotilla_auth::name;
 use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
 use flotilla_model::level::DIRECTORY_LINKS;
 use flotilla_model::{
-    AccountId, Command, GroupSpec, HookCredentials, Rule, State, User, UserSpec, Username, WallTime, merge,
+    AccountId, Command, CommandId, GroupSpec, HookCredentials, Rule, State, User, UserSpec, Username, WallTime, merge,
 };
 use flotilla_session::Credential;
 use flotilla_session::directory::{DirectoryVerdict, Question};
@@ -14,6 +14,7 @@ use flotilla_session::directory::{DirectoryVerdict, Question};
 use super::identity::{self, Identity};
 use super::{Answer, DirectoryBounds};
 use crate::error::{ApiError, Code};
+use crate::service::dry_run::apply_to_clone;
 use crate::service::filesystem::WithSecret;
 use crate::service::foreign_homes::other_tenant;
 use crate::service::{Caller, Service, wall_ms};
@@ -104,8 +105,11 @@ impl Round<'_> {
             Some(user) if is_offer && self.was_right() => {
                 return Ok(DirectoryVerdict::Accepted(self.unsaved(&user.spec())));
             }
-            _ if is_offer || self.question.is_trial => unsaved,
-            _ => self.store(given, sealed, credentials, &merged).await?,
+            _ if is_offer => unsaved,
+            _ if self.question.is_trial => {
+                self.try_out(self.command(given, sealed, credentials)).await.map(|()| unsaved)?
+            }
+            _ => self.store(self.command(given, sealed, credentials), &merged).await?,
         };
         Ok(refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused))
     }
@@ -157,23 +161,30 @@ impl Round<'_> {
         Arc::new(User::create(self.username().clone(), in_force, AccountId(0), 0, WallTime(wall_ms())))
     }
 
-    /// Writes the answer. Returns the user only if it still has the credentials of `verified`.
-    async fn store(
-        &self,
-        spec: UserSpec,
-        sealed: Option<Vec<u8>>,
-        credentials: HookCredentials,
-        verified: &UserSpec,
-    ) -> Result<Arc<User>, ApiError> {
+    fn command(&self, spec: UserSpec, sealed: Option<Vec<u8>>, credentials: HookCredentials) -> Command {
         let (username, expected_revision) = (self.username().clone(), self.user.map(|user| user.revision));
         let answer = DirectoryAnswer { directory: self.bounds.name.clone(), username, expected_revision, spec, sealed };
-        let command = if self.has_links() {
+        Command::Directory(if self.has_links() {
             let (entry, cases) = (self.answer.entry_id().map(String::from), name::cases(self.username()));
             DirectoryCommand::Identified(Box::new(IdentifiedAnswer { answer, entry, cases, credentials }))
         } else {
             DirectoryCommand::Answer(Box::new(answer))
-        };
-        self.service.change(&Caller::of_directory(&self.bounds.name), None, Command::Directory(command)).await?;
+        })
+    }
+
+    /// Fails if apply would refuse the answer.
+    async fn try_out(&self, command: Command) -> Result<(), ApiError> {
+        let (releases, mut state) = (self.service.releases(&command).await, self.state.clone());
+        for release in releases {
+            state = apply_to_clone(&state, CommandId::Unnumbered, release).unwrap_or(state);
+        }
+        apply_to_clone(&state, CommandId::Unnumbered, command)?;
+        Ok(())
+    }
+
+    /// Writes the answer. Returns the user only if it still has the credentials of `verified`.
+    async fn store(&self, command: Command, verified: &UserSpec) -> Result<Arc<User>, ApiError> {
+        self.service.change(&Caller::of_directory(&self.bounds.name), None, command).await?;
         let is_verified = |user: &Arc<User>| {
             (&user.password_hash, &user.public_keys, &user.rules.checked_by)
                 == (&verified.password_hash, &verified.public_keys, &verified.rules.checked_by)

@@ -5,16 +5,13 @@ use std::sync::atomic::Ordering;
 use super::Credential;
 use super::authenticate::Decision;
 use super::verify::Login;
-use crate::login_monitor::{GuessedName, RefusalCause, RefusalReason};
-
-/// Longer names are counted by their beginning.
-const MAX_NAME_CHARS: usize = 255;
+use crate::login_monitor::{Guessed, RefusalCause, RefusalReason};
 
 impl Login<'_> {
     /// Returns the reason to refuse this password unchecked.
     pub fn check_guesses(&self) -> Result<(), RefusalReason> {
         let is_limited = self.connection.login.is_banned.load(Ordering::Relaxed) && self.is_guess();
-        if is_limited && !self.core.services.login_monitor.shared.may_guess(&self.guessed_name()) {
+        if is_limited && !self.core.services.login_monitor.shared.may_guess(&self.guessed()) {
             let text = "the address is shared and banned, and this name has had too many wrong passwords";
             return Err(RefusalCause::Banned.because(text));
         }
@@ -28,7 +25,7 @@ impl Login<'_> {
                 shared.note_login(address, &admitted.session().username)
             }
             Decision::Rejected(why) if self.is_guess() && why.cause != RefusalCause::Banned => {
-                shared.note_wrong(address, self.guessed_name())
+                shared.note_wrong(address, self.guessed())
             }
             _ => {}
         }
@@ -38,13 +35,7 @@ impl Login<'_> {
         matches!(self.credential, Credential::Password(_))
     }
 
-    fn guessed_name(&self) -> GuessedName {
-        match self.record() {
-            Some(user) => GuessedName { name: user.username.to_string(), is_user: true },
-            None => {
-                let name = self.username.trim().to_lowercase().chars().take(MAX_NAME_CHARS).collect();
-                GuessedName { name, is_user: false }
-            }
-        }
+    fn guessed(&self) -> Guessed {
+        self.record().map(|user| user.username.clone())
     }
 }

@@ -26,15 +26,12 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct SharedAddresses {
     /// The last user of each source, and the last login of any other user there.
     sources: Mutex<Table<IpAddr, (Username, Option<Instant>)>>,
-    /// Names without a record have a table of their own, so that a flood of them locks no user out.
-    guesses: [Mutex<Table<String, u32>>; 2],
+    guesses: Mutex<Table<Guessed, u32>>,
 }
 
-/// The name that a client guesses a password for.
-pub(crate) struct GuessedName {
-    pub name: String,
-    pub is_user: bool,
-}
+/// The user whose password a client guesses. All names without a record count as one, because a directory may take
+/// many spellings for one of its users.
+pub(crate) type Guessed = Option<Username>;
 
 impl SharedAddresses {
     pub fn note_login(&self, address: IpAddr, username: &Username) {
@@ -52,18 +49,18 @@ impl SharedAddresses {
         sources.get(&Cidr::source_of(address)).is_some_and(|((_, other), _)| *other > Some(Instant::now()))
     }
 
-    pub fn note_wrong(&self, address: IpAddr, guessed: GuessedName) {
+    pub fn note_wrong(&self, address: IpAddr, guessed: Guessed) {
         if self.is_shared(address) {
-            let mut guesses = self.guesses[usize::from(guessed.is_user)].lock();
-            let count = guesses.get(&guessed.name).map_or(0, |(count, _)| *count);
-            guesses.set(guessed.name, count.saturating_add(1), GUESS_RETENTION);
+            let mut guesses = self.guesses.lock();
+            let count = guesses.get(&guessed).map_or(0, |(count, _)| *count);
+            guesses.set(guessed, count.saturating_add(1), GUESS_RETENTION);
         }
     }
 
     /// Returns whether a password may be checked. It may not if a wrong one could not be counted.
-    pub fn may_guess(&self, guessed: &GuessedName) -> bool {
-        let mut guesses = self.guesses[usize::from(guessed.is_user)].lock();
-        let count = guesses.get(&guessed.name).map(|(count, _)| *count);
+    pub fn may_guess(&self, guessed: &Guessed) -> bool {
+        let mut guesses = self.guesses.lock();
+        let count = guesses.get(guessed).map(|(count, _)| *count);
         count.map_or_else(|| guesses.has_room(), |count| count < MAX_GUESSES)
     }
 }
@@ -127,13 +124,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_flood_of_names_is_bounded_and_locks_no_user_out() {
-        let shared = after_logins(&["ann", "bob"]);
-        let unknown = |number: usize| GuessedName { name: number.to_string(), is_user: false };
-        (0..=MAX_ROWS).for_each(|number| shared.note_wrong(BALANCER, unknown(number)));
-        assert!(!shared.may_guess(&unknown(MAX_ROWS)));
-        assert!(shared.may_guess(&GuessedName { name: "ann".into(), is_user: true }));
+    async fn a_user_gets_a_few_wrong_passwords_and_then_waits() {
+        let (shared, ann) = (after_logins(&["ann", "bob"]), Username::parse("ann").ok());
+        for _ in 0..MAX_GUESSES {
+            assert!(shared.may_guess(&ann));
+            shared.note_wrong(BALANCER, ann.clone());
+        }
+        assert_eq!([shared.may_guess(&ann), shared.may_guess(&None)], [false, true]);
         tokio::time::advance(GUESS_RETENTION).await;
-        assert!(shared.may_guess(&unknown(MAX_ROWS)));
+        assert!(shared.may_guess(&ann));
     }
 }

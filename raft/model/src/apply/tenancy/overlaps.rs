@@ -11,6 +11,11 @@ impl State {
         Resident { username: &user.username, role: user.role.as_ref(), home: &user.home, choice }
     }
 
+    /// Returns whether a tenant's admin has chosen the user's home, and no admin without a role has confirmed it.
+    pub fn has_tenants_home(&self, user: &User) -> bool {
+        user.rules.checked_by.is_empty() && authorship::choice(self, user) == HomeChoice::Claimed
+    }
+
     /// Returns the tenants' users who reach the files of `user`, and a former home of others that `user` reaches.
     /// Called for all users, this finds each overlap once.
     pub fn overlaps_of(&self, user: &User) -> Vec<Overlap> {
