@@ -10,6 +10,7 @@
 mod change;
 mod edits;
 mod merge;
+mod narrower;
 mod preview;
 mod record;
 mod secret;

@@ -1,7 +1,7 @@
 //! Merges a source's row into a user whom an admin has edited, field by field (protocol rule 3.5).
 //!
 //! An edited field keeps the admin's value, as it does against a directory. But the source's revocations win: a removed
-//! key or mount, a changed password, a closed account and a sooner expiry.
+//! key or mount, a changed password, a closed account, a sooner expiry and narrower access.
 
 use super::Difference;
 use crate::command::{ImportedUser, LostCredentials};
@@ -97,7 +97,7 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
     let known = state.imported_values.get(&user.username).map(|values| values.given.clone());
     let has_new_expiry = known.as_ref().is_none_or(|last| last.expiration_date != row.expiration_date);
     // Without the source's last values every difference counts as an edit. A key that one side lacks may be revoked.
-    let last = known.unwrap_or_else(|| {
+    let last = known.clone().unwrap_or_else(|| {
         let public_keys = [&own.public_keys[..], &row.public_keys[..]].concat();
         UserSpec { status: Status::Enabled, public_keys, ..row.clone() }
     });
@@ -119,6 +119,7 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
     let is_removed = |mount: &Mount| has_mount(&last, mount) && !has_mount(&row, mount);
     spec.rules.mounts.retain(|mount| !is_removed(mount));
     spec.rules.shrink();
+    super::narrower::take((state, user, wall), [&mut spec, &mut given], &row, known.as_ref());
     Merged { spec, given, has_new_password }
 }
 

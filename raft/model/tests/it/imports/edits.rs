@@ -132,6 +132,25 @@ fn a_user_edited_before_the_level_keeps_only_the_keys_that_both_sides_have() {
 }
 
 #[test]
+fn narrower_access_at_the_source_replaces_a_wider_edit_also_from_before_the_level() {
+    let only = |rights: &[Permission]| [("/".to_owned(), rights.to_vec())].into();
+    for level in [ACCOUNTS, MERGES_IMPORTS] {
+        let mut world = imported_at(level);
+        let filters = Filters { denied_protocols: vec!["FTP".into()], ..Filters::default() };
+        let permissions = Some(only(&[Permission::List, Permission::Upload]));
+        world.edit(UserPatch { permissions, filters: Some(filters), ..UserPatch::default() });
+        world.run(Command::RaiseFeatureLevel(MERGES_IMPORTS)).unwrap();
+        world.merge(row(|spec| {
+            spec.permissions = only(&[Permission::List]);
+            spec.filters.allowed_ip = vec!["10.0.0.0/8".into()];
+        }));
+        let UserSpec { permissions, filters, .. } = world.ann();
+        assert_eq!(permissions, only(&[Permission::List]));
+        assert_eq!([filters.allowed_ip, filters.denied_protocols], [["10.0.0.0/8"], ["FTP"]]);
+    }
+}
+
+#[test]
 fn a_new_user_under_an_imported_name_does_not_follow_the_source() {
     let mut world = imported_at(MERGES_IMPORTS);
     world.edit(UserPatch { max_sessions: Some(9), ..UserPatch::default() });
