@@ -63,4 +63,4 @@ done
 cli "$new" 1 group activate readers
 holds '.effective | .permissions["/"] == ["list"] and .virtual_folders[0].quota_size == 1000' rest users/partner
 if grep -E 'panicked at|archive is damaged' ?/log; then exit 1; fi
-echo "level 10; $(wc -l <uploaded) uploads have one event each; three archives agree through $head; see $PWD"
+echo "$(wc -l <uploaded) uploads have one event each; three archives agree through $head; see $PWD"
