@@ -160,6 +160,21 @@ impl ObjectRoot {
         Ok(())
     }
 
+    /// Gives the folder of `key` an object of its own if it has none, so that it outlives its last entry.
+    ///
+    /// A failure is ignored, because the keys of a store may allow removing and not writing.
+    pub async fn keep_parent(&self, key: &str, guard: &GuardRef) {
+        let folder = split(key).0;
+        if !self.path(key).contains('/') || self.store.capabilities().links_folders {
+            return;
+        }
+        // The folder's own object is the first that a listing has.
+        let first = self.peek(&child_prefix(folder), guard).await;
+        if first.is_ok_and(|first| !first.is_empty() && first.iter().all(|entry| entry.key != folder)) {
+            let _ = self.store.make_folder(folder, guard).await;
+        }
+    }
+
     /// Checks that a file may be stored at the path, and returns its key.
     pub async fn authorized_file_key(&self, path: &[u8], guard: &GuardRef) -> VfsResult<String> {
         let key = self.authorized_key(path, guard)?;

@@ -77,6 +77,7 @@ impl ObjectRoot {
     pub async fn remove_source(&self, draft: &Draft, guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         let Some((key, name)) = &draft.source else { return Ok(None) };
         self.conditions(guard).await?;
+        self.keep_parent(key, guard).await;
         for _ in 0..ATTEMPTS {
             let found = self.store.head(key, guard).await?;
             let Some(source) = found.filter(|found| found.name().inode == *name) else { return Ok(None) };

@@ -58,6 +58,7 @@ impl Root for ObjectRoot {
         let key = self.authorized_key(path, guard)?;
         self.folder(&key, guard).await?;
         if self.is_empty(&key, guard).await? {
+            self.keep_parent(&key, guard).await;
             self.store.remove_folder(&key, guard).await
         } else {
             Err(VfsError::NotEmpty)
@@ -118,6 +119,7 @@ impl Root for ObjectRoot {
         for _ in 0..ATTEMPTS {
             let file = self.file(&key, guard).await?;
             guard.may_remove(&self.stat_of(&file))?;
+            self.keep_parent(&key, guard).await;
             if let Some(gone) = self.remove_file(&file, guard).await? {
                 return Ok(gone);
             }

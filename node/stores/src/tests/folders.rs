@@ -39,6 +39,19 @@ async fn only_an_empty_folder_is_removed() {
 }
 
 #[tokio::test]
+async fn folders_that_only_a_key_implies_outlive_their_last_entry() {
+    let home = Fixture::new().await;
+    home.store.put("home/a/b/f", b"data");
+    home.store.put("home/in/f", b"data");
+    home.remove("a/b/f").await.unwrap();
+    home.root.remove_dir(b"a/b", Durability::Close, &home.guard).await.unwrap();
+    let copy = home.stage_rename("in/f", "f").await;
+    home.publish(&copy).await.unwrap();
+    copy.remove_source(&home.guard).await.unwrap();
+    home.store.assert_only(&["home/a/", "home/f", "home/in/"]);
+}
+
+#[tokio::test]
 async fn an_upload_to_an_impossible_name_is_refused() {
     let home = Fixture::new().await;
     home.store.put("home/file", b"data");
