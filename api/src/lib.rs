@@ -24,5 +24,5 @@ pub use rest::openapi;
 pub use rest::shape::{folder_of_json, group_of_json};
 pub use server::{AddressHeader, ApiServer, Config, ServerCertificate, Tls, TlsError, TlsMaterial, TrustedProxies};
 pub use service::filesystem::{FilesystemError, Filesystems, WithSecret};
-pub use service::vault::{HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
+pub use service::vault::{HostKeyChange, HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
 pub use service::{Caller, Service};

@@ -26,6 +26,7 @@ pub(crate) mod records;
 mod reply;
 mod retention;
 pub(crate) mod shape;
+mod ssh_clients;
 mod storages;
 mod tokens;
 mod totp;
@@ -98,6 +99,7 @@ fn route_table() -> Routes {
             "Logins over SFTP or FTP that were refused, on all nodes",
             logins::refused,
         )
+        .route(Get, "/logins/clients", ListSessions, "Each user's latest SSH clients", ssh_clients::list)
         .route(Get, "/logins/held", ListHeldAddresses, "Temporarily banned addresses", logins::held)
         .route(
             Delete,
@@ -186,6 +188,8 @@ fn operator_routes(routes: Routes) -> Routes {
         .route(Get, "/hostkeys", ListHostKeys, "The public SSH host keys", host_keys::list)
         .route(Post, "/hostkeys/rotate", RotateHostKeys, "Replaces all host keys by new ones", host_keys::rotate)
         .route(Post, "/hostkeys/import", ImportHostKeys, "Imports another server's host keys", host_keys::import)
+        .route(Post, "/hostkeys/add", RotateHostKeys, "Generates and announces host keys", host_keys::add)
+        .route(Post, "/hostkeys/retire", RotateHostKeys, "Removes host keys", host_keys::retire)
         .route(Get, "/cluster/activity", GetStatus, "The nodes' health, rates and past traffic", activity::get)
         .route(Post, "/cluster/join-tokens", CreateJoinToken, "Creates a join token", membership::join_token)
         .route(Post, "/cluster/leader", TransferLeadership, "Transfers leadership to a voter", membership::transfer)

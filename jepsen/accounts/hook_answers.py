@@ -6,7 +6,6 @@ from typing import NamedTuple
 import paramiko
 import pytest
 from directories import whole
-from logins import Transport
 
 IN, OUT = True, False
 KEY, OTHER_KEY = "the key", "another key"
@@ -126,7 +125,7 @@ def play(server, directory, name, steps, other_key):
         else:
             text = answer if isinstance(answer, str) else json.dumps(answer)
             server.says(directory, name, text.replace("%name%", name).replace("%key%", server.public_key))
-        with Transport(("127.0.0.1", server.ports[0])) as client:
+        with paramiko.Transport(("127.0.0.1", server.ports[0])) as client:
             client.connect()
             try:
                 if credential in keys:

@@ -67,24 +67,7 @@ class Console(requests.Session):
         return self.post(self.base + path, hidden | fields)
 
 
-class Transport(paramiko.Transport):
-    """A transport of paramiko that can send several login requests."""
-
-    has_service = False
-
-    def _send_message(self, data):
-        """Answers repeated service requests here, because russh ignores them.
-
-        `ServiceRequestingTransport` does not repeat them, but it can miss a quick reply.
-        """
-        is_request = data.asbytes()[0] == paramiko.common.MSG_SERVICE_REQUEST
-        if is_request and self.has_service:
-            return self.auth_handler._parse_service_accept(paramiko.Message(data.asbytes()[1:]))
-        self.has_service |= is_request
-        return super()._send_message(data)
-
-
-class Steps(Transport):
+class Steps(paramiko.Transport):
     """A connection of paramiko. Each step returns the methods that must follow, or raises."""
 
     def __init__(self, user, node=0):

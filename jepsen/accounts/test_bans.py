@@ -8,7 +8,7 @@ import paramiko
 import pytest
 from ftp_clients import PASSWORD, Ftp
 from ftp_cluster import FtpCluster
-from logins import Transport, enrol
+from logins import enrol
 from processes import CommandFailed, soon
 from servers import ok
 
@@ -115,7 +115,7 @@ def test_a_spent_code_is_no_guess(cluster, user):
     user.curl("", "--interface", source, "-u", f"{user.name}:{PASSWORD}{code}", via="off")
     with pytest.raises(CommandFailed, match="530"):
         user.curl("", "--interface", source, "-u", f"{user.name}:{PASSWORD}{code}", via="off")
-    with Transport(connect(cluster.ports[0], source)) as transport:
+    with paramiko.Transport(connect(cluster.ports[0], source)) as transport:
         transport.start_client()
         transport.auth_password(user.name, PASSWORD, fallback=False)
         pytest.raises(paramiko.AuthenticationException, transport.auth_interactive, user.name, lambda *_: [code])

@@ -20,7 +20,7 @@ from directories import ACCEPTED, REFUSED, UNAVAILABLE, DirectoryCluster, OpenLd
 from ftp_clients import PASSWORD
 from ftp_cluster import PASSWORD_HASH
 from hook_answers import SCRIPTS, play
-from logins import TWO_STEPS, Console, Transport, new_admin, openssh, putty
+from logins import TWO_STEPS, Console, new_admin, openssh, putty
 from processes import CommandFailed, run, soon
 from servers import ok, plain
 
@@ -124,7 +124,7 @@ def test_an_empty_answer_leaves_a_key_to_the_stored_keys(nodes, name, other_key,
     assert attempt(nodes, name) == ACCEPTED
     nodes.says(directory, name, nothing)
     assert not openssh(user, "PasswordAuthentication=no", key=other_key) and not putty(user, key=other_key)
-    with Transport(("127.0.0.1", nodes.ports[0])) as unannounced:
+    with paramiko.Transport(("127.0.0.1", nodes.ports[0])) as unannounced:
         unannounced.connect()
         foreign = paramiko.PKey.from_path(other_key)
         pytest.raises(paramiko.AuthenticationException, unannounced.auth_publickey, name, foreign)
@@ -378,7 +378,7 @@ def test_a_broken_directory_lets_nobody_in_and_bans_nobody(nodes, name):
     assert attempt(nodes, name, source=source) == ACCEPTED and nodes.directory("auth")["state"] == "ok"
     nodes.answer("auth", name, lambda asked: 403 if asked["password"] == "guess" else 500)
     line = socket.create_connection(("127.0.0.1", nodes.ports[0]), source_address=(source, 0))
-    with Transport(line) as guesser:
+    with paramiko.Transport(line) as guesser:
         guesser.connect()
         for password in ["guess", "breaks the hook"]:
             pytest.raises(paramiko.SSHException, guesser.auth_password, name, password)

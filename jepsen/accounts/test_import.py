@@ -15,7 +15,6 @@ from cryptography.hazmat.primitives.twofactor.totp import TOTP
 from databases import MariaDb, Postgres, Sqlite
 from ftp_clients import PASSWORD, refused
 from ftp_cluster import FtpCluster
-from logins import Transport
 from processes import CommandFailed, soon
 from servers import ok, plain
 from sftpgo_source import Sftpgo, mount, secretbox
@@ -239,7 +238,7 @@ def test_second_factors_come_along(cluster, old):
         bob: lambda line: line.auth_password(bob, PASSWORD),
     }
     for name, second_step in steps.items():
-        with Transport(("127.0.0.1", cluster.ports[1])) as line:
+        with paramiko.Transport(("127.0.0.1", cluster.ports[1])) as line:
             line.start_client()
             line.auth_publickey(name, paramiko.PKey.from_path(cluster.key))
             assert not line.is_authenticated()

@@ -16,7 +16,7 @@ from cluster import Client
 from directories import ACCEPTED, REFUSED, UNAVAILABLE, attempt, reason
 from ftp_clients import PASSWORD
 from ldap_recipes import ACTIVE_DIRECTORY, BASE, OPENLDAP, PPOLICY, ExampleLdap, RecipeNode, SambaDomain
-from logins import App, Transport, openssh
+from logins import App, openssh
 from processes import CommandFailed, run
 from servers import ok
 
@@ -132,7 +132,7 @@ def test_the_code_and_the_disabling_hold_under_every_name_of_an_entry(node, ldap
     app = App(node.cli("user", "totp", name))
 
     def next_steps(typed):
-        with Transport(("127.0.0.1", node.ports[0])) as client:
+        with paramiko.Transport(("127.0.0.1", node.ports[0])) as client:
             client.connect()
             return client.auth_password(typed, PASSWORD)
 

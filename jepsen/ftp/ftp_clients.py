@@ -56,12 +56,13 @@ class Listener:
         start = "".join(f"set {setting}; " for setting in [*settings, "log:enabled/xfer no"])
         return ["lftp", "--norc", "-c", f"{start}open -u {username},{PASSWORD} {self.url}; {script}"]
 
-    def log_in(self, username, **options):
+    def log_in(self, username, binary=True, **options):
         ftp = Ftp(self, **options)
         ftp.login(username, PASSWORD, secure=self.tls != "off")
         if self.tls != "off":
             ftp.prot_p()
-        ftp.voidcmd("TYPE I")
+        if binary:
+            ftp.voidcmd("TYPE I")
         return ftp
 
 

@@ -73,7 +73,47 @@ def test_a_listing_of_many_batches_is_complete(user):
     names = [f"{number:0100}" for number in range(2000)]
     for name in names:
         (user.home / name).touch()
-    assert sorted(user.ftp().nlst()) == names
+    assert user.ftp().nlst() == names
+
+
+def test_listings_are_sorted_as_ls_sorts_them_and_stat_shows_them(user):
+    for name, time in {"b": 3e8, "c": 1e8, "a": 2e8}.items():
+        (user.home / name).touch()
+        os.utime(user.home / name, (time, time))
+    ftp = user.ftp()
+    for options, order in {"": "abc", "-t": "bac", "-ltr": "cab", "-l -r ?": "cba"}.items():
+        lines = ftp.read(options, "LIST").decode().splitlines()
+        assert "".join(line[-1] for line in lines) == "".join(ftp.nlst(options)) == order
+        assert [line.strip() for line in ftp.ask(f"STAT {options or '.'}").splitlines()[1:-1]] == lines
+    assert [len(ftp.ask(f"STAT {name}").splitlines()) for name in ["a", "none"]] == [3, 2]
+
+
+def test_stou_makes_a_new_name_each_time(user):
+    ftp = user.ftp()
+    ftp.write("a.csv", b"old")
+    for argument in ["a.csv", "a.csv", ""]:
+        with ftp.dial(ftp.makepasv()[1]) as line:
+            name = ftp.ask(f"STOU {argument}").removeprefix("150 FILE: ")
+            data = ftp.protect(line)
+            data.sendall(name.encode())
+            ftp.finish(data)
+        assert (user.home / name).read_text() == name
+        assert name.endswith(argument[1:])
+    assert (len(user.files()), ftp.read("a.csv")) == (4, b"old")
+
+
+def test_a_tilde_is_the_home_unless_a_folder_has_that_name(user):
+    ftp = user.ftp()
+    ftp.expect(("MKD d", 257), ("CWD d", 250), ("CWD ~", 250), ("PWD", '257 "/"'), ("CWD ~/d", 250))
+    ftp.expect(("MKD ~", 257), ("CWD ~", 250), ("PWD", '257 "/d/~"'))
+
+
+def test_a_script_is_served_although_its_input_has_ended(cluster, user):
+    """`nc` closes its side after the last command."""
+    ftp = Ftp(cluster.listeners[0]["off"])
+    ftp.sock.sendall(f"USER {user.name}\nPASS {PASSWORD}\nMKD d\nQUIT\n".encode())
+    ftp.sock.shutdown(socket.SHUT_WR)
+    assert ftp.codes(4) == [331, 230, 257, 221]
 
 
 def test_passive_replies_name_the_block_and_the_address_of_the_node(cluster, user):

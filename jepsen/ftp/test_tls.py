@@ -8,7 +8,7 @@ import ssl
 import pytest
 from ftp_clients import PASSWORD, Ftp, refused
 from ftp_cluster import STRICT, make_certificate
-from processes import soon
+from processes import run, soon
 
 
 def test_required_tls_refuses_a_plain_login_and_plain_data(cluster, user):
@@ -47,10 +47,17 @@ def test_required_reuse_takes_only_the_session_of_the_same_control_connection(cl
     assert user.files() == {"a": 1, "b": 1, "c": 1}
 
 
-def test_curl_and_lftp_meet_required_reuse(user):
-    (user.home / "f").write_text("x")
-    assert user.lftp("cat f; cat f; cat f", STRICT) == "xxx"
-    assert user.curl("f", node=STRICT) == "x"
+def test_clients_that_reuse_meet_required_reuse_in_each_transfer(cluster, user, tmp_path):
+    (tmp_path / "f").write_bytes(content := os.urandom(300_000))
+    listener, names = cluster.listeners[STRICT]["required"], "abcd"
+    ruby = f"""Net::FTP.open("{listener.host}", port: {listener.port}, ssl: {{ca_file: "{cluster.certificate}"}}) do |ftp|
+        ftp.login("{user.name}", "{PASSWORD}")
+        "{names}".each_char {{ |name| ftp.putbinaryfile("f", "ruby-" + name); ftp.getbinaryfile("ruby-" + name) }} end"""
+    run("ruby", "-rnet/ftp", "-e", ruby, cwd=tmp_path)
+    user.lftp("; ".join(f"put f -o lftp-{name}; get lftp-{name}" for name in names), STRICT, cwd=tmp_path)
+    user.curl("curl-a", "-T", "f", node=STRICT, cwd=tmp_path)
+    user.curl("{curl-a,ruby-a,ruby-b,lftp-a}", "-o", "again-#1", node=STRICT, cwd=tmp_path)
+    assert [file.read_bytes() == content for file in tmp_path.iterdir()] == [True] * 13
 
 
 def test_a_reload_serves_the_new_certificate_and_keeps_open_sessions(cluster, user):

@@ -10,13 +10,13 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use aws_lc_rs::hmac;
-use flotilla_api::{HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
+use flotilla_api::{HostKeyChange, HostKeyView, PasswordMarker, Vault, VaultError};
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
 use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
 use flotilla_raft::roster::{Voucher, voucher_message};
 use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, Welcome, pki};
-use flotilla_ssh::RSA_RISK;
+use flotilla_ssh::{KeyType, RSA_RISK};
 use sha2::{Digest, Sha256};
 
 use crate::bootstrap::{CA_KEY, HOST_KEYS, parse_host_keys};
@@ -197,18 +197,25 @@ impl ClusterAuthority {
         Ok((secret.revision, parse_host_keys(&plain)?))
     }
 
-    fn make_host_keys(&self, imported: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>)> {
+    fn make_host_keys(&self, change: &HostKeyChange) -> Result<(Command, Vec<HostKeyView>)> {
         let (revision, present) = self.opened_host_keys()?;
-        let made = match imported {
-            None => flotilla_ssh::generate_host_keys()?,
-            Some(imported) => {
+        let made = match change {
+            HostKeyChange::Rotate => flotilla_ssh::generate_host_keys()?,
+            HostKeyChange::Import(imported) => {
                 let keys = flotilla_ssh::HostKeys::parse(imported.private_keys.iter().map(|key| key.expose()))?;
+                let keys = keys.one_per_type()?;
                 ensure!(
                     imported.allow_rsa || !keys.has_rsa(),
                     "{RSA_RISK}. Leave the key out, or pass --allow-rsa if a client needs it"
                 );
                 if imported.only { keys } else { keys.with_missing_types(present) }
             }
+            HostKeyChange::Add(names) => {
+                let parse =
+                    |name| KeyType::parse(name).with_context(|| format!("{name:?} is not ed25519, ecdsa or rsa"));
+                present.with_new(&names.iter().map(String::as_str).map(parse).collect::<Result<Vec<_>>>()?)?
+            }
+            HostKeyChange::Retire(fingerprints) => present.without(fingerprints)?,
         };
         let plain: Vec<u8> = made.export()?.iter().flat_map(|key| key.pem.expose().to_vec()).collect();
         let sealed = self.keyring.seal(&self.identity.member.cluster_id, HOST_KEYS, &plain)?;
@@ -241,11 +248,12 @@ impl ClusterAuthority {
 /// Returns the algorithm, fingerprint and public key of each host key.
 fn host_key_views(keys: &flotilla_ssh::HostKeys) -> Vec<HostKeyView> {
     let both = keys.public_lines().into_iter().zip(keys.fingerprints());
-    both.map(|(public_key, fingerprint)| {
-        let algorithm = public_key.split(' ').next().unwrap_or_default().to_owned();
-        HostKeyView { algorithm, fingerprint, public_key }
-    })
-    .collect()
+    both.zip(keys.next_flags())
+        .map(|((public_key, fingerprint), is_next)| {
+            let algorithm = public_key.split(' ').next().unwrap_or_default().to_owned();
+            HostKeyView { algorithm, fingerprint, public_key, is_next }
+        })
+        .collect()
 }
 
 #[async_trait]
@@ -273,10 +281,10 @@ impl Vault for ClusterAuthority {
         Ok(Box::new(move |text| *hmac::sign(&key, text).as_ref().first_chunk().expect("a tag has 32 bytes")))
     }
 
-    fn new_host_keys(&self, imported: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
-        self.make_host_keys(imported).map_err(|error| match imported {
-            Some(_) => VaultError::InvalidKeys(format!("{error:#}")),
-            None => internal(error),
+    fn new_host_keys(&self, change: &HostKeyChange) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+        self.make_host_keys(change).map_err(|error| match change {
+            HostKeyChange::Rotate => internal(error),
+            _ => VaultError::InvalidKeys(format!("{error:#}")),
         })
     }
 

@@ -28,6 +28,7 @@ mod rule_fields;
 mod secret;
 mod session;
 mod shared_fields;
+mod ssh_clients;
 #[cfg(test)]
 mod tests;
 mod tls;

@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use flotilla_api::{AddressHeader, TrustedProxies};
 use flotilla_raft::StoreChoice;
 pub use flotilla_ssh::{Listen, ProxyProtocol};
@@ -299,8 +299,15 @@ impl ConfigArgs {
     /// Merges the configuration files, environment variables and `--set` flags, and validates the values. Does not
     /// check the files that those values point to.
     pub fn load(&self) -> Result<LoadedConfig> {
-        let environment = std::env::vars().filter(|(name, _)| name.starts_with("FLOTILLA_") && name.contains("__"));
-        load(&self.config, environment, &self.set)
+        let mut environment = Vec::new();
+        for (name, value) in std::env::vars_os() {
+            let name = name.to_string_lossy().into_owned();
+            if name.starts_with("FLOTILLA_") && name.contains("__") {
+                let value = value.into_string().ok().with_context(|| format!("the variable {name} is not UTF-8"))?;
+                environment.push((name, value));
+            }
+        }
+        load(&self.config, environment.into_iter(), &self.set)
     }
 }
 

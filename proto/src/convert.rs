@@ -11,6 +11,6 @@ mod user;
 pub use quota::{folder_scan, quota};
 pub use record::{admin, folder, group, role};
 pub use rules::{mount, mount_from, rules, rules_from, with_folder_quota};
-pub use session::session;
+pub use session::{handshake, session};
 pub use token::token;
 pub use user::{filters_from, user};

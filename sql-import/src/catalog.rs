@@ -95,7 +95,7 @@ pub struct Catalog {
     pub(crate) event_rules: Vec<Value>,
     pub(crate) event_actions: Vec<Value>,
     /// Whether the source is a dump that Flotilla wrote.
-    pub(crate) is_own: bool,
+    pub is_own: bool,
     /// Whether only users were read. Their groups and folders must be in the cluster.
     pub(crate) has_only_users: bool,
 }

@@ -29,6 +29,8 @@ pub struct Mapping {
     pub gateway: Option<String>,
     /// The order in which SFTPGo's database returns a member's groups.
     pub group_order: Option<GroupOrder>,
+    /// The `ftp_ascii` of the users that the import creates: what the old server did in ASCII mode.
+    pub ftp_ascii: Option<String>,
     /// The event rules of SFTPGo whose loss the operator accepts.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignore_event_rules: Vec<String>,
@@ -125,6 +127,7 @@ impl Mapping {
             blank_keys: self.blank_keys.or(defaults.blank_keys),
             gateway: self.gateway.or(defaults.gateway),
             group_order: self.group_order.or(defaults.group_order),
+            ftp_ascii: self.ftp_ascii.or(defaults.ftp_ascii),
             ignore_event_rules: [defaults.ignore_event_rules, self.ignore_event_rules].concat(),
             event_rules_for_existing: self.event_rules_for_existing || defaults.event_rules_for_existing,
             password_formats: [defaults.password_formats, self.password_formats].concat(),

@@ -87,6 +87,24 @@ impl Membership for GrpcAdapter {
             ImportedHostKeys { private_keys: private_keys.into_iter().map(Into::into).collect(), only, allow_rsa };
         Ok(replaced(self.service.replace_host_keys(&caller, request_id(&id)?, Some(imported)).await?))
     }
+
+    async fn add_host_keys(
+        &self,
+        request: Request<v1::AddHostKeysRequest>,
+    ) -> Result<Response<v1::RotateHostKeysResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::AddHostKeysRequest { types, request_id: id } = request.into_inner();
+        Ok(replaced(self.service.add_host_keys(&caller, request_id(&id)?, types).await?))
+    }
+
+    async fn retire_host_keys(
+        &self,
+        request: Request<v1::RetireHostKeysRequest>,
+    ) -> Result<Response<v1::RotateHostKeysResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::RetireHostKeysRequest { fingerprints, force, request_id: id } = request.into_inner();
+        Ok(replaced(self.service.retire_host_keys(&caller, request_id(&id)?, fingerprints, force).await?))
+    }
 }
 
 fn replaced((changed, keys): (AppliedChange, Vec<HostKeyView>)) -> Response<v1::RotateHostKeysResponse> {
@@ -95,5 +113,10 @@ fn replaced((changed, keys): (AppliedChange, Vec<HostKeyView>)) -> Response<v1::
 }
 
 fn host_key(key: HostKeyView) -> v1::HostKey {
-    v1::HostKey { algorithm: key.algorithm, fingerprint: key.fingerprint, public_key: key.public_key }
+    v1::HostKey {
+        algorithm: key.algorithm,
+        fingerprint: key.fingerprint,
+        public_key: key.public_key,
+        next: key.is_next,
+    }
 }

@@ -10,6 +10,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::reply::{JsonResponse, Message, done};
+use super::ssh_clients::SshHandshake;
 use super::{ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
 use crate::service::connections::SessionActivity;
@@ -34,6 +35,9 @@ pub(super) struct ConnectionShown {
     /// Whether an FTP session's control connection uses TLS. Omitted for other protocols, and below feature level 11.
     #[serde(skip_serializing_if = "Option::is_none")]
     tls: Option<bool>,
+    /// Omitted for other protocols, and below feature level 12.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ssh: Option<SshHandshake>,
     login_method: String,
     /// How much of the user's `max_sessions` this session uses. Additional concurrent transfer channels count too.
     slots: u32,
@@ -96,6 +100,7 @@ pub(super) async fn list(
             current_time: now,
             protocol: session.protocol().name.into(),
             tls: session.protocol().tls,
+            ssh: session.handshake.as_deref().map(SshHandshake::of),
             login_method: session.login_method().into(),
             slots: session.slots,
             node: session.id.node.to_string(),

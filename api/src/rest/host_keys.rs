@@ -1,4 +1,4 @@
-//! The REST handlers for `/hostkeys`, which list, rotate and import the SSH host keys that all nodes share.
+//! The REST handlers for `/hostkeys`, which list and change the SSH host keys that all nodes share.
 
 use std::sync::Arc;
 
@@ -23,10 +23,17 @@ pub(super) struct HostKey {
     fingerprint: String,
     /// A line for known_hosts, without the host.
     public_key: String,
+    /// Whether the key is only announced, until the present key of its type is retired.
+    next: bool,
 }
 
 fn shown(keys: Vec<HostKeyView>) -> Vec<HostKey> {
-    let one = |HostKeyView { algorithm, fingerprint, public_key }| HostKey { algorithm, fingerprint, public_key };
+    let one = |HostKeyView { algorithm, fingerprint, public_key, is_next }| HostKey {
+        algorithm,
+        fingerprint,
+        public_key,
+        next: is_next,
+    };
     keys.into_iter().map(one).collect()
 }
 
@@ -81,5 +88,55 @@ pub(super) async fn import(
         allow_rsa: body.allow_rsa.unwrap_or_default(),
     };
     let (changed, keys) = service.replace_host_keys(&caller, id_header.request_id, Some(imported)).await?;
+    Ok(JsonResponse::of(&changed, shown(keys)))
+}
+
+/// The keys to generate. The first key of a type is in use at once. A second is announced to clients.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct AddHostKeysInput {
+    /// `ed25519`, `ecdsa` or `rsa`. Empty stands for the types that are in use.
+    types: Vec<String>,
+}
+
+impl FromJsonBody for AddHostKeysInput {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(body)
+    }
+}
+
+pub(super) async fn add(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    JsonBody(body): JsonBody<AddHostKeysInput>,
+) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+    let (changed, keys) = service.add_host_keys(&caller, id_header.request_id, body.types).await?;
+    Ok(JsonResponse::of(&changed, shown(keys)))
+}
+
+/// The keys to remove. The announced key of each type takes over.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(super) struct RetireHostKeysInput {
+    /// Empty stands for the keys that have an announced successor.
+    fingerprints: Vec<String>,
+    /// Retires the keys although some clients are not known to have their successors.
+    force: bool,
+}
+
+impl FromJsonBody for RetireHostKeysInput {
+    fn from_json(body: Value) -> Result<Self, ApiError> {
+        deserialize_body(body)
+    }
+}
+
+pub(super) async fn retire(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    JsonBody(RetireHostKeysInput { fingerprints, force }): JsonBody<RetireHostKeysInput>,
+) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+    let (changed, keys) = service.retire_host_keys(&caller, id_header.request_id, fingerprints, force).await?;
     Ok(JsonResponse::of(&changed, shown(keys)))
 }

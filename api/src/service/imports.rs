@@ -6,7 +6,7 @@ mod plan;
 mod records;
 mod run;
 mod secrets;
-mod settle;
+pub(crate) mod settle;
 mod symlinks;
 
 use std::sync::Arc;

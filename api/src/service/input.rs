@@ -50,6 +50,7 @@ impl Service {
     /// Validates a request's user fields and converts them to the settings to store. The password is hashed last,
     /// because hashing is expensive.
     pub async fn spec(&self, username: &Username, input: UserInput) -> Result<WithSecret<UserSpec>, ApiError> {
+        self.require_readable(&input.rules)?;
         if input.claims_totp {
             super::totp::check_enrolled(&self.local_state(), &TotpOwner::User(username.clone()))?;
         }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use flotilla_model::MembershipRefusal::NoMajority;
 use flotilla_model::command::{MakeJoinToken, Note, RemoveNode};
-use flotilla_model::level::{FEATURE_LEVEL, IMPORTS};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, CommandId, NodeId, Refusal, RequestId, State};
 use tokio::time::timeout;
 
-use super::vault::{HostKeyView, ImportedHostKeys, Vault};
+use super::vault::Vault;
 use super::{AppliedChange, Caller, DEADLINE, Service, checks};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};
@@ -261,32 +261,5 @@ impl Service {
             }
         }
         Err(last.unwrap_or_else(|| ApiError::new(Code::Internal, "secrets keep changing".to_owned())))
-    }
-
-    pub async fn list_host_keys(&self, caller: &Caller) -> Result<(u64, Vec<HostKeyView>), ApiError> {
-        caller.authorize(Verb::ListHostKeys)?;
-        let state = self.state(false).await?;
-        let keys = self.vault()?.host_keys()?;
-        Ok((state.applied_index(), keys))
-    }
-
-    /// Replaces the host keys with imported ones, or with new ones if none are given.
-    pub async fn replace_host_keys(
-        &self,
-        caller: &Caller,
-        id: Option<RequestId>,
-        imported: Option<ImportedHostKeys>,
-    ) -> Result<(AppliedChange, Vec<HostKeyView>), ApiError> {
-        caller.authorize(if imported.is_some() { Verb::ImportHostKeys } else { Verb::RotateHostKeys })?;
-        self.state(false).await?;
-        if imported.as_ref().is_some_and(|imported| imported.allow_rsa) {
-            self.require_feature_level(IMPORTS, "an RSA host key")?;
-        }
-        let (command, made) = self.vault()?.new_host_keys(imported.as_ref())?;
-        let changed = self.change(caller, id, command).await?;
-        // A retry returns the keys in use, not the ones that it just generated.
-        let shown = || self.vault()?.host_keys().map_err(ApiError::from);
-        let keys = if changed.is_repeated { shown().map_err(|error| changed.error_after(error))? } else { made };
-        Ok((changed, keys))
     }
 }

@@ -1,7 +1,6 @@
 //! The fields that keep their stored values if a replacement omits them. Most are unknown to SFTPGo's clients, which
 //! would otherwise erase them.
 
-use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{Mount, Rule, Rules, State, UserPatch, UserSpec, Username};
 
 /// The fields that a request to replace a record left out.
@@ -69,5 +68,5 @@ impl OmittedFields {
 /// Returns whether a patch should carry a rule. Nothing is there to clear while older nodes run, and they could not
 /// read the patch.
 pub(super) fn is_worth_sending(state: &State, rule: &Rule) -> bool {
-    rule.is_set() || state.feature_level() >= ACCOUNTS
+    rule.is_set() || state.feature_level() >= rule.level()
 }

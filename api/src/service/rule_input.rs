@@ -1,14 +1,26 @@
 //! Normalizes the rules in a request as SFTPGo does. The state machine validates the result.
 
 use flotilla_auth::name;
+use flotilla_model::level::FTP_QUIRKS;
 use flotilla_model::{FilePatterns, Name, Rule, Rules, TransferQuota};
 
 use super::record_input::cannot_change;
-use super::{checks, request_context};
+use super::{Service, checks, request_context};
 use crate::error::ApiError;
 
 /// The unit of transfer quotas in REST.
 pub(crate) const MIB: u64 = 1 << 20;
+
+impl Service {
+    /// Fails if some member could not read these rules.
+    pub(super) fn require_readable(&self, rules: &Rules) -> Result<(), ApiError> {
+        if rules.has_ftp_quirks() {
+            self.require_feature_level(FTP_QUIRKS, "a setting for an FTP client")
+        } else {
+            Ok(())
+        }
+    }
+}
 
 pub(super) fn normalize_all(rules: &Rules) -> Result<Rules, ApiError> {
     rules.all().into_iter().filter(Rule::is_set).map(normalize).collect()
@@ -48,6 +60,10 @@ fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
         Rule::TwoFactorProtocols(protocols) => {
             checks::one_of("filters.two_factor_protocols", protocols, &["SSH", "FTP", "HTTP"])?;
             *protocols = distinct(protocols.iter().cloned());
+        }
+        Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) => *word = word.trim().to_lowercase(),
+        Rule::FtpDataAddresses(ranges) => {
+            *ranges = distinct(checks::networks("filters.ftp_data_addresses", ranges)?.into_iter());
         }
         _ => {}
     }

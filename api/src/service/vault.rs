@@ -15,6 +15,19 @@ pub struct HostKeyView {
     pub fingerprint: String,
     /// The public key in OpenSSH's format, `ALGORITHM BASE64`.
     pub public_key: String,
+    /// Whether the key is only announced, until the present key of its type is retired.
+    pub is_next: bool,
+}
+
+/// A change of the cluster's host keys.
+pub enum HostKeyChange {
+    /// Replaces all keys by new ones.
+    Rotate,
+    Import(ImportedHostKeys),
+    /// Generates keys of these types, or of all types that are in use.
+    Add(Vec<String>),
+    /// Removes the keys with these fingerprints.
+    Retire(Vec<String>),
 }
 
 /// Host keys to import from another server.
@@ -37,8 +50,8 @@ pub trait Vault: Send + Sync + 'static {
     /// Returns the public host keys in this node's applied state.
     fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError>;
 
-    /// Encrypts the given host keys, or newly generated ones, and returns the Raft command that installs them.
-    fn new_host_keys(&self, brought: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError>;
+    /// Returns the host keys after a change, and the Raft command that installs them. It may compute for seconds.
+    fn new_host_keys(&self, change: &HostKeyChange) -> Result<(Command, Vec<HostKeyView>), VaultError>;
 
     /// Returns the encrypted key that a user import needs to compute password digests.
     ///

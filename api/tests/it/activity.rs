@@ -23,6 +23,7 @@ fn log_in_with_key(server: &Server) {
         protocol: "SFTP".into(),
         method: method_of_key(KEY),
         ahead: Amount::ZERO,
+        handshake: None,
     };
     let id = server.cluster.lease().expect("a lease").number();
     server.cluster.local.apply_as(id, "node 1", Command::OpenSession(open)).reply.expect("opened");

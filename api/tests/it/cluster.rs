@@ -95,6 +95,7 @@ impl Switched {
             protocol: "SFTP".into(),
             method: "password".into(),
             ahead: flotilla_model::Amount::ZERO,
+            handshake: None,
         };
         let id = self.lease().expect("a lease").number();
         match self.local.apply_as(id, "node 1", Command::OpenSession(open)).reply {

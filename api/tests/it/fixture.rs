@@ -49,10 +49,7 @@ impl Vault for Keys {
     fn marker(&self, _: &str, _: &[u8]) -> Result<flotilla_api::PasswordMarker, VaultError> {
         Err(VaultError::Internal("words mark nothing".into()))
     }
-    fn new_host_keys(
-        &self,
-        _: Option<&flotilla_api::ImportedHostKeys>,
-    ) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+    fn new_host_keys(&self, _: &flotilla_api::HostKeyChange) -> Result<(Command, Vec<HostKeyView>), VaultError> {
         let put = PutSecret { name: "host-keys".into(), expected_revision: None, sealed: vec![1] };
         Ok((Command::PutSecret(put), Vec::new()))
     }

@@ -34,6 +34,12 @@ impl EventText {
                     text.add("protocol", &name);
                     text.details.extend(tls.map(|tls| ("tls", tls.to_string())));
                 }
+                Detail::Handshake(handshake) => {
+                    text.add("client", &handshake.software);
+                    text.add("host_key", &handshake.host_key);
+                    let used = handshake.algorithms().into_iter().filter(|(_, name)| !name.is_empty());
+                    used.for_each(|(field, name)| text.add(field, &name));
+                }
                 Detail::Key(key) => text.add("key", key),
                 Detail::KeyAdded(key) => text.add("keys_added", key),
                 Detail::KeyRemoved(key) => text.add("keys_removed", key),

@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use subtle::ConstantTimeEq;
 
-/// The smallest accepted RSA modulus, in bits.
-const MIN_RSA_BITS: usize = 2048;
+/// The smallest accepted RSA modulus, in bits. Some generators make 2047 bits when asked for 2048.
+const MIN_RSA_BITS: usize = 2047;
 /// The size limit of a key blob. The largest legitimate key, RSA 16384, takes about 2.1 KiB.
 const MAX_BLOB_BYTES: usize = 4096;
 

@@ -8,7 +8,7 @@ use crate::reply::{Outcome, Reply, require};
 
 /// The maximum length of a line with its line end.
 const MAX_LINE: usize = 8 << 10;
-/// Telnet's escape byte, which is doubled where it stands for itself.
+/// Telnet's escape byte. It is also a letter in several encodings.
 const IAC: u8 = 0xFF;
 /// The lowest of Telnet's command bytes.
 const FIRST_SIGNAL: u8 = 0xF0;
@@ -32,9 +32,16 @@ pub(crate) struct Parser {
     uses_crlf: bool,
     /// Whether the LF of the last command may still arrive.
     owes_lf: bool,
+    /// Whether the client doubles [`IAC`] in names. Telnet asks for that, but only lftp is known to do it.
+    pub doubles_iac: bool,
 }
 
 impl Parser {
+    /// Drops the bytes that are not parsed yet.
+    pub fn discard(&mut self) {
+        *self = Parser { doubles_iac: self.doubles_iac, ..Parser::default() };
+    }
+
     pub fn feed(&mut self, mut bytes: &[u8]) {
         if !bytes.is_empty() && std::mem::take(&mut self.owes_lf) {
             bytes = bytes.strip_prefix(b"\n").unwrap_or(bytes);
@@ -60,18 +67,18 @@ impl Parser {
         self.uses_crlf |= line.ends_with(b"\r");
         (self.searched, self.owes_lf) = (0, taken[end] == b'\r');
         self.feed(&taken[end + 1..]);
-        Some(parse(line.strip_suffix(b"\r").unwrap_or(line)))
+        Some(parse(line.strip_suffix(b"\r").unwrap_or(line), self.doubles_iac))
     }
 }
 
-fn parse(line: &[u8]) -> Outcome<Command> {
+fn parse(line: &[u8], doubles_iac: bool) -> Outcome<Command> {
     // Telnet's signals come before ABOR and STAT.
     let line = &line[line.iter().take_while(|byte| **byte >= FIRST_SIGNAL).count()..];
     let (verb, argument) = argument::split_word(line);
     require(matches!(verb.len(), 3..=5) && verb.iter().all(u8::is_ascii_alphanumeric), 500, "unknown command")?;
     let is_clean = !argument.iter().any(|byte| matches!(byte, 0 | b'\r' | b'\n'));
     require(is_clean, 501, "an argument must not contain CR, LF or NUL")?;
-    let runs = argument.chunk_by(|one, next| *one == IAC && *next == IAC);
+    let runs = argument.chunk_by(|one, next| doubles_iac && *one == IAC && *next == IAC);
     let argument = runs.flat_map(|run| &run[..run.len().div_ceil(2)]).copied().collect();
     Ok(Command { verb: argument::keyword(verb), argument })
 }

@@ -6,10 +6,12 @@ mod channel;
 mod client;
 mod download;
 mod endpoint;
+mod entries;
 mod files;
 mod list;
 mod login;
 mod options;
+mod quirks;
 mod transfer;
 mod upload;
 
@@ -52,6 +54,8 @@ struct Control<'a> {
     /// Whether data connections use TLS.
     protects_data: bool,
     facts: Facts,
+    /// Whether the last TYPE asked for ASCII mode.
+    is_ascii: Option<bool>,
     /// The end of the last command other than NOOP.
     active: Instant,
     /// The reason why the server closes the connection in order, if it does.
@@ -76,10 +80,11 @@ pub(crate) async fn serve(
         shared,
         listen,
         connection,
-        channel: Channel::new(socket, &first),
+        channel: Channel::new(&socket, &first),
         tls: None,
         protects_data: false,
         facts: Facts::ALL,
+        is_ascii: None,
         active: Instant::now(),
         end_reason: None,
     };

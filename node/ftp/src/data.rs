@@ -17,7 +17,7 @@ use tokio::sync::SetOnce;
 use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
-use crate::passive::Expected;
+use crate::passive::{Expected, Strangers};
 use crate::reply::{Outcome, Reply, require};
 use crate::stream::{self, CHUNK, Meter, Stream};
 use crate::tls::DataTls;
@@ -40,6 +40,10 @@ pub(crate) struct Abort(SetOnce<&'static str>);
 impl Abort {
     pub fn set(&self, why: &'static str) {
         let _ = self.0.set(why);
+    }
+
+    pub fn reason(&self) -> Option<&'static str> {
+        self.0.get().copied()
     }
 
     /// Runs `wait`, or fails if the transfer is aborted first.
@@ -84,6 +88,10 @@ impl Pending<'_> {
 }
 
 impl Endpoint {
+    pub fn strangers(&self) -> Option<Strangers> {
+        if let Endpoint::Passive(expected) = self { Some(expected.strangers()) } else { None }
+    }
+
     /// Returns the connection, and the bytes that were already read from it.
     async fn connection(self, local: IpAddr) -> Option<(TcpStream, Vec<u8>)> {
         let client = match self {

@@ -4,6 +4,7 @@ mod command;
 mod config;
 mod control;
 mod data;
+mod line_ends;
 mod listing;
 mod passive;
 mod relay;

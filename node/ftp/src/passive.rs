@@ -10,14 +10,15 @@ mod waits;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use flotilla_model::Cidr;
 use flotilla_net::Admission;
 use flotilla_net::listener::ProxyProtocol;
 
 use crate::config::{Config, Listen};
 pub(crate) use incoming::{Client, Incoming};
 pub(crate) use ports::{DataPorts, Refused};
-pub(crate) use waits::Expected;
 use waits::Waits;
+pub(crate) use waits::{Expected, Strangers};
 
 /// The passive ports, as the sessions see them.
 pub(crate) struct Passive {
@@ -32,10 +33,11 @@ impl Passive {
         Passive { listen: config.listen.clone(), admission, waits }
     }
 
-    /// Reserves a port for one data connection from `client`. Returns `None` if none is free within a few seconds.
+    /// Reserves a port for one data connection from `client`, or from an address in `others`. Returns `None` if none
+    /// is free within a few seconds.
     ///
     /// The calling task identifies the session, so a session must always call this from the same task.
-    pub(crate) async fn expect(&self, listen: &Listen, client: IpAddr) -> Option<Expected> {
+    pub(crate) async fn expect(&self, listen: &Listen, client: IpAddr, others: Vec<Cidr>) -> Option<Expected> {
         let proxied = listen.proxy_protocol == ProxyProtocol::Required;
         if !proxied && self.needs_header(listen.address.ip(), client) {
             tracing::warn!(
@@ -45,7 +47,7 @@ impl Passive {
             );
             return None;
         }
-        self.waits.expect(Client { address: client.to_canonical(), proxied }).await
+        self.waits.expect(Client { address: client.to_canonical(), proxied }, &others).await
     }
 
     /// Returns whether a data connection from `peer` to `local` must begin with a PROXY header.

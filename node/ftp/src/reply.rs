@@ -13,11 +13,18 @@ pub(crate) struct Reply {
     pub bytes: Vec<u8>,
     /// Whether the server closes the connection after this reply.
     pub is_last: bool,
+    /// What the operator can change. The log and the history show it, and the client does not see it.
+    pub advice: Option<String>,
 }
 
 impl Reply {
     pub fn new(code: u16, text: impl AsRef<[u8]>) -> Self {
-        Reply { code, bytes: line(&format!("{code} "), text.as_ref()), is_last: matches!(code, 221 | 421) }
+        Reply {
+            code,
+            bytes: line(&format!("{code} "), text.as_ref()),
+            is_last: matches!(code, 221 | 421),
+            advice: None,
+        }
     }
 
     /// Creates a reply of several lines.
@@ -25,7 +32,13 @@ impl Reply {
         let mut bytes = line(&format!("{code}-"), title.as_bytes());
         bytes.extend(items.into_iter().flat_map(|item| line(" ", item.as_ref())));
         bytes.extend(Reply::new(code, "End").bytes);
-        Reply { code, bytes, is_last: false }
+        Reply { bytes, ..Reply::new(code, "") }
+    }
+
+    /// Creates the reply to STAT from lines of `ls -l`, of which none begins with a digit.
+    pub fn listing(lines: &[u8]) -> Self {
+        let end = Reply::new(213, "End");
+        Reply { bytes: [b"213-Status\r\n", lines, &end.bytes].concat(), ..end }
     }
 
     /// Creates the reply to PWD or MKD, in which quotes within the path are doubled.
@@ -40,9 +53,10 @@ impl Reply {
         Reply { bytes: above.chain(self.bytes).collect(), ..self }
     }
 
-    /// Returns the text of a reply of one line, without its code.
-    pub fn text(&self) -> String {
-        String::from_utf8_lossy(self.bytes.get("000 ".len()..).unwrap_or_default().trim_ascii()).into_owned()
+    /// Returns the text of a reply of one line, without its code and with the advice.
+    pub fn reason(&self) -> String {
+        let text = String::from_utf8_lossy(self.bytes.get("000 ".len()..).unwrap_or_default().trim_ascii());
+        self.advice.as_ref().map_or_else(|| text.to_string(), |advice| format!("{text} ({advice})"))
     }
 
     pub fn then_close(self) -> Self {

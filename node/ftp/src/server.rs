@@ -60,7 +60,7 @@ impl FtpServer {
         let passive = Arc::new(Passive::new(&config, Arc::clone(&admission)));
         let data_ports = DataPorts::bind(&config, Arc::clone(&passive), cluster, shutdown.clone())?;
         core.set_ftp_ports(data_ports.announced());
-        let tls = config.certificate.clone().map(Tls::new);
+        let tls = config.certificate.clone().map(|certificate| Tls::new(certificate, config.require_reuse));
         let Shutdown { drain, stop, .. } = shutdown.clone();
         let shared = Arc::new(ServerState { config, core, admission, passive, tls, drain, stop });
         Ok(FtpServer { shared, listeners, data_ports, shutdown })
@@ -99,7 +99,7 @@ async fn admit(shared: Arc<ServerState>, listen: Listen, mut tcp: TcpStream, mut
         None => return,
     };
     let (span, connection) = (arrival.span(), Arc::clone(&arrival.connection));
-    let offence = serve(&shared, listen, tcp, arrival).instrument(span.clone()).await;
+    let offence = serve(&shared, listen, tcp, arrival, &open).instrument(span.clone()).await;
     let _in_span = span.enter();
     if !has_logged_in(&connection) {
         shared.admission.record_closed(Protocol::Ftp, connection.remote(), connection.client(), &"no login", None);
@@ -108,14 +108,29 @@ async fn admit(shared: Arc<ServerState>, listen: Listen, mut tcp: TcpStream, mut
     shared.core.left_without_login(&connection);
 }
 
-/// Runs the protocol in a task of its own, which contains a panic. Cuts the connection when a drain times out.
-async fn serve(shared: &Arc<ServerState>, listen: Listen, tcp: TcpStream, arrival: Arrival) -> Option<Offence> {
+/// Runs the protocol in a task of its own, which contains a panic. Cuts the connection when a drain times out, or
+/// when its login is too slow for a crowded node.
+async fn serve(
+    shared: &Arc<ServerState>,
+    listen: Listen,
+    tcp: TcpStream,
+    arrival: Arrival,
+    open: &OpenConnection,
+) -> Option<Offence> {
     let Arrival { connection, first, permit, login_deadline } = arrival;
     let (state, gate) = (Arc::clone(shared), Arc::clone(connection.gate()));
     let served = async move { control::serve(&state, &listen, tcp, first, &connection, permit, login_deadline).await };
     let mut task = tokio::spawn(served.in_current_span());
+    let crowded_out = async {
+        open.crowded_out().await;
+        gate.lease().is_none()
+    };
     let ended = tokio::select! {
         ended = &mut task => ended,
+        true = crowded_out => {
+            gate.cut(EndReason::Other("the login took too long for a crowded node".into()));
+            task.await.map(|_| Some(Offence::Crowded))
+        }
         () = shared.stop.cancelled() => {
             gate.cut(EndReason::Drained);
             task.await

@@ -1,68 +1,89 @@
-//! TLS for control and data connections. A data connection can resume only the TLS session of its own control
-//! connection, so resuming proves whose it is.
+//! TLS for control and data connections. A data connection can resume only a TLS session that stems from its own
+//! control connection, so resuming proves whose it is.
 
 use std::io;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustls::server::{ResolvesServerCert, ServerSessionMemoryCache, StoresServerSessions};
 use rustls::{HandshakeKind, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
 use crate::stream::{CHUNK, Stream};
 
-/// The capacity of a control connection's session store. Its handshake stores at most two entries.
-const STORED_SESSIONS: usize = 4;
+/// The capacity of a store of sessions. A handshake stores at most two entries.
+const STORED_SESSIONS: usize = 8;
 
 /// The TLS settings that all control connections start from.
-pub(crate) struct Tls(ServerConfig);
+pub(crate) struct Tls {
+    config: ServerConfig,
+    requires_reuse: bool,
+}
 
 /// The TLS settings for the data connections of one control connection.
 #[derive(Clone)]
-pub(crate) struct DataTls(TlsAcceptor);
+pub(crate) struct DataTls {
+    config: Arc<ServerConfig>,
+    /// The sessions of the control connection, and the latest ones of data connections that have resumed.
+    stores: [Arc<dyn StoresServerSessions>; 2],
+}
 
 impl Tls {
-    pub fn new(certificate: Arc<dyn ResolvesServerCert>) -> Self {
+    pub fn new(certificate: Arc<dyn ResolvesServerCert>, requires_reuse: bool) -> Self {
         let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().expect("the provider supports TLS 1.2 and 1.3");
-        Tls(builder.with_no_client_auth().with_cert_resolver(certificate))
+        Tls { config: builder.with_no_client_auth().with_cert_resolver(certificate), requires_reuse }
     }
 
     /// Runs the handshake of a control connection.
     pub async fn accept(&self, plain: Stream) -> io::Result<(Stream, DataTls)> {
-        let (mut control, mut data) = (self.0.clone(), self.0.clone());
-        control.session_storage = ServerSessionMemoryCache::new(STORED_SESSIONS);
-        data.session_storage = Arc::new(ReadOnlySessions(Arc::clone(&control.session_storage)));
-        // An uploader never reads a ticket. Its close would become a reset, which drops the end of the file.
-        data.send_tls13_tickets = 0;
+        let (mut control, mut data) = (self.config.clone(), self.config.clone());
+        let stores = [(); 2].map(|()| ServerSessionMemoryCache::new(STORED_SESSIONS) as Arc<dyn StoresServerSessions>);
+        control.session_storage = Arc::clone(&stores[0]);
+        // OpenSSL uses a ticket only once, so its clients need a new one for each transfer. But the close of an uploader
+        // that never reads its ticket becomes a reset, which fails the upload. So tickets are sent only where needed.
+        data.send_tls13_tickets = usize::from(self.requires_reuse);
         let stream = TlsAcceptor::from(Arc::new(control)).accept(plain).await?;
-        Ok((Box::new(stream), DataTls(Arc::new(data).into())))
+        Ok((Box::new(stream), DataTls { config: Arc::new(data), stores }))
     }
 }
 
 impl DataTls {
-    /// Runs the handshake of a data connection. Also returns whether it has resumed the control connection's session.
+    /// Runs the handshake of a data connection. Also returns whether it has resumed a session.
     pub async fn accept(&self, plain: Stream) -> io::Result<(Stream, bool)> {
-        let stream = self.0.accept_with(plain, |tls| tls.set_buffer_limit(Some(CHUNK))).await?;
+        let sessions = Arc::new(HandshakeSessions { known: self.stores.clone(), new: Mutex::default() });
+        let mut config = ServerConfig::clone(&self.config);
+        config.session_storage = Arc::clone(&sessions) as _;
+        let acceptor = TlsAcceptor::from(Arc::new(config));
+        let stream = acceptor.accept_with(plain, |tls| tls.set_buffer_limit(Some(CHUNK))).await?;
         let is_resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
+        // A stranger's ticket must prove nothing.
+        if let Some((key, value)) = sessions.new.lock().take().filter(|_| is_resumed) {
+            self.stores[1].put(key, value);
+        }
         Ok((Box::new(stream), is_resumed))
     }
 }
 
-/// A view of a session store that neither adds nor removes entries.
+/// The sessions that one handshake sees. It removes none, and keeps a new one apart.
 #[derive(Debug)]
-struct ReadOnlySessions(Arc<dyn StoresServerSessions>);
+struct HandshakeSessions {
+    known: [Arc<dyn StoresServerSessions>; 2],
+    new: Mutex<Option<(Vec<u8>, Vec<u8>)>>,
+}
 
-impl StoresServerSessions for ReadOnlySessions {
-    fn put(&self, _: Vec<u8>, _: Vec<u8>) -> bool {
-        false
+impl StoresServerSessions for HandshakeSessions {
+    fn put(&self, key: Vec<u8>, value: Vec<u8>) -> bool {
+        *self.new.lock() = Some((key, value));
+        true
     }
 
     fn get(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.0.get(key)
+        self.known.iter().find_map(|store| store.get(key))
     }
 
     fn take(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.0.get(key)
+        self.get(key)
     }
 
     fn can_cache(&self) -> bool {

@@ -71,6 +71,7 @@ pub struct OpenConnection {
     /// Whether the client's bans hold on all nodes. Those of a trusted proxy that names no client do not.
     shares_bans: bool,
     permit: Option<StartupPermit>,
+    since: Instant,
 }
 
 /// A client that may try to log in.
@@ -137,6 +138,7 @@ impl Admission {
             is_proxy: false,
             shares_bans: false,
             permit: None,
+            since: Instant::now(),
         };
         let permit = if has_room { self.startups.enter().map_err(Refusal::from) } else { Err(Refusal::Full) };
         open.permit = Some(permit.inspect_err(|refusal| open.record(refusal))?);
@@ -219,6 +221,11 @@ impl OpenConnection {
             }
             _ => Ok(false),
         }
+    }
+
+    /// Waits until this connection has taken too long over its login for a node that is crowded with others.
+    pub async fn crowded_out(&self) {
+        self.admission.startups.crowded_out(self.since).await;
     }
 
     fn is_listed(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Temporarily bans sources whose connections end without a login. More such connections mean a longer ban.
 //!
-//! The rules and times are those of OpenSSH's `PerSourcePenalties`. Each node counts in its own table. Only a ban that
+//! The rules are those of OpenSSH's `PerSourcePenalties`, but by default a port check, a key scan or a prompt that is
+//! left open costs nothing. Each node counts in its own table. Only a ban that
 //! results enters the Raft log.
 
 use std::collections::{BTreeSet, HashMap};
@@ -25,6 +26,8 @@ pub struct PenaltyRules {
     pub no_auth: Duration,
     /// The penalty for a connection that exceeded its login grace time.
     pub grace: Duration,
+    /// The penalty for a connection that a crowded node has closed, because its login took too long.
+    pub crowded: Duration,
     /// The penalty for a connection whose session panicked.
     pub crashed: Duration,
     /// The total penalty time at which a source address is banned. The ban lasts until the total has counted down to
@@ -46,8 +49,9 @@ impl Default for PenaltyRules {
     fn default() -> Self {
         PenaltyRules {
             auth_failed: Duration::from_secs(5),
-            no_auth: Duration::from_secs(1),
-            grace: Duration::from_secs(10),
+            no_auth: Duration::ZERO,
+            grace: Duration::ZERO,
+            crowded: Duration::from_secs(10),
             crashed: Duration::from_secs(90),
             min: Duration::from_secs(15),
             max: Duration::from_secs(600),
@@ -64,19 +68,25 @@ pub enum Offence {
     NoAuth,
     Grace,
     Crashed,
+    Crowded,
 }
 
 impl Offence {
     /// The description of each offence, in the order of `Penalty::offences`.
-    const DESCRIPTIONS: [&str; 4] =
-        ["wrong credentials", "no attempt to log in", "a login that took too long", "a crash of the session"];
+    const DESCRIPTIONS: [&str; 5] = [
+        "wrong credentials",
+        "no attempt to log in",
+        "a login that took too long",
+        "a crash of the session",
+        "a slow login on a crowded node",
+    ];
 }
 
 #[derive(Clone, Copy)]
 struct Penalty {
     expires_at: Instant,
     /// The number of offences of each kind.
-    offences: [u32; 4],
+    offences: [u32; 5],
     /// Whether the penalty has reached the minimum for a ban.
     enforced: bool,
 }
@@ -148,6 +158,7 @@ impl Penalties {
             Offence::AuthFailed => self.rules.auth_failed,
             Offence::NoAuth => self.rules.no_auth,
             Offence::Grace => self.rules.grace,
+            Offence::Crowded => self.rules.crowded,
             Offence::Crashed => self.rules.crashed,
         };
         if cost.is_zero() || self.rules.sources == 0 || self.is_exempt(address) {
@@ -156,7 +167,7 @@ impl Penalties {
         let (now, source) = (Instant::now(), Cidr::source_of(address));
         let mut table = self.table.lock();
         let known = table.by_source.get(&source).copied().filter(|penalty| now < penalty.expires_at);
-        let mut penalty = known.unwrap_or(Penalty { expires_at: now, offences: [0; 4], enforced: false });
+        let mut penalty = known.unwrap_or(Penalty { expires_at: now, offences: [0; 5], enforced: false });
         penalty.offences[offence as usize] += 1;
         penalty.expires_at = (penalty.expires_at + cost).min(now + self.rules.max);
         let length = penalty.expires_at - now;
@@ -237,7 +248,8 @@ mod tests {
     }
 
     fn penalties(change: impl FnOnce(&mut PenaltyRules)) -> Arc<Penalties> {
-        let mut rules = PenaltyRules::default();
+        let (no_auth, grace) = (Duration::from_secs(1), Duration::from_secs(10));
+        let mut rules = PenaltyRules { no_auth, grace, ..PenaltyRules::default() };
         change(&mut rules);
         Penalties::new(rules)
     }

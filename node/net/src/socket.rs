@@ -36,6 +36,9 @@ impl GatedSocket {
         let socket = Arc::downgrade(self);
         self.connection
             .set_probe(Box::new(move || _ = tokio::spawn(liveness::probe(socket.clone()).in_current_span())));
+        let tcp = Arc::downgrade(&self.tcp);
+        self.connection
+            .set_close_check(Box::new(move || tcp.upgrade().is_none_or(|tcp| tcp_info::has_client_closed(&tcp))));
     }
 
     pub fn connection(&self) -> &Arc<Connection> {
@@ -99,10 +102,24 @@ fn reset(tcp: &TcpStream) {
 #[cfg(test)]
 mod tests {
     use flotilla_session::EndReason;
-    use tokio::io::AsyncReadExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_close_is_noticed_behind_unread_data() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let (connection, mut client) = (Connection::new(address, address), TcpStream::connect(address).await.unwrap());
+        let socket = GatedSocket::new(listener.accept().await.unwrap().0, Arc::clone(&connection));
+        socket.use_for_liveness();
+        client.write_all(b"goodbye").await.unwrap();
+        assert!(!connection.has_client_closed());
+        drop(client);
+        socket.client_left().await;
+        assert!(connection.has_client_closed());
+    }
 
     #[tokio::test]
     async fn a_cut_resets_every_open_socket_and_any_later_one() {

@@ -7,9 +7,12 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use flotilla_model::Cidr;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// The number of unfinished logins that a source may have before random drops apply to it.
 const DROP_THRESHOLD: usize = 8;
@@ -23,11 +26,13 @@ pub struct StartupLimits {
     /// The number of unauthenticated connections at which every new connection is dropped.
     pub full: usize,
     pub per_source: usize,
+    /// The time allowed for a login while `begin` or more connections are logging in.
+    pub crowded_grace: Duration,
 }
 
 impl Default for StartupLimits {
     fn default() -> Self {
-        StartupLimits { begin: 128, percent: 30, full: 512, per_source: 256 }
+        StartupLimits { begin: 128, percent: 30, full: 512, per_source: 256, crowded_grace: Duration::from_secs(30) }
     }
 }
 
@@ -37,7 +42,9 @@ pub struct Startups {
     percent: u32,
     full: usize,
     per_source: usize,
+    crowded_grace: Duration,
     counts: Mutex<Counts>,
+    crowded: Notify,
 }
 
 #[derive(Default)]
@@ -72,7 +79,9 @@ impl Startups {
             percent: limits.percent.min(100),
             full: limits.full.max(limits.begin + 1),
             per_source: limits.per_source,
+            crowded_grace: limits.crowded_grace,
             counts: Mutex::default(),
+            crowded: Notify::new(),
         })
     }
 
@@ -101,7 +110,20 @@ impl Startups {
             return Err(DropReason::Crowded);
         }
         counts.all += 1;
+        if counts.all >= self.begin {
+            self.crowded.notify_waiters();
+        }
         Ok(StartupPermit { startups: Arc::clone(self), source: None })
+    }
+
+    /// Waits until a login that began at `since` has used up the time that a crowded node allows, and the node is
+    /// crowded.
+    pub async fn crowded_out(&self, since: Instant) {
+        tokio::time::sleep_until(since + self.crowded_grace).await;
+        let crowded = self.crowded.notified();
+        if self.counts.lock().all < self.begin {
+            crowded.await;
+        }
     }
 }
 
@@ -143,7 +165,7 @@ mod tests {
     use super::*;
 
     fn startups(begin: usize, full: usize, per_source: usize) -> Arc<Startups> {
-        Startups::new(&StartupLimits { begin, percent: 30, full, per_source })
+        Startups::new(&StartupLimits { begin, percent: 30, full, per_source, ..StartupLimits::default() })
     }
 
     const DICE: u32 = 99;
@@ -167,6 +189,19 @@ mod tests {
         assert_eq!(startups.enter().err(), Some(DropReason::Crowded));
         drop((first, second));
         assert!(startups.enter().is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_login_makes_room_only_when_the_node_is_crowded() {
+        let startups = startups(2, 10, 10);
+        let (_slow, since) = (startups.enter(), Instant::now());
+        let mut slow = std::pin::pin!(startups.crowded_out(since));
+        assert!(tokio::time::timeout(Duration::from_secs(100), &mut slow).await.is_err());
+        let (_new, since) = (startups.enter(), Instant::now());
+        slow.await;
+        assert_eq!(since.elapsed(), Duration::ZERO);
+        startups.crowded_out(since).await;
+        assert_eq!(since.elapsed(), Duration::from_secs(30));
     }
 
     #[test]

@@ -18,7 +18,8 @@ const MIN_KEEPALIVE_IDLE: Duration = Duration::from_secs(1);
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct Info {
-    _state: [u8; 3],
+    state: u8,
+    _congestion: [u8; 2],
     /// The number of TCP probes sent since the client's last acknowledgement.
     probes: u8,
     _options: [u8; 4],
@@ -63,6 +64,12 @@ pub(super) fn tcp_status(tcp: &TcpStream) -> Option<TcpStatus> {
         awaits_ack: info.unacked > 0 || info.probes > 1,
         stalled: shut.then(|| ago(info.last_data_sent)),
     })
+}
+
+/// Returns whether the client has closed or reset its side, even if the server has not read that far yet.
+pub(super) fn has_client_closed(tcp: &TcpStream) -> bool {
+    const ESTABLISHED: u8 = 1;
+    getsockopt(tcp, TcpInfo).is_ok_and(|info| info.state != ESTABLISHED)
 }
 
 /// Makes the kernel send a keepalive probe now, if the client has been silent for a second.

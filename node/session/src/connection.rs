@@ -80,6 +80,7 @@ pub struct Connection {
     jobs: AtomicUsize,
     idle: Notify,
     probe: OnceLock<Box<dyn Fn() + Send + Sync>>,
+    close_check: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     client: OnceLock<String>,
     pub(crate) offers: KeyOffers,
     pub login: LoginProgress,
@@ -103,6 +104,7 @@ impl Connection {
             jobs: AtomicUsize::new(0),
             idle: Notify::new(),
             probe: OnceLock::new(),
+            close_check: OnceLock::new(),
             client: OnceLock::new(),
             offers: KeyOffers::default(),
             login: LoginProgress::default(),
@@ -188,6 +190,16 @@ impl Connection {
     /// The front end sets it once, before the login, because a slow login can be probed too.
     pub fn set_probe(&self, hook: Box<dyn Fn() + Send + Sync>) {
         let _ = self.probe.set(hook);
+    }
+
+    /// Sets the function behind [`Self::has_client_closed`].
+    pub fn set_close_check(&self, check: Box<dyn Fn() -> bool + Send + Sync>) {
+        let _ = self.close_check.set(check);
+    }
+
+    /// Returns whether the client has closed the connection. The kernel knows that before the front end does.
+    pub fn has_client_closed(&self) -> bool {
+        self.close_check.get().is_some_and(|check| check())
     }
 
     /// Counts a job, such as a file operation, as running until the returned guard is dropped. Meanwhile the session is

@@ -72,6 +72,11 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
     if !attempt.local_time.is_within(&user.rules.access_times) {
         return Err(LoginForbidden::AccessTime(attempt.local_time));
     }
+    check_origin(user, attempt)
+}
+
+/// Checks the restrictions on a login's address, method and protocol.
+pub(crate) fn check_origin(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbidden> {
     if !address_allowed(&user.filters, attempt.address) {
         return Err(LoginForbidden::Address(attempt.address.to_canonical()));
     }

@@ -60,8 +60,8 @@ pub enum AuthOutcome {
     /// A key or certificate is rejected, but it was no guess: the server had asked for that signature, or no directory
     /// could check the offer.
     Declined,
-    /// The one-time code was right, but another connection has used it. That is no guess either.
-    SpentCode,
+    /// A password or one-time code is rejected, but it was no guess. For example, another connection has used the code.
+    NoGuess,
     /// The credential is valid, but no session can be opened. The text gives the reason, in at most 400 bytes.
     ///
     /// Send it as a disconnect after an authentication success. After a failure, clients show "Permission denied"

@@ -2,6 +2,7 @@
 
 mod channel;
 mod end;
+mod host_keys;
 mod lifecycle;
 mod log;
 mod report;

@@ -1,4 +1,4 @@
-//! `flotilla login …`: refused logins and banned addresses.
+//! `flotilla login …`: refused logins, SSH clients and banned addresses.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -35,6 +35,16 @@ pub enum LoginCommand {
         #[arg(long)]
         stale: bool,
     },
+    /// Lists each user's latest SSH clients, with their algorithms and whether they have the announced host key.
+    #[command(after_help = "Example:\n  flotilla login clients --uses hmac-sha1")]
+    Clients {
+        /// Only clients of this user.
+        #[arg(long)]
+        user: Option<String>,
+        /// Only clients that have negotiated this algorithm.
+        #[arg(long, value_name = "ALGORITHM", value_parser = algorithms(), hide_possible_values = true)]
+        uses: Option<String>,
+    },
     /// Lists temporarily banned addresses, with the end and the reason of each ban.
     Held {
         /// Reads the node's local state, which may be stale. Works without a quorum.
@@ -51,6 +61,11 @@ pub enum LoginCommand {
 const REFUSAL_COLUMNS: &[&str] =
     &["refused_at", "times", "node", "node_name", "username", "address", "method", "client", "protocol", "reason"];
 const BAN_COLUMNS: &[&str] = &["address", "node", "node_name", "door", "ends_at", "reason"];
+
+/// Returns the names for `--uses`. A misspelt one would show that nobody needs the algorithm.
+fn algorithms() -> Vec<&'static str> {
+    flotilla_ssh::AlgorithmList::ALL.into_iter().flat_map(|list| list.available()).chain(["zlib@openssh.com"]).collect()
+}
 
 pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output, CliError> {
     match command {
@@ -75,6 +90,9 @@ pub(super) async fn run(client: &Client, command: LoginCommand) -> Result<Output
             } else {
                 output
             })
+        }
+        LoginCommand::Clients { user, uses } => {
+            super::ssh_clients::list(client, user.unwrap_or_default(), uses.unwrap_or_default()).await
         }
         LoginCommand::Held { stale } => {
             let request = v1::ListHeldAddressesRequest { consistency: consistency(stale) };

@@ -56,6 +56,17 @@ pub(super) struct RuleFields {
     /// Refuses FTP without TLS.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     require_ftp_tls: Option<bool>,
+    /// Which end of a data connection completes an FTP upload: careful, or any for clients such as .NET. With any, a
+    /// killed client stores a part as the file. "" leaves it to the groups and the node.
+    #[arg(long, value_name = "END")]
+    ftp_upload_end: Option<String>,
+    /// Whether FTP's ASCII mode converts line ends: off, on, or on-request for only after TYPE A. "" clears it.
+    #[arg(long, value_name = "MODE")]
+    ftp_ascii: Option<String>,
+    /// Address or range from which FTP data connections may also come, as behind a NAT pool. Can be repeated. Replaces
+    /// the current list. "" clears it.
+    #[arg(long, value_name = "RANGE")]
+    ftp_data_address: Vec<String>,
     /// Time for which a node remembers that a directory accepted a credential.
     #[arg(long, value_name = "SECONDS")]
     external_auth_cache_time: Option<u32>,
@@ -67,6 +78,7 @@ impl RuleFields {
         let patterns = list("file-patterns", &self.file_patterns, parse_patterns)?;
         let periods = list("access-time", &self.access_time, parse_access_times)?.map(|lines| lines.concat());
         let protocols = list("two-factor-protocol", &self.two_factor_protocol, |text| Ok(text.to_owned()))?;
+        let ranges = list("ftp-data-address", &self.ftp_data_address, |text| Ok(text.to_owned()))?;
         let mut rules = convert::rules_from(user.rules.take());
         if self.changes_transfer() {
             let quota = &mut rules.transfer_quota;
@@ -86,6 +98,9 @@ impl RuleFields {
         set.field("rules.two_factor_protocols", protocols, &mut rules.two_factor_protocols);
         set.field("rules.allow_certificates", self.allow_certificates, &mut rules.allow_certificates);
         set.field("rules.ftp_security", self.require_ftp_tls, &mut rules.require_ftp_tls);
+        set.field("rules.ftp_upload_end", self.ftp_upload_end, &mut rules.ftp_upload_end);
+        set.field("rules.ftp_ascii", self.ftp_ascii, &mut rules.ftp_ascii);
+        set.field("rules.ftp_data_addresses", ranges, &mut rules.ftp_data_addresses);
         set.field(
             "rules.external_auth_cache_time",
             self.external_auth_cache_time,

@@ -40,6 +40,7 @@ const COLUMNS: &[&str] = &[
     "cut_reason",
     "activity",
     "tls",
+    "algorithms",
 ];
 
 pub(super) async fn run(client: &Client, command: SessionCommand) -> Result<Output, CliError> {
@@ -86,6 +87,8 @@ fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
         "remote_address": session.remote_address,
         "protocol": session.protocol,
         "tls": session.tls,
+        "ssh": session.ssh.as_ref().map(super::ssh_clients::handshake_json),
+        "algorithms": session.ssh.as_ref().map(algorithms),
         "login_method": session.login_method,
         "opened_at": session.opened_at,
         "slots": session.slots,
@@ -94,6 +97,12 @@ fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
         "last_request_at": activity.map(|activity| activity.last_request_at).filter(|at| *at > 0),
         "transfers": activity.map(|activity| Value::from_iter(activity.transfers.iter().map(transfer_json))),
     })
+}
+
+/// Joins a session's algorithms for one table cell.
+fn algorithms(ssh: &v1::SshHandshake) -> String {
+    let all = [&ssh.kex, &ssh.host_key_algorithm, &ssh.cipher, &ssh.mac, &ssh.compression];
+    Vec::from_iter(all.into_iter().map(String::as_str).filter(|name| !name.is_empty())).join(",")
 }
 
 fn transfer_json(v1::ActiveTransfer { operation, path, size, started_at, rate }: &v1::ActiveTransfer) -> Value {

@@ -133,7 +133,7 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
         found.note("sftp.login_banner", "some clients refuse so long a text", "give at most 4096 bytes");
     }
     if config.sftp.login_grace_seconds == 0 {
-        found.note("sftp.login_grace_seconds", "0 leaves no time to log in", "give some seconds; 30 is usual");
+        found.note("sftp.login_grace_seconds", "0 leaves no time to log in", "give some seconds; 120 is usual");
     }
     if config.sftp.drain_seconds > MAX_DRAIN_SECONDS {
         let what = format!("{} is over an hour: a stop would seem to hang", config.sftp.drain_seconds);
@@ -151,6 +151,7 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
     if config.rules.time_zone().is_err() {
         found.note("rules.time_zone", "is not known here", "give a name such as \"Europe/Berlin\", and install tzdata");
     }
+    config.sftp.check_algorithms(found);
     config.actions.check(found);
     config.history.check(config.sftp.file_events, found);
     if config.sftp.max_connections == 0 {
@@ -215,6 +216,7 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     if let Some(ftp) = &config.ftp {
         ftp.warn(&mut found);
     }
+    config.sftp.warn_of_weak_algorithms(&mut found);
     if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";
         found.note("sftp.trusted_proxies", what, "list only the balancers");

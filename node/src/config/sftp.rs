@@ -5,10 +5,12 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use flotilla_auth::Cidr;
 use flotilla_session::CoreConfig;
-use flotilla_ssh::{Algorithms, Limits, Listen, PenaltyRules, Program};
+use flotilla_ssh::{AlgorithmList, Algorithms, Limits, ListError, Listen, Offer, PenaltyRules, Program};
 use flotilla_vfs::Durability;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use super::check::ProblemCollector;
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
@@ -18,6 +20,17 @@ pub struct SftpSection {
     pub trusted_proxies: Vec<String>,
     /// The key exchanges and MACs to offer. `default` offers those for older clients last, and `strict` omits them.
     pub algorithms: Algorithms,
+    /// Changes the key exchanges of `algorithms`. `+NAME` adds one, `-NAME` removes one, and plain names replace all.
+    pub kex_algorithms: Vec<String>,
+    /// Changes the ciphers in the same way.
+    pub ciphers: Vec<String>,
+    /// Changes the MACs in the same way.
+    pub macs: Vec<String>,
+    /// Changes the algorithms with which host keys and users' keys sign, in the same way.
+    pub signature_algorithms: Vec<String>,
+    /// Whether clients may ask for compression after their login.
+    pub compression: bool,
+    /// The time for a login. It is 30 s at most while `startups_begin` or more connections are logging in.
     pub login_grace_seconds: u64,
     /// A text of at most 4,096 bytes that SSH and FTP clients get before the login.
     pub login_banner: String,
@@ -65,6 +78,8 @@ pub struct PenaltiesSection {
     pub auth_failed_seconds: u64,
     pub no_auth_seconds: u64,
     pub grace_seconds: u64,
+    /// For a connection that a crowded node has closed, because its login took too long.
+    pub crowded_seconds: u64,
     pub crash_seconds: u64,
     /// An address is banned once its penalties add up to this time.
     pub min_seconds: u64,
@@ -82,6 +97,11 @@ impl Default for SftpSection {
             listen: Vec::new(),
             trusted_proxies: Vec::new(),
             algorithms: Algorithms::default(),
+            kex_algorithms: Vec::new(),
+            ciphers: Vec::new(),
+            macs: Vec::new(),
+            signature_algorithms: Vec::new(),
+            compression: true,
             login_banner: String::new(),
             keyboard_interactive: limits.keyboard_interactive,
             login_grace_seconds: limits.login_grace.as_secs(),
@@ -112,6 +132,7 @@ impl Default for PenaltiesSection {
             auth_failed_seconds: rules.auth_failed.as_secs(),
             no_auth_seconds: rules.no_auth.as_secs(),
             grace_seconds: rules.grace.as_secs(),
+            crowded_seconds: rules.crowded.as_secs(),
             crash_seconds: rules.crashed.as_secs(),
             min_seconds: rules.min.as_secs(),
             max_seconds: rules.max.as_secs(),
@@ -131,6 +152,45 @@ impl SftpSection {
             create_missing_folders: self.create_missing_folders,
             file_events: self.file_events,
             ..CoreConfig::default()
+        }
+    }
+
+    /// Returns each list of algorithms with its entries.
+    fn lists(&self) -> impl Iterator<Item = (AlgorithmList, &Vec<String>)> {
+        AlgorithmList::ALL.into_iter().zip([
+            &self.kex_algorithms,
+            &self.ciphers,
+            &self.macs,
+            &self.signature_algorithms,
+        ])
+    }
+
+    pub fn offer(&self) -> Result<Offer> {
+        let mut offer = Offer::from(self.algorithms);
+        offer.compression = self.compression;
+        self.lists().try_for_each(|(list, entries)| offer.set(list, self.algorithms, entries).context(list.key()))?;
+        Ok(offer)
+    }
+
+    pub(super) fn check_algorithms(&self, found: &mut ProblemCollector<'_>) {
+        for (list, entries) in self.lists() {
+            let Err(error) = list.select(self.algorithms, entries) else { continue };
+            let verb = if error == ListError::Empty { "keep one of" } else { "choose from" };
+            found.note(
+                list.key(),
+                error.to_string(),
+                format!("{verb} {}", Vec::from_iter(list.available()).join(", ")),
+            );
+        }
+    }
+
+    pub(super) fn warn_of_weak_algorithms(&self, found: &mut ProblemCollector<'_>) {
+        for (list, entries) in self.lists() {
+            for name in list.select(self.algorithms, entries).unwrap_or_default() {
+                let Some(why) = list.weakness(name) else { continue };
+                let remedy = format!("remove it once `flotilla login clients --uses {name}` lists nobody");
+                found.note(list.key(), format!("{name} is weak: {why}"), remedy);
+            }
         }
     }
 
@@ -166,6 +226,7 @@ impl PenaltiesSection {
             auth_failed: Duration::from_secs(self.auth_failed_seconds),
             no_auth: Duration::from_secs(self.no_auth_seconds),
             grace: Duration::from_secs(self.grace_seconds),
+            crowded: Duration::from_secs(self.crowded_seconds),
             crashed: Duration::from_secs(self.crash_seconds),
             min: Duration::from_secs(self.min_seconds),
             max: Duration::from_secs(self.max_seconds),

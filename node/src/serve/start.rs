@@ -144,7 +144,7 @@ fn ssh_config(config: &Config, host_keys: flotilla_ssh::HostKeys) -> Result<flot
         listen: config.sftp.listen.clone(),
         trusted_proxies: config.sftp.trusted_proxies()?,
         host_keys,
-        algorithms: config.sftp.algorithms,
+        algorithms: config.sftp.offer()?,
         login_banner: config.sftp.login_banner.lines().flat_map(|line| [line, "\r\n"]).collect(),
         limits: config.sftp.limits()?,
         engine: flotilla_sftp::Config::default(),

@@ -26,12 +26,16 @@ pub enum Program {
     Cd,
     Pwd,
     Df,
+    True,
+    Exit,
+    Echo,
+    Uname,
 }
 
 impl Program {
-    pub const ALL: [Program; 10] = {
+    pub const ALL: [Program; 14] = {
         use Program::*;
-        [Scp, Md5sum, Sha1sum, Sha224sum, Sha256sum, Sha384sum, Sha512sum, Cd, Pwd, Df]
+        [Scp, Md5sum, Sha1sum, Sha224sum, Sha256sum, Sha384sum, Sha512sum, Cd, Pwd, Df, True, Exit, Echo, Uname]
     };
 
     fn name(self) -> String {
@@ -43,6 +47,7 @@ pub(crate) struct Command {
     program: Program,
     /// The option letters on the command line, such as `rp` for `-r -p`.
     options: Vec<u8>,
+    /// The other arguments.
     paths: Vec<Vec<u8>>,
 }
 
@@ -59,7 +64,10 @@ impl Command {
     pub fn parse(line: &[u8], allowed: &[Program]) -> Option<Command> {
         let mut words = shlex::bytes::split(Some(line).filter(|line| line.len() <= MAX_LINE)?)?.into_iter().peekable();
         let name = words.next()?;
-        let program = *allowed.iter().find(|program| program.name().as_bytes() == name)?;
+        let program = *allowed.iter().find(|program| program.name().as_bytes() == file_name(&name))?;
+        if matches!(program, Program::True | Program::Exit | Program::Echo | Program::Uname) {
+            return Command::probe(program, line, words.collect());
+        }
         let mut options = Vec::new();
         while let Some(word) = words.next_if(|word| word.len() > 1 && word[0] == b'-').filter(|word| word != b"--") {
             options.extend(&word[1..]);
@@ -72,18 +80,32 @@ impl Command {
         (!is_more).then_some(Command { program, options, paths })
     }
 
+    /// Parses a command with which scripts test their login. Only a shell could run its other forms.
+    fn probe(program: Program, line: &[u8], words: Vec<Vec<u8>>) -> Option<Command> {
+        let is_known = match (program, &Vec::from_iter(words.iter().map(Vec::as_slice))[..]) {
+            (_, []) | (Program::Exit, [b"0"]) | (Program::Uname, [b"-s"]) => true,
+            (Program::Echo, [first, ..]) => !first.starts_with(b"-"),
+            _ => false,
+        };
+        let needs_shell = line.trim_ascii().iter().any(|byte| b"|&;<>()$`*?[~\n".contains(byte));
+        (is_known && !needs_shell).then_some(Command { program, options: Vec::new(), paths: words })
+    }
+
     /// Runs the command. An error holds the text for standard error, which is empty if the client already has the
     /// message.
     pub async fn run(self, session: Arc<Session>, mut streams: Streams) -> Result<(), String> {
         let name = self.program.name();
         let printed = match self.program {
             Program::Scp => return RequestSource::Scp.scope(scp::run(&self, &session, streams)).await,
-            Program::Cd => Ok(Vec::new()),
+            Program::Cd | Program::True | Program::Exit => Ok(Vec::new()),
+            Program::Echo => Ok([self.paths.join(&b' '), b"\n".into()].concat()),
+            Program::Uname => Ok(b"Linux\n".into()),
             Program::Pwd => Ok([session.start_folder().absolute(), b"\n".into()].concat()),
             Program::Df => df::run(&self, &session).await,
             _ => sum::run(&self, &session, &mut streams).await,
         };
-        let path = self.paths.first().and_then(|path| session.parse(path).ok());
+        let takes_paths = !matches!(self.program, Program::Exit | Program::Echo | Program::Uname);
+        let path = self.paths.first().filter(|_| takes_paths).and_then(|path| session.parse(path).ok());
         session.report_ssh_command(&name, path.as_ref(), printed.is_ok()).await;
         let written = async { streams.output.write_all(&printed?).await };
         written.await.map_err(|error| format!("{name}: {error}\n"))
@@ -95,6 +117,17 @@ impl Command {
             None => Ok(()),
         }
     }
+}
+
+/// Returns whether a command line starts OpenSSH's SFTP server. Its options restrict it, so none is taken.
+pub(crate) fn is_sftp_server(line: &[u8]) -> bool {
+    let line = line.trim_ascii();
+    !line.iter().any(u8::is_ascii_whitespace) && matches!(file_name(line), b"sftp-server" | b"internal-sftp")
+}
+
+/// Returns a program's name. Clients may give its absolute path on a usual server.
+fn file_name(program: &[u8]) -> &[u8] {
+    program.rsplit(|byte| *byte == b'/').next().filter(|_| program.starts_with(b"/")).unwrap_or(program)
 }
 
 /// Formats a failure as one line. It is capitalized like the system's messages, because scripts match "No such file".

@@ -8,6 +8,7 @@ use flotilla_net::penalties::PenaltyRules;
 use flotilla_net::startups::StartupLimits;
 use flotilla_net::{AdmissionConfig, ReloadableConfig};
 
+use crate::algorithms::Offer;
 use crate::command::Program;
 use crate::host_keys::HostKeys;
 
@@ -17,20 +18,11 @@ pub struct Config {
     /// The peers whose PROXY header is trusted. A listener that requires the header disconnects all other peers.
     pub trusted_proxies: Vec<Cidr>,
     pub host_keys: HostKeys,
-    pub algorithms: Algorithms,
+    pub algorithms: Offer,
     /// Shown before the login, if not empty.
     pub login_banner: String,
     pub limits: Limits,
     pub engine: flotilla_sftp::Config,
-}
-
-/// Which key exchanges and MACs are offered. `default` adds those that only older clients need, last in order.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Algorithms {
-    #[default]
-    Default,
-    Strict,
 }
 
 impl Config {
@@ -61,6 +53,8 @@ pub struct Limits {
     pub connections: usize,
     /// The time allowed from connecting to the end of the login.
     pub login_grace: Duration,
+    /// The shorter time that is allowed while `startups_begin` or more connections are logging in.
+    pub crowded_grace: Duration,
     /// The time allowed for the PROXY header, and again for the client's identification string.
     pub first_bytes: Duration,
     /// The time allowed for checking one credential. It includes waiting for a Raft election, and for the user's dead
@@ -106,6 +100,7 @@ impl Limits {
             percent: self.startups_percent,
             full: self.startups_full,
             per_source: self.startups_per_source,
+            crowded_grace: self.crowded_grace,
         }
     }
 }
@@ -120,7 +115,8 @@ impl Default for Limits {
             startups_per_source: startups.per_source,
             penalties: PenaltyRules::default(),
             connections: 10_000,
-            login_grace: Duration::from_secs(30),
+            login_grace: Duration::from_secs(120),
+            crowded_grace: startups.crowded_grace,
             first_bytes: Duration::from_secs(10),
             authentication: Duration::from_secs(8),
             handshake_bytes: 64 * 1024,

@@ -56,7 +56,7 @@ async fn serve(shared: &Arc<ServerState>, tcp: TcpStream, arrival: Arrival, open
     let sock = SshStream::new(Arc::clone(&stream), first, shared.config.limits.handshake_bytes);
     let peer = Peer::new(Arc::clone(shared), Arc::clone(&connection), stream, permit);
     if let Err(closed) = run_ssh(peer, sock, open).await {
-        let why = refusal::refusal_reason(&closed, shared.config.algorithms);
+        let why = refusal::refusal_reason(&closed);
         shared.admission.record_closed(Protocol::Ssh, connection.remote(), connection.client(), &closed, why);
     }
     shared.core.left_without_login(&connection);
@@ -69,7 +69,8 @@ async fn run_ssh(peer: Arc<Peer>, sock: SshStream, open: &OpenConnection) -> Res
     // be sent after a misleading authentication failure.
     let unavailable = peer.unavailable().await;
     let timeout = peer.shared.config.limits.first_bytes.min(peer.shared.admission.login_grace());
-    let started = russh::server::run_stream(peer.shared.russh(), sock, Handler::new(Arc::clone(&peer)));
+    let russh = peer.shared.russh();
+    let started = russh::server::run_stream(Arc::clone(&russh), sock, Handler::new(Arc::clone(&peer), russh));
     let mut running = match tokio::time::timeout(timeout, started).await {
         Ok(Ok(running)) => running,
         Ok(Err(error)) => {
@@ -87,7 +88,13 @@ async fn run_ssh(peer: Arc<Peer>, sock: SshStream, open: &OpenConnection) -> Res
         peer.turn_away(reason).await;
     }
     let gate = Arc::clone(peer.connection.gate());
+    let mut is_crowded_out = false;
     let ended = tokio::select! {
+        () = crowded_out(&peer, open) => {
+            is_crowded_out = true;
+            gate.cut(EndReason::Other("the login took too long for a crowded node".into()));
+            None
+        }
         ended = &mut running => Some(ended),
         () = peer.stream.dead() => None,
         () = peer.shared.shutdown.stop.cancelled() => { gate.cut(DRAINED); None }
@@ -101,8 +108,17 @@ async fn run_ssh(peer: Arc<Peer>, sock: SshStream, open: &OpenConnection) -> Res
         None => wait_for_russh(running, &gate).await,
     };
     note_end(&peer.connection, &peer.stream, &ended);
-    penalise(offence(&peer, &ended));
+    penalise(if is_crowded_out { Some(Offence::Crowded) } else { offence(&peer, &ended) });
     if peer.stream.is_logged_in() { Ok(()) } else { ended.map_err(PreLoginError::Handshake) }
+}
+
+/// Waits until the connection must make room for others. That never happens once it has logged in.
+async fn crowded_out(peer: &Peer, open: &OpenConnection) {
+    tokio::select! {
+        biased;
+        () = peer.stream.logged_in() => std::future::pending().await,
+        () = open.crowded_out() => {}
+    }
 }
 
 /// Ends a session whose client is idle or gone. An idle client is sent the reason.

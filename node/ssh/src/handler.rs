@@ -6,6 +6,8 @@
 mod channels;
 mod data;
 mod exec;
+mod handshake;
+mod host_keys;
 mod keys;
 mod links;
 mod login;
@@ -21,9 +23,9 @@ use flotilla_auth::Secret;
 use flotilla_session::Credential;
 use russh::client::GexParams;
 use russh::kex::dh::groups::DhGroup;
-use russh::keys::Certificate;
+use russh::keys::{Algorithm, Certificate};
 use russh::server::{Auth, ChannelOpenHandle, Msg, PublicKeyOffer, Response, Session, VerifiedPublicKey};
-use russh::{Channel, ChannelId, ChannelOpenFailure, Pty};
+use russh::{Channel, ChannelId, ChannelOpenFailure, Names, Pty};
 use tracing::{Instrument, Span};
 
 use channels::Channels;
@@ -68,13 +70,18 @@ impl From<russh::Error> for HandlerError {
 
 pub(crate) struct Handler {
     peer: Arc<Peer>,
+    /// The configuration that the connection began with. It has the host keys.
+    russh: Arc<russh::server::Config>,
+    host_key_algorithm: Option<Algorithm>,
+    has_proved_keys: bool,
     login: Login,
     channels: Channels,
 }
 
 impl Handler {
-    pub(crate) fn new(peer: Arc<Peer>) -> Self {
-        Handler { peer, login: Login::default(), channels: Channels::default() }
+    pub(crate) fn new(peer: Arc<Peer>, russh: Arc<russh::server::Config>) -> Self {
+        let (login, channels) = (Login::default(), Channels::default());
+        Handler { peer, russh, host_key_algorithm: None, has_proved_keys: false, login, channels }
     }
 
     fn span(&self) -> Span {
@@ -99,6 +106,10 @@ impl russh::server::Handler for Handler {
         Ok(crate::policy::exchange_group(wanted))
     }
 
+    fn negotiated(&mut self, names: &Names) {
+        self.note_handshake(names);
+    }
+
     async fn authentication_banner(&mut self) -> Result<Option<String>, HandlerError> {
         self.disconnect_if_unavailable().instrument(self.span()).await;
         let banner = &self.peer.shared.config.login_banner;
@@ -109,9 +120,9 @@ impl russh::server::Handler for Handler {
         self.login_none(user)
     }
 
-    async fn auth_password(&mut self, user: &str, password: &str) -> Result<Auth, HandlerError> {
+    async fn auth_password(&mut self, user: &str, password: &[u8]) -> Result<Auth, HandlerError> {
         let span = self.span();
-        self.login_secret(user, Credential::Password(Secret::from(password))).instrument(span).await
+        self.login_secret(user, Credential::Password(Secret::new(password))).instrument(span).await
     }
 
     async fn auth_publickey_offered(&mut self, user: &str, offer: PublicKeyOffer<'_>) -> Result<Auth, HandlerError> {
@@ -119,9 +130,13 @@ impl russh::server::Handler for Handler {
         self.login_key_offered(user, offer).instrument(span).await
     }
 
+    fn auth_publickey_declined(&mut self, user: &str, reason: &str) {
+        self.peer.shared.core.refuse_kind_of_key(&self.peer.connection, user, reason);
+    }
+
     async fn auth_publickey(&mut self, user: &str, key: VerifiedPublicKey<'_>) -> Result<Auth, HandlerError> {
         let span = self.span();
-        let key = keys::usable_key(key.public_key, key.algorithm);
+        let key = self.usable_key(key.public_key, key.algorithm).ok();
         self.login_signed(user, key.map(Credential::PublicKey)).instrument(span).await
     }
 
@@ -142,6 +157,16 @@ impl russh::server::Handler for Handler {
 
     async fn auth_succeeded(&mut self, session: &mut Session) -> Result<(), HandlerError> {
         self.login_succeeded(session)
+    }
+
+    async fn global_request(
+        &mut self,
+        name: &str,
+        data: &[u8],
+        session: &mut Session,
+    ) -> Result<Option<Vec<u8>>, HandlerError> {
+        let (span, id) = (self.span(), session.session_id().to_vec());
+        Ok(if name == host_keys::PROVE { self.prove_host_keys(data, &id).instrument(span).await } else { None })
     }
 
     async fn channel_open_session(
@@ -253,7 +278,8 @@ impl russh::server::Handler for Handler {
         _: &[(Pty, u32)],
         session: &mut Session,
     ) -> Result<(), HandlerError> {
-        refuse::silently(channel, session)
+        // No terminal is made, but `ssh -tt` would end at a refusal.
+        Ok(session.channel_success(channel)?)
     }
 
     async fn env_request(

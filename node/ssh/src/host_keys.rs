@@ -1,10 +1,14 @@
 //! The cluster's SSH host keys. They are generated once and stored in the Raft log, so all nodes share them (promise
 //! P7).
+//!
+//! The server presents the first key of each type. A later key of that type is only announced, until it is the first.
 
+use aws_lc_rs::encoding::AsDer;
+use aws_lc_rs::rsa::{KeyPair, KeySize};
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 
-/// The reason why an RSA host key is never generated, and is imported only on request.
+/// The reason why an RSA host key is generated or imported only on request.
 pub const RSA_RISK: &str = "an RSA host key may leak to an attacker who times very many connections: the library's constant-time hardening is not finished (RUSTSEC-2023-0071)";
 
 /// The server's private host keys. The type deliberately cannot be printed.
@@ -30,19 +34,72 @@ pub enum HostKeyError {
     Unsupported { number: usize, algorithm: String },
     #[error("host key {number} has the type of an earlier one: a server shows one key of each type")]
     Twice { number: usize },
+    #[error("a next {algorithm} key is announced already: retire it or the present one first")]
+    HasNext { algorithm: String },
+    #[error("no host key would be left: add one first")]
+    Last,
     #[error("there is no host key")]
     Missing,
     #[error("host key cannot be generated: {0}")]
     NotMade(String),
 }
 
+/// The types of host key that can be generated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyType {
+    Ed25519,
+    Ecdsa,
+    Rsa,
+}
+
+impl KeyType {
+    /// Parses the name that `ssh-keygen -t` takes.
+    pub fn parse(name: &str) -> Option<KeyType> {
+        let all = [("ed25519", KeyType::Ed25519), ("ecdsa", KeyType::Ecdsa), ("rsa", KeyType::Rsa)];
+        all.into_iter().find_map(|(known, kind)| known.eq_ignore_ascii_case(name).then_some(kind))
+    }
+
+    fn of(algorithm: &Algorithm) -> KeyType {
+        match algorithm {
+            Algorithm::Rsa { .. } => KeyType::Rsa,
+            Algorithm::Ecdsa { .. } => KeyType::Ecdsa,
+            _ => KeyType::Ed25519,
+        }
+    }
+
+    fn algorithm(self) -> Algorithm {
+        match self {
+            KeyType::Ed25519 => Algorithm::Ed25519,
+            KeyType::Ecdsa => Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 },
+            KeyType::Rsa => Algorithm::Rsa { hash: None },
+        }
+    }
+}
+
 /// Generates an ed25519 key and an ECDSA P-256 key.
 pub fn generate_host_keys() -> Result<HostKeys, HostKeyError> {
-    let wanted = [Algorithm::Ed25519, Algorithm::Ecdsa { curve: EcdsaCurve::NistP256 }];
-    let mut random = rand::rng();
-    let made = wanted.into_iter().map(|algorithm| PrivateKey::random(&mut random, algorithm));
-    let keys: Result<Vec<_>, _> = made.collect();
-    keys.map(HostKeys).map_err(|error| HostKeyError::NotMade(error.to_string()))
+    HostKeys(Vec::new()).with_new(&[KeyType::Ed25519, KeyType::Ecdsa])
+}
+
+fn generate(algorithm: Algorithm) -> Result<PrivateKey, HostKeyError> {
+    let not_made = |error: &dyn std::fmt::Display| HostKeyError::NotMade(error.to_string());
+    if !algorithm.clone().is_rsa() {
+        return PrivateKey::random(&mut rand::rng(), algorithm).map_err(|error| not_made(&error));
+    }
+    // russh's own generator takes many times as long.
+    let der = KeyPair::generate(KeySize::Rsa3072).and_then(|key| key.as_der()).map_err(|error| not_made(&error))?;
+    russh::keys::pkcs8::decode_pkcs8(der.as_ref(), None).map_err(|error| not_made(&error))
+}
+
+/// Returns the key with which the server signs for a negotiated algorithm.
+pub(crate) fn presented<'a>(keys: &'a [PrivateKey], algorithm: &Algorithm) -> Option<&'a PrivateKey> {
+    let is_rsa = KeyType::of(algorithm) == KeyType::Rsa;
+    keys.iter().find(|key| key.algorithm() == *algorithm || is_rsa && key.algorithm().is_rsa())
+}
+
+/// Returns whether the key at this position waits for an earlier one of its type to be retired.
+pub(crate) fn is_next(keys: &[PrivateKey], at: usize) -> bool {
+    has_type_of(&keys[..at], &keys[at])
 }
 
 impl HostKeys {
@@ -51,10 +108,43 @@ impl HostKeys {
         let keys: Result<Vec<_>, _> =
             pems.into_iter().enumerate().map(|(at, pem)| parse_one(at + 1, pem.as_ref())).collect();
         let keys = keys?;
-        if let Some(at) = (0..keys.len()).find(|at| has_type_of(&keys[..*at], &keys[*at])) {
-            return Err(HostKeyError::Twice { number: at + 1 });
-        }
         if keys.is_empty() { Err(HostKeyError::Missing) } else { Ok(HostKeys(keys)) }
+    }
+
+    /// Fails if two keys have one type.
+    pub fn one_per_type(self) -> Result<Self, HostKeyError> {
+        let twice = self.next_flags().position(|is_next| is_next);
+        twice.map_or(Ok(self), |at| Err(HostKeyError::Twice { number: at + 1 }))
+    }
+
+    /// Returns for each key whether it is only announced.
+    pub fn next_flags(&self) -> impl Iterator<Item = bool> {
+        (0..self.0.len()).map(|at| is_next(&self.0, at))
+    }
+
+    /// Generates a successor for each key of these types, or a first key if a type has none. No type stands for all
+    /// that are in use.
+    pub fn with_new(mut self, types: &[KeyType]) -> Result<HostKeys, HostKeyError> {
+        let is_wanted = |algorithm: &Algorithm| types.is_empty() || types.contains(&KeyType::of(algorithm));
+        let mut wanted = Vec::from_iter(self.0.iter().map(PrivateKey::algorithm).filter(is_wanted));
+        if let Some(at) = (0..wanted.len()).find(|at| wanted[..*at].contains(&wanted[*at])) {
+            return Err(HostKeyError::HasNext { algorithm: wanted[at].to_string() });
+        }
+        for kind in types {
+            if wanted.iter().all(|algorithm| KeyType::of(algorithm) != *kind) {
+                wanted.push(kind.algorithm());
+            }
+        }
+        for algorithm in wanted {
+            self.0.push(generate(algorithm)?);
+        }
+        Ok(self)
+    }
+
+    /// Removes the keys with these fingerprints. Fails if none would be left.
+    pub fn without(mut self, fingerprints: &[String]) -> Result<HostKeys, HostKeyError> {
+        self.0.retain(|key| !fingerprints.contains(&key.fingerprint(HashAlg::Sha256).to_string()));
+        if self.0.is_empty() { Err(HostKeyError::Last) } else { Ok(self) }
     }
 
     /// Adds those keys of `others` whose types are missing here.

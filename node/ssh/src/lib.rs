@@ -4,6 +4,7 @@
 //! This crate exposes no russh type, and makes no permission or quota decisions. Start reading at [`SshServer`]. The
 //! module `connection` runs one connection, and `handler` serves the client's requests.
 
+mod algorithms;
 mod command;
 mod config;
 mod connection;
@@ -21,11 +22,12 @@ mod stream;
 #[cfg(test)]
 mod plain_tests;
 
+pub use algorithms::{AlgorithmList, Algorithms, ListError, Offer};
 pub use command::Program;
-pub use config::{Algorithms, Config, Limits};
+pub use config::{Config, Limits};
 pub use error::Error;
 pub use flotilla_net::ReloadableConfig;
 pub use flotilla_net::listener::{Listen, ProxyProtocol};
 pub use flotilla_net::penalties::PenaltyRules;
-pub use host_keys::{ExportedKey, HostKeyError, HostKeys, RSA_RISK, generate_host_keys};
+pub use host_keys::{ExportedKey, HostKeyError, HostKeys, KeyType, RSA_RISK, generate_host_keys};
 pub use server::{Handle, SshServer};

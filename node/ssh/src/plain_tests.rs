@@ -51,7 +51,7 @@ async fn plain() -> Plain {
         listen: vec![Listen { address: ([127, 0, 0, 1], 0).into(), proxy_protocol: ProxyProtocol::Off }],
         trusted_proxies: Vec::new(),
         host_keys: generate_host_keys().expect("keys"),
-        algorithms: Algorithms::Default,
+        algorithms: Algorithms::Default.into(),
         login_banner: String::new(),
         limits: Limits::default(),
         engine: flotilla_sftp::Config::default(),

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 22] = [
+const ORDER: [&str; 23] = [
     "flotilla-macros",
+    "flotilla-russh",
     "flotilla-model",
     "flotilla-quota",
     "flotilla-proto",

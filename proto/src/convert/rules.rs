@@ -33,6 +33,9 @@ pub fn rules(rules: &model::RuleValues) -> v1::AccountRules {
         ftp_security: rules.require_ftp_tls,
         checked_by: rules.checked_by.clone(),
         external_auth_cache_time: rules.external_auth_cache_seconds,
+        ftp_upload_end: rules.ftp_upload_end.clone(),
+        ftp_ascii: rules.ftp_ascii.clone(),
+        ftp_data_addresses: rules.ftp_data_addresses.clone(),
     }
 }
 
@@ -68,6 +71,9 @@ pub fn rules_from(rules: Option<v1::AccountRules>) -> model::Rules {
         Rule::RequireFtpTls(rules.ftp_security),
         Rule::CheckedBy(rules.checked_by),
         Rule::ExternalAuthCacheSeconds(rules.external_auth_cache_time),
+        Rule::FtpUploadEnd(rules.ftp_upload_end),
+        Rule::FtpAscii(rules.ftp_ascii),
+        Rule::FtpDataAddresses(rules.ftp_data_addresses),
     ])
 }
 

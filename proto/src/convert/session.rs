@@ -19,5 +19,13 @@ pub fn session(session: &model::Session, cut: Option<model::CutReason>) -> v1::S
         slots: session.slots,
         cut_reason: cut.map(|reason| format!("{reason:?}")).unwrap_or_default(),
         activity: None,
+        ssh: session.handshake.as_deref().map(handshake),
     }
+}
+
+pub fn handshake(handshake: &model::Handshake) -> v1::SshHandshake {
+    let model::Handshake { software, kex, host_key_algorithm, host_key, cipher, mac, compression, signature } =
+        handshake.clone();
+    let host_key = host_key.to_string();
+    v1::SshHandshake { software, kex, host_key_algorithm, host_key, cipher, mac, compression, signature }
 }

@@ -1651,6 +1651,15 @@ pub struct AccountRules {
     /// The seconds for which a node remembers that the directory accepted a credential.
     #[prost(uint32, tag = "12")]
     pub external_auth_cache_time: u32,
+    /// Which end of a data connection completes an FTP upload: "careful" or "any". Empty leaves it to ftp.upload_end.
+    #[prost(string, tag = "13")]
+    pub ftp_upload_end: ::prost::alloc::string::String,
+    /// Whether FTP's ASCII mode converts line ends: "off", "on" or "on-request". Empty means off.
+    #[prost(string, tag = "14")]
+    pub ftp_ascii: ::prost::alloc::string::String,
+    /// The addresses and ranges from which a passive FTP data connection may come, besides the client's own address.
+    #[prost(string, repeated, tag = "15")]
+    pub ftp_data_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The file names that a folder and its subfolders allow, as shell patterns. Case is ignored.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -9603,6 +9612,9 @@ pub struct JudgeRowsRequest {
     /// At most 1000.
     #[prost(message, repeated, tag = "5")]
     pub credentials: ::prost::alloc::vec::Vec<judge_rows_request::Credentials>,
+    /// The ftp_ascii of new users whose rows have none. If it is present, other users keep that of their last import.
+    #[prost(string, optional, tag = "6")]
+    pub ftp_ascii: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// Nested message and enum types in `JudgeRowsRequest`.
 pub mod judge_rows_request {
@@ -11605,6 +11617,9 @@ pub struct HostKey {
     /// A line for known_hosts, without the host.
     #[prost(string, tag = "3")]
     pub public_key: ::prost::alloc::string::String,
+    /// Whether the key is only announced, until the present key of its type is retired.
+    #[prost(bool, tag = "4")]
+    pub next: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListHostKeysRequest {}
@@ -11632,6 +11647,25 @@ pub struct ImportHostKeysRequest {
     #[prost(bool, tag = "3")]
     pub allow_rsa: bool,
     #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddHostKeysRequest {
+    /// ed25519, ecdsa or rsa. Empty stands for the types that are in use.
+    #[prost(string, repeated, tag = "1")]
+    pub types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RetireHostKeysRequest {
+    /// Empty stands for the keys that have an announced successor.
+    #[prost(string, repeated, tag = "1")]
+    pub fingerprints: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Retires the keys although some clients are not known to have their successors.
+    #[prost(bool, tag = "2")]
+    pub force: bool,
+    #[prost(string, tag = "3")]
     pub request_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11919,6 +11953,58 @@ pub mod membership_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Generates host keys. The first key of a type is in use at once. A second is announced to clients.
+        pub async fn add_host_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AddHostKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RotateHostKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Membership/AddHostKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Membership", "AddHostKeys"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes host keys. The announced key of each type takes over.
+        pub async fn retire_host_keys(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RetireHostKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RotateHostKeysResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Membership/RetireHostKeys",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Membership", "RetireHostKeys"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -11989,6 +12075,22 @@ pub mod membership_server {
         async fn import_host_keys(
             &self,
             request: tonic::Request<super::ImportHostKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RotateHostKeysResponse>,
+            tonic::Status,
+        >;
+        /// Generates host keys. The first key of a type is in use at once. A second is announced to clients.
+        async fn add_host_keys(
+            &self,
+            request: tonic::Request<super::AddHostKeysRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RotateHostKeysResponse>,
+            tonic::Status,
+        >;
+        /// Removes host keys. The announced key of each type takes over.
+        async fn retire_host_keys(
+            &self,
+            request: tonic::Request<super::RetireHostKeysRequest>,
         ) -> std::result::Result<
             tonic::Response<super::RotateHostKeysResponse>,
             tonic::Status,
@@ -12372,6 +12474,96 @@ pub mod membership_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ImportHostKeysSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Membership/AddHostKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct AddHostKeysSvc<T: Membership>(pub Arc<T>);
+                    impl<
+                        T: Membership,
+                    > tonic::server::UnaryService<super::AddHostKeysRequest>
+                    for AddHostKeysSvc<T> {
+                        type Response = super::RotateHostKeysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AddHostKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Membership>::add_host_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AddHostKeysSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Membership/RetireHostKeys" => {
+                    #[allow(non_camel_case_types)]
+                    struct RetireHostKeysSvc<T: Membership>(pub Arc<T>);
+                    impl<
+                        T: Membership,
+                    > tonic::server::UnaryService<super::RetireHostKeysRequest>
+                    for RetireHostKeysSvc<T> {
+                        type Response = super::RotateHostKeysResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RetireHostKeysRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Membership>::retire_host_keys(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RetireHostKeysSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -14740,6 +14932,34 @@ pub struct Session {
     /// Whether an FTP session's control connection uses TLS. Unset for other protocols, and below feature level 11.
     #[prost(bool, optional, tag = "11")]
     pub tls: ::core::option::Option<bool>,
+    /// Set for SSH clients, from feature level 12 on.
+    #[prost(message, optional, tag = "12")]
+    pub ssh: ::core::option::Option<SshHandshake>,
+}
+/// What an SSH client has negotiated. If the two directions differ, a field has both names with a comma between them.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SshHandshake {
+    /// The client's version string, without "SSH-2.0-".
+    #[prost(string, tag = "1")]
+    pub software: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub kex: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub host_key_algorithm: ::prost::alloc::string::String,
+    /// The host key's fingerprint.
+    #[prost(string, tag = "4")]
+    pub host_key: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub cipher: ::prost::alloc::string::String,
+    /// Empty if the cipher needs none.
+    #[prost(string, tag = "6")]
+    pub mac: ::prost::alloc::string::String,
+    /// Empty without compression.
+    #[prost(string, tag = "7")]
+    pub compression: ::prost::alloc::string::String,
+    /// The algorithm with which the user's key has signed. Empty if no key was used.
+    #[prost(string, tag = "8")]
+    pub signature: ::prost::alloc::string::String,
 }
 /// A session's activity, as reported by its node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -14824,6 +15044,46 @@ pub struct WatchSessionsResponse {
     /// Set on the last message of the initial list.
     #[prost(bool, tag = "4")]
     pub complete: bool,
+}
+/// One program at one address, as it was at its last login.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SshClient {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// Milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "3")]
+    pub last_login_at: u64,
+    #[prost(message, optional, tag = "4")]
+    pub ssh: ::core::option::Option<SshHandshake>,
+    /// Whether the client has stored the announced successor of its host key: "yes", "no", or "fetched" until its next
+    /// login shows that it has kept the key. Empty if no successor is announced.
+    #[prost(string, tag = "5")]
+    pub has_next_key: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListSshClientsRequest {
+    /// At most 1000. The default is 100. A page ends with a user's last client, and may be short or empty before the end.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+    /// Only clients of this user, if not empty.
+    #[prost(string, tag = "3")]
+    pub username: ::prost::alloc::string::String,
+    /// Only clients that have negotiated this algorithm, if not empty.
+    #[prost(string, tag = "4")]
+    pub uses: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListSshClientsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub clients: ::prost::alloc::vec::Vec<SshClient>,
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
 }
 /// Generated client implementations.
 pub mod sessions_client {
@@ -14992,6 +15252,31 @@ pub mod sessions_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Sessions", "WatchSessions"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Lists each user's latest SSH clients, in the order of the names. Permission view_conns.
+        pub async fn list_ssh_clients(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListSshClientsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSshClientsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Sessions/ListSshClients",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Sessions", "ListSshClients"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -15036,6 +15321,14 @@ pub mod sessions_server {
             request: tonic::Request<super::WatchSessionsRequest>,
         ) -> std::result::Result<
             tonic::Response<Self::WatchSessionsStream>,
+            tonic::Status,
+        >;
+        /// Lists each user's latest SSH clients, in the order of the names. Permission view_conns.
+        async fn list_ssh_clients(
+            &self,
+            request: tonic::Request<super::ListSshClientsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListSshClientsResponse>,
             tonic::Status,
         >;
     }
@@ -15247,6 +15540,51 @@ pub mod sessions_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Sessions/ListSshClients" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSshClientsSvc<T: Sessions>(pub Arc<T>);
+                    impl<
+                        T: Sessions,
+                    > tonic::server::UnaryService<super::ListSshClientsRequest>
+                    for ListSshClientsSvc<T> {
+                        type Response = super::ListSshClientsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListSshClientsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Sessions>::list_ssh_clients(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSshClientsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -65,6 +65,7 @@ impl ToEnvelope for ModelEntry {
                     protocol: "SFTP".into(),
                     method: "password".into(),
                     ahead: bytes(*ahead),
+                    handshake: None,
                 };
                 numbered(*node, *epoch, 1, Command::OpenSession(open))
             }

@@ -83,6 +83,7 @@ impl ToEnvelope for ModelEntry {
                     protocol: "SFTP".into(),
                     method: "password".into(),
                     ahead: Amount::ZERO,
+                    handshake: None,
                 }),
             ),
             ModelEntry::Add(id, number) => numbered(id, Command::AddSlot(AddSlot { session: id.session(number) })),

@@ -46,6 +46,7 @@ mod reseal_secrets;
 mod root;
 mod rules;
 mod scope;
+mod ssh_clients;
 mod sweep;
 mod tenancy;
 mod tokens;

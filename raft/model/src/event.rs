@@ -57,6 +57,8 @@ pub enum Detail {
     ReachedEnd(bool),
     /// The [protocol](crate::StoredProtocol) of a login. Logins over SSH lack this detail.
     Protocol(String),
+    /// What the SSH client of a login has negotiated.
+    Handshake(std::sync::Arc<crate::Handshake>),
 }
 
 impl Detail {

@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 11;
+pub const FEATURE_LEVEL: u32 = 12;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -77,3 +77,10 @@ pub const TENANTS: u32 = 11;
 pub const CORRECTS_DATES: u32 = 11;
 /// The state records the periods that a restore or a recovery has lost, and hook ids skip them.
 pub const LOST_PERIODS: u32 = 11;
+
+/// Sessions and the history record what an SSH client has negotiated, and the state lists each user's clients.
+pub const SSH_CLIENTS: u32 = 12;
+/// The cluster may have several host keys of one type. It announces the later ones.
+pub const NEXT_HOST_KEYS: u32 = 12;
+/// Users and groups have settings for the quirks of FTP clients.
+pub const FTP_QUIRKS: u32 = 12;

@@ -172,6 +172,7 @@ impl Member<'_> {
     }
 }
 
+/// Adds the values on which every group has a say.
 fn join_lists(spec: &mut UserSpec, group: &GroupSpec) {
     let filters = &group.settings.filters;
     join(&mut spec.filters.allowed_ip, &filters.allowed_ip);
@@ -181,6 +182,9 @@ fn join_lists(spec: &mut UserSpec, group: &GroupSpec) {
     join(&mut spec.rules.access_times, &group.rules.access_times);
     join(&mut spec.rules.two_factor_protocols, &group.rules.two_factor_protocols);
     spec.rules.allow_certificates |= group.rules.allow_certificates;
+    unless_set(&mut spec.rules.ftp_upload_end, group.rules.ftp_upload_end.clone());
+    unless_set(&mut spec.rules.ftp_ascii, group.rules.ftp_ascii.clone());
+    join(&mut spec.rules.ftp_data_addresses, &group.rules.ftp_data_addresses);
 }
 
 fn unless_set<T: Default + PartialEq>(own: &mut T, inherited: T) {

@@ -74,6 +74,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::DirectoryLink>(),
     section::<crate::record::tenancy::Authorship>(),
     section::<crate::LostPeriod>(),
+    section::<crate::SshClients>(),
 ];
 
 /// An error in reading a snapshot.

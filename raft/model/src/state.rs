@@ -51,6 +51,7 @@ pub struct State {
     pub(crate) retention_runs: Table<crate::RetentionRun>,
     pub(crate) record_origins: Table<crate::RecordOrigin>,
     pub(crate) authorships: Table<crate::record::tenancy::Authorship>,
+    pub(crate) ssh_clients: Table<crate::SshClients>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

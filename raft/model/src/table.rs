@@ -211,3 +211,4 @@ row!(crate::RetentionRun, 33, retention_runs, (crate::RetentionStage, Username),
 ));
 row!(crate::RecordOrigin, 35, record_origins, crate::RecordKey, |row| row.key.clone());
 row!(crate::record::tenancy::Authorship, 47, authorships, Username, |row| row.username.clone());
+row!(crate::SshClients, 48, ssh_clients, Username, |row| row.username.clone());

@@ -136,6 +136,7 @@ mod tests {
             protocol: "SFTP".into(),
             method: "password".into(),
             ahead: Amount::ZERO,
+            handshake: None,
         });
         for (of_open, of_close) in [(Login, Later), (AtOnce, AtOnce)] {
             assert_eq!(Urgency::of(&open, &cluster.state(), false), of_open);

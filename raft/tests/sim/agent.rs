@@ -157,6 +157,7 @@ impl Sessions {
             protocol: "SFTP".to_owned(),
             method: "password".to_owned(),
             ahead: Amount::of(self.draw(|rng| rng.below(2) * 1_000), 0),
+            handshake: None,
         };
         if self.draw(|rng| rng.permille(80)) {
             if let Some(held) = self.held().get_mut(&session) {

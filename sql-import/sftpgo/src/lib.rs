@@ -26,6 +26,9 @@ pub use self::group_order::GroupOrder;
 pub use self::member::{CACHE_TIME, FittedUser};
 pub use self::unsettled::{Stored, settle};
 
+/// The `ftp_ascii` that does what SFTPGo does.
+pub const FTP_ASCII: &str = "on-request";
+
 /// The records that users refer to.
 #[derive(Default)]
 pub struct Records {

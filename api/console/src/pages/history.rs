@@ -20,7 +20,7 @@ use maud::{Markup, html};
 
 pub use self::change_back::before_and_after;
 use self::entry::Entry;
-pub use self::entry::{detail, method, protocol};
+pub use self::entry::{detail, method, negotiated, protocol};
 pub use self::search::{Found, KIND_GROUPS, Query};
 pub use self::timeline::Timeline;
 use crate::context::Context;

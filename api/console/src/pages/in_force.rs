@@ -87,6 +87,13 @@ impl<'a> InForce<'a> {
             }
             @if rules.allow_certificates { (self.fact("Certificates", "allow_certificates", "Accepted")) }
             @if rules.require_ftp_tls { (self.fact("TLS for FTP", "ftp_security", "Required")) }
+            @if !rules.ftp_upload_end.is_empty() {
+                (self.fact("FTP upload end", "ftp_upload_end", &rules.ftp_upload_end))
+            }
+            @if !rules.ftp_ascii.is_empty() { (self.fact("FTP ASCII mode", "ftp_ascii", &rules.ftp_ascii)) }
+            @if !rules.ftp_data_addresses.is_empty() {
+                dt { "FTP data also from" } dd { (self.list("ftp_data_addresses", &rules.ftp_data_addresses)) }
+            }
             @if !rules.checked_by.is_empty() { dt { "Checked by" } dd { (ui::text(&rules.checked_by)) } }
             @if rules.external_auth_cache_seconds > 0 {
                 (self.fact("Directory cache", "external_auth_cache_time", cache))

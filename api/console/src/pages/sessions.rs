@@ -100,7 +100,12 @@ fn rows(cx: &Context, sessions: &[LiveSession], is_full: bool) -> Markup {
 
 fn row(cx: &Context, row: &LiveSession, is_full: bool) -> Markup {
     let (session, id) = (&row.session, row.session.id.to_string());
-    let protocol = super::history::protocol(session.protocol().name, session.protocol().tls);
+    let algorithms = session.handshake.iter().flat_map(|handshake| handshake.algorithms()).map(|(_, name)| name);
+    let protocol = html! {
+        span title=[super::history::negotiated(algorithms)] {
+            (super::history::protocol(session.protocol().name, session.protocol().tls))
+        }
+    };
     let label = html! { "End…" span.unseen { " session " (id) " of " (ui::text(&session.username)) } };
     html! {
         tr {

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use flotilla_api::join_token::JoinToken;
-use flotilla_api::{HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
+use flotilla_api::{HostKeyChange, HostKeyView, PasswordMarker, Vault, VaultError};
 use flotilla_cluster::report::{Certificate, NodeHealth, NodeReport, Space, StorageHealth};
 use flotilla_cluster::{Cluster, NodeCallbacks, ProbeAnswer, StateChange};
 use flotilla_model::command::{Expire, PutNode, PutSecret, RegisterNode, ResealSecrets};
@@ -37,9 +37,9 @@ impl Vault for Keys {
     }
     fn host_keys(&self) -> Result<Vec<HostKeyView>, VaultError> {
         let [algorithm, fingerprint, public_key] = ["ssh-ed25519", "SHA256:abc", "ssh-ed25519 AAAA"].map(String::from);
-        Ok(vec![HostKeyView { algorithm, fingerprint, public_key }])
+        Ok(vec![HostKeyView { algorithm, fingerprint, public_key, is_next: false }])
     }
-    fn new_host_keys(&self, _: Option<&ImportedHostKeys>) -> Result<(Command, Vec<HostKeyView>), VaultError> {
+    fn new_host_keys(&self, _: &HostKeyChange) -> Result<(Command, Vec<HostKeyView>), VaultError> {
         let put = PutSecret { name: "host-keys".into(), expected_revision: None, sealed: vec![1] };
         Ok((Command::PutSecret(put), Vec::new()))
     }

@@ -37,6 +37,9 @@ pub fn every_rule(site: &Site) -> Rules {
         Rule::RequireFtpTls(true),
         Rule::CheckedBy("ldap".into()),
         Rule::ExternalAuthCacheSeconds(60),
+        Rule::FtpUploadEnd("any".into()),
+        Rule::FtpAscii("on-request".into()),
+        Rule::FtpDataAddresses(vec!["192.0.2.0/28".into(), "2001:db8::1".into()]),
     ]);
     assert!(rules.all().iter().all(Rule::is_set), "a new rule needs a value here");
     rules

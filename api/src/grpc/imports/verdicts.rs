@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::{GrpcAdapter, bounded, plan_base};
 use crate::error::ApiError;
+use crate::service::imports::settle::settle_ascii;
 use crate::service::imports::{Verdict, is_adopted, merge_verdict, verdict};
 use crate::service::vault::PasswordMarker;
 
@@ -30,7 +31,9 @@ impl GrpcAdapter {
             tokio::task::consume_budget().await;
         }
         for row in bounded("rows", request.rows)? {
-            let verdict = self.row_verdict(&trial, &base.source, &marker, row, request.merges).await;
+            let verdict = self
+                .row_verdict(&trial, &base.source, &marker, row, request.merges, request.ftp_ascii.as_deref())
+                .await;
             response.verdicts.push(verdict.unwrap_or_else(refused));
             tokio::task::consume_budget().await;
         }
@@ -64,10 +67,13 @@ impl GrpcAdapter {
         marker: &PasswordMarker,
         mut row: Row,
         may_merge: bool,
+        ftp_ascii: Option<&str>,
     ) -> Result<v1::RowVerdict, ApiError> {
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
         let settled = self.service.settle_user(state, Some(source), &mut json);
-        if settled.is_some() {
+        let has_ascii = ftp_ascii.is_some_and(|for_new| settle_ascii(state, Some(source), &mut json, for_new));
+        let is_rewritten = has_ascii || settled.is_some();
+        if is_rewritten {
             row.user_json = json.to_string();
         }
         let digest = &row.password_digest;
@@ -80,7 +86,7 @@ impl GrpcAdapter {
             true => merge_verdict(state, source, &wanted)?,
             false => (verdict(state, source, &wanted, row.overwrite)?, None),
         };
-        let (is_rewritten, adopted) = (settled.is_some(), state.user(username).filter(|_| is_adopted));
+        let adopted = state.user(username).filter(|_| is_adopted);
         let notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
         Ok(v1::RowVerdict {
             password_mark: wanted.0.password.map(Vec::from).unwrap_or_default(),

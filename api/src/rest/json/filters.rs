@@ -46,6 +46,12 @@ pub(crate) struct FiltersBody {
     allow_certificates: Option<bool>,
     /// The directory that checks the user's logins. A PUT that omits it keeps it.
     checked_by: Option<String>,
+    /// Which end of a data connection completes an FTP upload: `careful` or `any`. A PUT that omits it keeps it.
+    ftp_upload_end: Option<String>,
+    /// Whether FTP's ASCII mode converts line ends: `off`, `on` or `on-request`. A PUT that omits it keeps it.
+    ftp_ascii: Option<String>,
+    /// The ranges from which a passive FTP data connection may also come. A PUT that omits it keeps it.
+    ftp_data_addresses: Option<Vec<String>>,
 }
 
 /// The limits for uploads, downloads and both together, in MiB.
@@ -70,6 +76,9 @@ impl FiltersBody {
             Rule::RequireFtpTls(flag("filters.ftp_security", self.ftp_security)?),
             Rule::CheckedBy(self.checked_by.unwrap_or_default()),
             Rule::ExternalAuthCacheSeconds(self.external_auth_cache_time),
+            Rule::FtpUploadEnd(self.ftp_upload_end.unwrap_or_default()),
+            Rule::FtpAscii(self.ftp_ascii.unwrap_or_default()),
+            Rule::FtpDataAddresses(self.ftp_data_addresses.unwrap_or_default()),
         ]);
         let Self { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size, .. } = self;
         Ok((Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size }, rules))
@@ -82,6 +91,9 @@ impl FiltersBody {
             ("total_download_bandwidth", self.total_download_bandwidth.is_none()),
             ("allow_certificates", self.allow_certificates.is_none()),
             ("checked_by", self.checked_by.is_none()),
+            ("ftp_upload_end", self.ftp_upload_end.is_none()),
+            ("ftp_ascii", self.ftp_ascii.is_none()),
+            ("ftp_data_addresses", self.ftp_data_addresses.is_none()),
         ];
         OmittedFields {
             names: additions.into_iter().filter_map(|(name, is_omitted)| is_omitted.then_some(name)).collect(),
@@ -134,6 +146,12 @@ pub(crate) struct FiltersShown {
     allow_certificates: bool,
     #[serde(skip_serializing_if = "is_unset")]
     checked_by: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    ftp_upload_end: String,
+    #[serde(skip_serializing_if = "is_unset")]
+    ftp_ascii: String,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ftp_data_addresses: Vec<String>,
     hooks: Hooks,
     totp_config: Totp,
 }
@@ -168,6 +186,9 @@ impl RulesShown {
             data_transfer_monthly: rules.transfer_quota.monthly,
             allow_certificates: rules.allow_certificates,
             checked_by: rules.checked_by.clone(),
+            ftp_upload_end: rules.ftp_upload_end.clone(),
+            ftp_ascii: rules.ftp_ascii.clone(),
+            ftp_data_addresses: rules.ftp_data_addresses.clone(),
             hooks: Hooks::default(),
             totp_config,
         };

@@ -204,6 +204,7 @@ fn session(state: &State, user: &User, protocol: Protocol, method: &str) -> Opti
         protocol: protocol.name().into(),
         method: method.into(),
         ahead: Amount::ZERO,
+        handshake: None,
     };
     let usage = match user.max_sessions {
         0 => "there is no session limit".to_owned(),

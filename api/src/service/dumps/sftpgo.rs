@@ -12,6 +12,7 @@ use super::validate::in_row;
 use super::{DumpInput, LoadMode, LoadOptions};
 use crate::error::ApiError;
 use crate::rest::shape::JsonRecord;
+use crate::service::imports::settle::settle_ascii;
 use crate::service::{Caller, Service};
 
 const MAX_NOTES: usize = 1_000;
@@ -57,6 +58,7 @@ impl DumpInput {
             let created_at = user["created_at"].as_u64().filter(|_| !is_own || stored.is_none());
             if !is_own {
                 hand_over(user, stored, options.sftpgo.checked_by.as_deref());
+                settle_ascii(&state, None, user, flotilla_sftpgo::FTP_ASCII);
             }
             let fitted = installation.fit_user(user, created_at.unwrap_or_default());
             let fitted = fitted.map_err(|why| refused(&format!("users[{at}]: {username}"), why))?;

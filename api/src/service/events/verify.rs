@@ -18,7 +18,7 @@ const MAX_LINE_BYTES: u64 = 16 << 20;
 const FIELDS: [&str; 10] =
     ["number", "log_index", "timestamp", "kind", "actor", "source", "object_type", "object_name", "changes", "hash"];
 /// The details that a line may have only if its proof does. Other extra details may come from a later version.
-const DETAILS: [&str; 13] = [
+const DETAILS: [&str; 21] = [
     "username",
     "role",
     "status",
@@ -32,6 +32,14 @@ const DETAILS: [&str; 13] = [
     "keys_removed",
     "reached_end",
     "tls",
+    "client",
+    "host_key",
+    "kex",
+    "host_key_algorithm",
+    "cipher",
+    "mac",
+    "compression",
+    "signature",
 ];
 
 #[derive(Debug, thiserror::Error)]

@@ -34,6 +34,7 @@ impl Service {
             "group" => {
                 let (name, input) = crate::group_of_json(&json.to_string())?;
                 let mut spec = self.group_spec(state, &name, input)?;
+                self.require_readable(&spec.rules)?;
                 // SFTPGo's groups have no retention, so an admin's stays, as it does in a load.
                 if json["user_settings"]["filters"]["retention"].is_null()
                     && let Some(stored) = state.record::<GroupSpec>(&name)

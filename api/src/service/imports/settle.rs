@@ -1,6 +1,7 @@
 //! Completes the users of SFTPGo with what only a node knows. Imports and loads of dumps both use it.
 
 use flotilla_auth::name;
+use flotilla_model::level::FTP_QUIRKS;
 use flotilla_model::{Name, State, UserSpec};
 use flotilla_sftpgo::Stored;
 use serde_json::Value;
@@ -37,4 +38,23 @@ impl Service {
         });
         flotilla_sftpgo::settle(json, stored, |home| self.root_of(home).is_ok())
     }
+}
+
+/// Gives a new user the ASCII mode of its old server. A user of `source` keeps that of its last import, so that no
+/// later import changes what a partner gets. Returns whether the row has changed.
+pub(crate) fn settle_ascii(state: &State, source: Option<&Name>, json: &mut Value, for_new: &str) -> bool {
+    let Ok(username) = name::username(json["username"].as_str().unwrap_or_default()) else { return false };
+    let mode = match state.user(&username) {
+        None if for_new != "off" && state.feature_level() >= FTP_QUIRKS => for_new.to_owned(),
+        Some(user) if source.is_some_and(|source| state.follows_source(source, &username)) => {
+            state.imported_spec(user).rules.ftp_ascii.clone()
+        }
+        _ => String::new(),
+    };
+    let filters = &json["filters"];
+    let is_due = !mode.is_empty() && (filters.is_null() || filters.is_object() && filters["ftp_ascii"].is_null());
+    if is_due {
+        json["filters"]["ftp_ascii"] = mode.into();
+    }
+    is_due
 }

@@ -80,6 +80,7 @@ impl Log {
             protocol: "SFTP".into(),
             method: "password".into(),
             ahead: Amount::ZERO,
+            handshake: None,
         };
         let id = CommandId::Node { node: SESSION.node, epoch: SESSION.epoch, number, answered_below: number };
         self.apply(id, Command::OpenSession(open))

@@ -54,13 +54,15 @@ pub(crate) fn extended_address(text: &[u8]) -> Option<SocketAddr> {
     (family == if address.is_ipv4() { b"1" } else { b"2" }).then_some(SocketAddr::new(address, value(port)?))
 }
 
-/// Removes options such as `-la` from the argument of LIST or NLST.
-pub(crate) fn without_options(mut text: &[u8]) -> &[u8] {
+/// Splits the argument of LIST, NLST or STAT into the letters of options such as `-la`, and the name.
+pub(crate) fn split_options(mut text: &[u8]) -> (Vec<u8>, &[u8]) {
+    let mut options = Vec::new();
     while let ([b'-', letters @ ..], rest) = split_word(text)
         && !letters.is_empty()
         && letters.iter().all(u8::is_ascii_alphanumeric)
     {
+        options.extend(letters);
         text = rest;
     }
-    text
+    (options, text)
 }

@@ -49,8 +49,7 @@ proptest! {
     #[test]
     fn a_name_arrives_unchanged_or_is_refused_whole(name in vec(any::<u8>(), 0..60), step in 1..50_usize) {
         prop_assume!(!name.windows(2).any(|pair| pair == b"\r\n"));
-        let escaped = Vec::from_iter(name.split(|byte| *byte == IAC)).join(&[IAC, IAC][..]);
-        let parsed = parse_all(&[b"NOOP\r\nStor ", &escaped[..], b"\r\n"].concat(), step);
+        let parsed = parse_all(&[b"NOOP\r\nStor ", &name[..], b"\r\n"].concat(), step);
         let is_clean = name.iter().all(|byte| !b"\r\n\0".contains(byte));
         prop_assert_eq!(parsed, [command("NOOP", b""), if is_clean { command("STOR", &name) } else { Err(501) }]);
     }
@@ -82,4 +81,11 @@ fn the_longest_line_is_read_and_a_longer_one_ends_the_connection() {
     let name = [b'a'; MAX_LINE - 7];
     let input = [b"RETR ", &name[..], b"\r\nRETR a", &name[..], b"\r\nNOOP\r\n"].concat();
     assert_eq!(parse_all(&input, 4_096), [command("RETR", &name), Err(500)]);
+}
+
+#[test]
+fn a_doubled_escape_byte_is_one_only_for_a_client_that_doubles_it() {
+    for (doubles_iac, name) in [(true, &b"a\xff"[..]), (false, b"a\xff\xff")] {
+        assert_eq!(parse(b"STOR a\xff\xff", doubles_iac).map_err(|reply| reply.code), command("STOR", name));
+    }
 }

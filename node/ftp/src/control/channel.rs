@@ -19,9 +19,8 @@ use crate::tls::{DataTls, Tls};
 const LINGER: Duration = Duration::from_secs(1);
 
 pub(super) struct Channel {
-    pub socket: Arc<GatedSocket>,
     stream: Stream,
-    parser: Parser,
+    pub parser: Parser,
     unsent: BytesMut,
     /// The commands that arrived during a transfer, and wait for its end.
     pub waiting: VecDeque<Outcome<Command>>,
@@ -30,10 +29,9 @@ pub(super) struct Channel {
 }
 
 impl Channel {
-    pub fn new(socket: Arc<GatedSocket>, first: &[u8]) -> Self {
+    pub fn new(socket: &Arc<GatedSocket>, first: &[u8]) -> Self {
         Channel {
-            stream: stream::plain(&socket, first, None),
-            socket,
+            stream: stream::plain(socket, first, None),
             parser: Parser::default(),
             unsent: BytesMut::new(),
             waiting: VecDeque::new(),
@@ -78,7 +76,7 @@ impl Channel {
     pub async fn start_tls(&mut self, tls: &Tls) -> io::Result<DataTls> {
         self.flush().await?;
         // Anybody on the path may have put plain commands behind AUTH.
-        self.parser = Parser::default();
+        self.parser.discard();
         let plain = std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()));
         let (stream, for_data) = tls.accept(plain).await?;
         self.stream = stream;

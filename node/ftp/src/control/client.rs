@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::Control;
 use super::transfer::Announced;
+use super::upload::Store;
 use crate::command::{Command, argument};
 use crate::data::{DataConnection, Endpoint};
 use crate::listing::Format;
@@ -102,17 +103,22 @@ impl<'a, 'c> Client<'a, 'c> {
             "REST" => self.announced.restart(text),
             "ALLO" => self.announced.allocate(text),
             "RETR" => self.download(text).await,
-            "STOR" => self.upload(text, false).await,
-            "APPE" => self.upload(text, true).await,
-            "LIST" => self.list(argument::without_options(text), Format::Long).await,
-            "NLST" => self.list(argument::without_options(text), Format::Names).await,
+            "STOR" => self.upload(text, Store::Replace).await,
+            "APPE" => self.upload(text, Store::Append).await,
+            "STOU" => self.upload_unique(text).await,
+            "LIST" => self.list(text, Format::Long).await,
+            "NLST" => self.list(text, Format::Names).await,
             "MLSD" => self.list(text, Format::Facts(self.control.facts)).await,
             "ABOR" => {
                 (self.endpoint, self.announced) = (None, Announced::default());
                 Ok(Reply::new(226, "no transfer is running now"))
             }
             "STAT" if text.is_empty() => Ok(Reply::new(211, format!("logged in as {}", self.session.username()))),
-            "STAT" => Err(Reply::new(504, "STAT takes no name: use LIST or MLST")),
+            "STAT" => self.status(text).await,
+            "TYPE" => match self.control.option(command)? {
+                Reply { code: 200, .. } if self.converts_line_ends() => Ok(Reply::new(200, "line ends are converted")),
+                other => Ok(other),
+            },
             _ => self.control.option(command),
         }
     }

@@ -48,7 +48,7 @@ impl Client<'_, '_> {
         self.endpoint = None;
         let Control { shared, listen, connection, .. } = *self.control;
         let expected = tokio::select! {
-            expected = shared.passive.expect(listen, connection.remote().ip()) => expected,
+            expected = shared.passive.expect(listen, connection.remote().ip(), self.data_addresses()) => expected,
             _ = connection.gate().closed() => None,
         };
         let expected =

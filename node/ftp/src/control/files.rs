@@ -9,7 +9,15 @@ use crate::reply::{Outcome, Reply, require};
 
 impl Client<'_, '_> {
     pub async fn change_folder(&mut self, name: &[u8]) -> Outcome {
-        let path = self.path(name)?;
+        let path = match name {
+            // `~` is the home, unless a folder has that name.
+            [b'~', rest @ ..]
+                if matches!(rest, [] | [b'/', ..]) && !self.session.takes_files(&self.path(b"~")?.absolute()).await =>
+            {
+                self.path(&[b"/", rest].concat())?
+            }
+            _ => self.path(name)?,
+        };
         let is_folder = match self.session.is_folder(&path.absolute()).await {
             Err(FileError::NotAllowed(_)) => {
                 let found = self.session.stat_for_download(&path.absolute(), StatView::NoSize).await;
@@ -112,6 +120,9 @@ impl Client<'_, '_> {
 
     pub async fn site(&self, text: &[u8]) -> Outcome {
         let (command, rest) = argument::split_word(text);
+        if argument::keyword(command) == "HELP" {
+            return Ok(Reply::new(214, "CHMOD HELP"));
+        }
         require(argument::keyword(command) == "CHMOD", 500, "only SITE CHMOD is supported")?;
         let (mode, name) = argument::split_word(rest);
         let mode = Some(argument::mode(mode).ok_or_else(|| Reply::new(501, "the mode must be octal, such as 644"))?);

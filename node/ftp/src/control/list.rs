@@ -1,25 +1,20 @@
-//! LIST, NLST and MLSD, which stream a listing over the data connection.
+//! LIST, NLST and MLSD, which stream a listing over the data connection, and STAT, which puts one into its reply.
 
-use flotilla_model::rights::fits;
-use flotilla_session::{DirEntry, FileError, FileKind, Files, OpenDir, Session, ShownStat, StatView, VPath};
+use flotilla_session::{DirEntry, FileError, FileKind, Files, Session, StatView, VPath};
 
 use super::client::Client;
+use super::entries::Entries;
 use super::transfer::AbortOn;
+use crate::command::argument::split_options;
 use crate::data::Pending;
 use crate::listing::Format;
 use crate::reply::{Outcome, Reply, require};
 
-const ENTRIES_PER_BATCH: usize = 512;
+/// The size limit of the listing in a reply to STAT.
+const MAX_STATUS_BYTES: usize = 1 << 20;
 /// The clients that resume an upload from the size in a listing, by their names in CLNT. At an equal size they would
 /// take the old file for their finished upload (protocol rule 11.8).
 const RESUME_FROM_LISTINGS: [&str; 2] = ["FileZilla", "WinSCP"];
-
-/// The entries that the argument of a command selects.
-enum Selection {
-    File(DirEntry),
-    Folder(Box<dyn OpenDir>),
-    Pattern(Box<dyn OpenDir>, String),
-}
 
 struct Listing<'a> {
     session: &'a Session,
@@ -31,20 +26,42 @@ struct Listing<'a> {
     prefix: Vec<u8>,
 }
 
-impl Client<'_, '_> {
-    pub async fn list(&mut self, name: &[u8], format: Format) -> Outcome {
+impl<'c> Client<'_, 'c> {
+    pub async fn list(&mut self, text: &[u8], format: Format) -> Outcome {
         self.prepare_transfer()?;
-        let path = self.path_or_folder(name)?;
-        let view = self.listing_view(format);
-        let selection = select(self.session, &path, format, view).await?;
-        let (folder, prefix) = match selection {
-            Selection::Folder(_) if matches!(name, b"" | b".") => (path, Vec::new()),
-            Selection::Folder(_) => (path, [name.strip_suffix(b"/").unwrap_or(name), b"/"].concat()),
-            _ => (path.parent(), name.strip_suffix(path.name()).unwrap_or_default().to_vec()),
-        };
-        let listing = Listing { session: self.session, format, view, folder, prefix };
-        self.transfer("sending the listing", AbortOn::HangUp, |pending| listing.send(pending, selection)).await?;
+        let (options, name) = if matches!(format, Format::Facts(_)) { (Vec::new(), text) } else { split_options(text) };
+        let (listing, entries) = self.listing(name, format).await?;
+        self.transfer("sending the listing", AbortOn::HangUp, |pending| listing.send(pending, entries, &options))
+            .await?;
         Ok(Reply::new(226, "transfer complete"))
+    }
+
+    /// Answers STAT with a name. A missing name has no lines, as on other servers.
+    pub async fn status(&self, text: &[u8]) -> Outcome {
+        let ((options, name), mut lines) = (split_options(text), Vec::new());
+        let (listing, mut entries) = match self.listing(name, Format::Long).await {
+            Err(reply) if reply == FileError::NotFound.into() => return Ok(Reply::listing(b"")),
+            found => found?,
+        };
+        entries.sort(&options).await?;
+        while let Some(batch) = entries.next().await? {
+            lines.extend(listing.lines(batch).await);
+            require(lines.len() <= MAX_STATUS_BYTES, 450, "the listing is too long for STAT: use LIST")?;
+        }
+        Ok(Reply::listing(&lines))
+    }
+
+    async fn listing(&self, name: &[u8], format: Format) -> Outcome<(Listing<'c>, Entries)> {
+        let (path, view) = (self.path_or_folder(name)?, self.listing_view(format));
+        let entries = Entries::select(self.session, &path, format, view).await?;
+        let (folder, prefix) = match name {
+            _ if !entries.is_whole_folder => {
+                (path.parent(), name.strip_suffix(path.name()).unwrap_or_default().to_vec())
+            }
+            b"" | b"." => (path, Vec::new()),
+            _ => (path, [name.strip_suffix(b"/").unwrap_or(name), b"/"].concat()),
+        };
+        Ok((Listing { session: self.session, format, view, folder, prefix }, entries))
     }
 
     /// Returns which sizes this client gets in a listing of that format.
@@ -58,50 +75,16 @@ impl Client<'_, '_> {
     }
 }
 
-/// Takes `path` for a folder, else for a file, else for a pattern. MLSD takes only a folder.
-async fn select(session: &Session, path: &VPath, format: Format, view: StatView) -> Outcome<Selection> {
-    let refusal = match session.open_dir_as(&path.absolute(), view).await {
-        Ok(folder) => return Ok(Selection::Folder(folder)),
-        Err(refusal) => refusal,
-    };
-    let is_mlsd = matches!(format, Format::Facts(_));
-    let pattern = str::from_utf8(path.name()).ok().filter(|name| !is_mlsd && name.contains(['*', '?', '[']));
-    match (session.stat_as(&path.absolute(), view).await, pattern) {
-        (Ok(ShownStat { stat, .. }), _) if stat.kind != FileKind::Directory => {
-            require(!is_mlsd, 501, "is not a directory")?;
-            Ok(Selection::File(DirEntry { name: path.name().to_vec(), stat }))
-        }
-        (Err(FileError::NotFound), Some(pattern)) => {
-            Ok(Selection::Pattern(session.open_dir_as(&path.parent().absolute(), view).await?, pattern.to_owned()))
-        }
-        _ => Err(refusal.into()),
-    }
-}
-
 impl Listing<'_> {
-    async fn send(&self, pending: Pending<'_>, selection: Selection) -> Outcome<()> {
+    async fn send(&self, pending: Pending<'_>, mut entries: Entries, options: &[u8]) -> Outcome<()> {
         let mut data = pending.open().await?;
-        let (mut folder, pattern) = match selection {
-            Selection::Folder(folder) => (folder, None),
-            Selection::Pattern(folder, pattern) => (folder, Some(pattern)),
-            Selection::File(entry) => {
-                data.write(&self.lines(vec![entry]).await).await?;
-                return data.deliver().await;
-            }
-        };
-        loop {
-            let mut entries = folder.next(ENTRIES_PER_BATCH).await?;
-            if entries.is_empty() {
-                return data.deliver().await;
-            }
-            if let Some(pattern) = &pattern {
-                // As in a shell, a wildcard does not match a leading dot.
-                entries.retain(|entry| {
-                    fits(pattern, &entry.name) && (pattern.starts_with('.') || !entry.name.starts_with(b"."))
-                });
-            }
-            data.write(&self.lines(entries).await).await?;
+        if !matches!(self.format, Format::Facts(_)) {
+            entries.sort(options).await?;
         }
+        while let Some(batch) = entries.next().await? {
+            data.write(&self.lines(batch).await).await?;
+        }
+        data.deliver().await
     }
 
     /// Formats entries, and leaves out those that would break their line.

@@ -127,9 +127,9 @@ impl Control<'_> {
     async fn pass(&self, login: &mut Login, password: Secret) -> Outcome {
         let user = login.user.take().ok_or_else(|| Reply::new(503, "send USER first"))?;
         let (password, deadline) = (Credential::Password(password), Instant::now() + AUTHENTICATION_TIME);
+        // The end of the input is no reason to stop, because a script may pipe all its commands through `nc`.
         let outcome = tokio::select! {
             outcome = self.shared.core.authenticate(self.connection, &user, password, deadline) => outcome,
-            () = self.channel.socket.client_left() => return Err(channel::closed()),
             _ = self.connection.gate().closed() => return Err(channel::closed()),
         };
         match outcome {
@@ -142,7 +142,7 @@ impl Control<'_> {
                 login.is_blameless = true;
                 Err(Reply::new(421, why))
             }
-            AuthOutcome::SpentCode => {
+            AuthOutcome::NoGuess => {
                 login.is_blameless = true;
                 Err(Reply::new(530, "Login incorrect"))
             }

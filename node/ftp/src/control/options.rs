@@ -10,7 +10,7 @@ use crate::reply::{Outcome, Reply, require};
 const WITHOUT_LOGIN: &str = "AUTH CLNT FEAT HELP MODE NOOP OPTS PASS PBSZ PROT QUIT STRU SYST TYPE USER";
 const WITH_LOGIN: [&str; 2] = [
     "ABOR ALLO APPE CDUP CWD DELE EPRT EPSV LIST MDTM MFMT MKD MLSD MLST NLST PASV",
-    "PORT PWD REST RETR RMD RNFR RNTO SITE SIZE STAT STOR XCUP XCWD XMKD XPWD XRMD",
+    "PORT PWD REST RETR RMD RNFR RNTO SITE SIZE STAT STOR STOU XCUP XCWD XMKD XPWD XRMD",
 ];
 /// The maximum number of characters that are kept of a client's name for itself.
 const MAX_CLIENT_NAME: usize = 100;
@@ -24,7 +24,10 @@ impl Control<'_> {
     pub(super) fn option(&mut self, Command { verb, argument }: &Command) -> Outcome {
         Ok(match (verb.as_str(), keyword(argument).as_str()) {
             ("NOOP", _) | ("MODE", "S") | ("STRU", "F") => Reply::new(200, "OK"),
-            ("TYPE", "I" | "L 8" | "L8" | "A" | "A N") => Reply::new(200, "files are transferred unchanged"),
+            ("TYPE", kind @ ("I" | "L 8" | "L8" | "A" | "A N")) => {
+                self.is_ascii = Some(kind.starts_with('A'));
+                Reply::new(200, "files are transferred unchanged")
+            }
             ("TYPE" | "MODE" | "STRU", "") => Reply::new(501, "an argument is missing"),
             ("TYPE" | "MODE" | "STRU", _) => Reply::new(504, "only TYPE I, TYPE A, MODE S and STRU F are supported"),
             ("PBSZ" | "PROT", _) if self.tls.is_none() => Reply::new(503, "send AUTH TLS first"),
@@ -34,6 +37,7 @@ impl Control<'_> {
             ("OPTS", "UTF8" | "UTF8 ON" | "UTF8 OFF" | "UTF-8" | "UTF-8 ON") => Reply::new(200, "names are unchanged"),
             ("OPTS", _) => self.select_facts(argument)?,
             ("CLNT", _) => {
+                self.channel.parser.doubles_iac = argument.starts_with(b"lftp/");
                 let name = argument.escape_ascii().map(char::from).take(MAX_CLIENT_NAME);
                 self.connection.set_client_version(name.collect());
                 Reply::new(200, "OK")
@@ -43,7 +47,7 @@ impl Control<'_> {
             ("SYST", _) => Reply::new(215, "UNIX Type: L8"),
             ("QUIT", _) => Reply::new(221, "goodbye"),
             ("ACCT", _) => Reply::new(202, "no account is needed"),
-            ("HOST" | "LANG" | "REIN" | "SMNT" | "STOU", _) => Reply::new(502, format!("{verb} is not supported")),
+            ("HOST" | "LANG" | "REIN" | "SMNT", _) => Reply::new(502, format!("{verb} is not supported")),
             _ => Reply::new(500, "unknown command"),
         })
     }

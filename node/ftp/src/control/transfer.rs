@@ -14,6 +14,7 @@ use crate::reply::{Outcome, Reply, require};
 use crate::shared::ServerState;
 use crate::stream::Meter;
 
+pub(super) const EARLY_QUIT: &str = "the client sent QUIT before the reply";
 /// The maximum number of commands that are read ahead during a transfer.
 const MAX_WAITING: usize = 64;
 
@@ -61,14 +62,15 @@ impl<'a> Client<'a, '_> {
     /// Sends the preliminary reply, and runs `work` while it serves ABOR, STAT and NOOP.
     pub async fn transfer<F: Future<Output = Outcome<()>>>(
         &mut self,
-        remark: &str,
+        remark: impl AsRef<[u8]>,
         abort_on: AbortOn,
         work: impl FnOnce(Pending<'a>) -> F,
     ) -> Outcome<()> {
         let Control { shared, connection, .. } = *self.control;
-        let abort = Arc::<Abort>::default();
+        let (abort, endpoint) = (Arc::<Abort>::default(), self.endpoint.take().ok_or_else(no_endpoint)?);
+        let strangers = endpoint.strangers();
         let pending = Pending {
-            endpoint: self.endpoint.take().ok_or_else(no_endpoint)?,
+            endpoint,
             tls: self.control.tls.clone().filter(|_| self.control.protects_data),
             config: &shared.config,
             connection,
@@ -89,10 +91,14 @@ impl<'a> Client<'a, '_> {
                 self.control.channel.waiting.retain(|next| next.as_ref().is_err_and(|reply| reply.is_last));
             }
         };
-        let ended = beside(watch, work(pending)).await;
-        if let Err(reply) = &ended {
-            let reply = String::from_utf8_lossy(reply.bytes.trim_ascii());
-            tracing::info!(sender = "ftp", %reply, "FTP transfer failed");
+        let mut ended = beside(watch, work(pending)).await;
+        if let Err(reply) = &mut ended {
+            let stranger = strangers.and_then(|strangers| strangers.last());
+            let advice =
+                |from| format!("a data connection from {from} was refused: the user's ftp_data_addresses can admit it");
+            reply.advice = stranger.map(advice).or(reply.advice.take());
+            let (advice, reply) = (reply.advice.as_deref(), String::from_utf8_lossy(reply.bytes.trim_ascii()));
+            tracing::info!(sender = "ftp", %reply, advice, "FTP transfer failed");
         }
         ended
     }
@@ -103,7 +109,7 @@ pub(super) async fn end(file: &dyn OpenFile, transferred: Outcome<()>) -> Outcom
     match &transferred {
         Ok(()) => file.close().await?,
         Err(reply) => {
-            file.note_interruption(&reply.text());
+            file.note_interruption(&reply.reason());
             file.abandon().await;
         }
     }
@@ -122,7 +128,7 @@ async fn interruption(channel: &mut Channel, abort_on: AbortOn, meter: &Meter) -
         match channel.waiting.back() {
             Some(Ok(command)) if command.verb == "ABOR" => return "the client sent ABOR",
             Some(Ok(command)) if command.verb == "QUIT" && abort_on == AbortOn::Quit => {
-                return "the client sent QUIT before the reply";
+                return EARLY_QUIT;
             }
             Some(Err(reply)) if reply.is_last && abort_on >= AbortOn::HangUp => return CLIENT_LEFT,
             Some(Err(reply)) if reply.is_last => return std::future::pending().await,

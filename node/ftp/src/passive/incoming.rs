@@ -10,7 +10,8 @@ use tokio::net::TcpStream;
 /// The number of bytes that are searched for an unexpected PROXY header.
 const PEEK_BYTES: usize = 1024;
 
-/// Where a connection comes from. A data connection must have the same origin as its control connection.
+/// Where a connection comes from. A data connection must have the same origin as its control connection, unless its
+/// user may use other addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Client {
     pub(crate) address: IpAddr,

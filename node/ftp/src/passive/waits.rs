@@ -2,12 +2,16 @@
 //!
 //! A wait may end while its connection is still on the way. Its port is then held for that address, so that the late
 //! connection is reset and reaches no other session.
+//!
+//! A wait may also take connections from ranges of other addresses. It then holds its port for all of them.
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_model::Cidr;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, oneshot};
@@ -32,6 +36,10 @@ pub(super) struct Waits {
 
 struct Table {
     clients: HashMap<Client, HashMap<u16, Wait>>,
+    /// The client whose wait at a port has other addresses. An entry counts only while that wait is in `clients`.
+    wide: HashMap<u16, Client>,
+    /// The last connection to each port that no wait has taken.
+    strangers: HashMap<u16, (Instant, IpAddr)>,
     last_id: u64,
     swept_at: Instant,
 }
@@ -39,6 +47,7 @@ struct Table {
 struct Wait {
     id: u64,
     session: Option<task::Id>,
+    others: Vec<Cidr>,
     /// When the wait ends or ended, and its hold begins.
     ends_at: Instant,
     sender: oneshot::Sender<Incoming>,
@@ -54,17 +63,27 @@ pub(crate) struct Expected {
     receiver: Option<oneshot::Receiver<Incoming>>,
 }
 
+/// Tells who else has connected to the port of a wait that got no connection.
+pub(crate) struct Strangers {
+    waits: Arc<Waits>,
+    id: u64,
+    client: Client,
+    port: u16,
+    since: Instant,
+}
+
 impl Waits {
     pub(super) fn new(ports: RangeInclusive<u16>, data_timeout: Duration) -> Arc<Self> {
-        let table = Mutex::new(Table { clients: HashMap::new(), last_id: 0, swept_at: Instant::now() });
+        let (clients, wide, strangers) = Default::default();
+        let table = Mutex::new(Table { clients, wide, strangers, last_id: 0, swept_at: Instant::now() });
         Arc::new(Waits { ports, data_timeout, table, port_freed: Notify::new() })
     }
 
-    pub(super) async fn expect(self: &Arc<Self>, client: Client) -> Option<Expected> {
+    pub(super) async fn expect(self: &Arc<Self>, client: Client, others: &[Cidr]) -> Option<Expected> {
         let deadline = Instant::now() + FREE_PORT_TIMEOUT;
         loop {
             let freed = self.port_freed.notified();
-            let expected = self.reserve(client);
+            let expected = self.reserve(client, others);
             if expected.is_some() || Instant::now() >= deadline {
                 return expected;
             }
@@ -72,41 +91,76 @@ impl Waits {
         }
     }
 
-    fn reserve(self: &Arc<Self>, client: Client) -> Option<Expected> {
+    fn reserve(self: &Arc<Self>, client: Client, others: &[Cidr]) -> Option<Expected> {
         let (mut table, now, session) = (self.table.lock(), Instant::now(), task::try_id());
         table.sweep(now);
         table.last_id += 1;
         let (id, deadline) = (table.last_id, now + self.data_timeout);
-        let taken = table.clients.entry(client).or_default();
-        let port = self.choose_port(taken, session, now)?;
+        let port = self.choose_port(&table, client, others, now)?;
         let (sender, receiver) = oneshot::channel();
-        taken.insert(port, Wait { id, session, ends_at: deadline, sender });
+        let wait = Wait { id, session, others: others.to_vec(), ends_at: deadline, sender };
+        table.clients.entry(client).or_default().insert(port, wait);
+        if !others.is_empty() {
+            table.wide.insert(port, client);
+        }
         Some(Expected { waits: Arc::clone(self), id, client, port, deadline, receiver: Some(receiver) })
     }
 
     /// Picks a free port at random. A session reuses its own oldest hold if no port is free, or if it holds over half of
     /// the block. So a client that repeats PASV starves neither itself nor others at its address.
-    fn choose_port(&self, taken: &HashMap<u16, Wait>, session: Option<task::Id>, now: Instant) -> Option<u16> {
-        let own = taken.iter().filter(|(_, wait)| wait.session == session && wait.ends_at <= now && !wait.is_over(now));
-        let oldest_own = own.clone().min_by_key(|(_, wait)| wait.id).map(|(port, _)| *port);
-        let count = self.ports.len();
-        if own.count() > count / 2 {
+    ///
+    /// Waits with other addresses get half of the block, because each may keep every client off its port.
+    fn choose_port(&self, table: &Table, client: Client, others: &[Cidr], now: Instant) -> Option<u16> {
+        let (session, count) = (task::try_id(), self.ports.len());
+        let taken = table.clients.get(&client).into_iter().flatten();
+        let own = taken.filter(|(_, wait)| wait.session == session && wait.ends_at <= now && !wait.is_over(now));
+        let oldest_own = own.clone().filter(|(_, wait)| wait.others == others).min_by_key(|(_, wait)| wait.id);
+        let oldest_own = oldest_own.map(|(port, _)| *port);
+        let wide = || table.wide.keys().filter(|port| table.wide_wait(**port, now).is_some()).count();
+        if own.count() > count / 2 || !others.is_empty() && wide() >= count.div_ceil(2) {
             return oldest_own;
         }
         let mut ports = self.ports.clone().cycle().skip(rand::random_range(0..count.max(1))).take(count);
-        ports.find(|port| taken.get(port).is_none_or(|wait| wait.is_over(now))).or(oldest_own)
+        ports.find(|port| table.is_free(*port, client, others, now)).or(oldest_own)
     }
 
     /// Hands a connection to the session that waits for it. If none does, resets it and returns `false`.
-    pub(super) fn deliver(&self, client: Client, port: u16, incoming: Incoming) -> bool {
-        let wait = self.table.lock().clients.get_mut(&client).and_then(|taken| taken.remove(&port));
-        let Some(wait) = wait else { return false };
+    pub(super) fn deliver(&self, from: Client, port: u16, incoming: Incoming) -> bool {
+        let (mut table, now) = (self.table.lock(), Instant::now());
+        let owner = table.owner(from, port, now);
+        let Some(wait) = owner.and_then(|owner| table.clients.get_mut(&owner)?.remove(&port)) else {
+            table.strangers.insert(port, (now, from.address));
+            return false;
+        };
         self.port_freed.notify_waiters();
-        Instant::now() < wait.ends_at && wait.sender.send(incoming).is_ok()
+        now < wait.ends_at && wait.sender.send(incoming).is_ok()
     }
 }
 
 impl Table {
+    /// Returns a client's wait or hold at a port.
+    fn wait(&self, client: Client, port: u16, now: Instant) -> Option<&Wait> {
+        self.clients.get(&client)?.get(&port).filter(|wait| !wait.is_over(now))
+    }
+
+    fn wide_wait(&self, port: u16, now: Instant) -> Option<(Client, &Wait)> {
+        let client = *self.wide.get(&port)?;
+        self.wait(client, port, now).filter(|wait| !wait.others.is_empty()).map(|wait| (client, wait))
+    }
+
+    /// Returns the client whose wait or hold takes a connection.
+    fn owner(&self, from: Client, port: u16, now: Instant) -> Option<Client> {
+        let wide = || self.wide_wait(port, now).filter(|(client, wait)| includes(*client, &wait.others, from));
+        self.wait(from, port, now).map(|_| from).or_else(|| wide().map(|(client, _)| client))
+    }
+
+    /// Returns whether no connection could fit both a new wait and a present one.
+    fn is_free(&self, port: u16, client: Client, others: &[Cidr], now: Instant) -> bool {
+        let waits_there = |other: &Client| includes(client, others, *other) && self.wait(*other, port, now).is_some();
+        self.owner(client, port, now).is_none()
+            && (others.is_empty() || self.wide_wait(port, now).is_none() && !self.clients.keys().any(waits_there))
+    }
+
     /// Removes the holds that have run out, at most once per [`HOLD`].
     fn sweep(&mut self, now: Instant) {
         if now >= self.swept_at + HOLD {
@@ -116,6 +170,20 @@ impl Table {
                 !taken.is_empty()
             });
         }
+    }
+}
+
+/// Returns whether a connection `from` may serve a `client` that has `others` as further addresses.
+fn includes(client: Client, others: &[Cidr], from: Client) -> bool {
+    client.proxied == from.proxied && others.iter().any(|range| range.contains(from.address))
+}
+
+impl Strangers {
+    /// Returns the last address that was turned away since the wait began, unless the wait has got its connection.
+    pub(crate) fn last(&self) -> Option<IpAddr> {
+        let table = self.waits.table.lock();
+        table.clients.get(&self.client)?.get(&self.port).filter(|wait| wait.id == self.id)?;
+        table.strangers.get(&self.port).filter(|(at, _)| *at >= self.since).map(|(_, address)| *address)
     }
 }
 
@@ -129,6 +197,11 @@ impl Wait {
 impl Expected {
     pub(crate) fn port(&self) -> u16 {
         self.port
+    }
+
+    pub(crate) fn strangers(&self) -> Strangers {
+        let Expected { id, client, port, deadline, .. } = *self;
+        Strangers { waits: Arc::clone(&self.waits), id, client, port, since: deadline - self.waits.data_timeout }
     }
 
     /// Waits for the connection, and returns it with the bytes read after its PROXY header. Returns `None` if no usable

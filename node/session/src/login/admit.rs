@@ -130,16 +130,18 @@ async fn propose(
     proof: &Proof,
     lease: &Arc<Lease>,
 ) -> Result<(PendingLogin, OpenReport), String> {
-    let protocol = login.connection.protocol().name();
+    let (protocol, state) = (login.connection.protocol().name(), login.core.services.cluster.state());
     let open = OpenSession {
         username: user.username.clone(),
         incarnation: user.incarnation,
         credential_revision: user.credential_revision,
         remote: login.connection.remote().to_string(),
-        protocol: login.connection.stored_protocol(&login.core.services.cluster.state(), protocol, false),
+        protocol: login.connection.stored_protocol(&state, protocol, false),
         method: proof.method(),
         ahead: login.core.services.ledger.wanted_at_open(user),
+        handshake: login.connection.login.stored_handshake(&state, proof),
     };
+    drop(state);
     let wait = login.election_wait();
     let (lifecycle, report) = owner::start(login.core, login.connection, lease, open, wait);
     let pending = PendingLogin { lifecycle, kept: false, _job: login.connection.job() };

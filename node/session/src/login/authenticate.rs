@@ -41,7 +41,7 @@ impl From<Decision> for AuthOutcome {
             Decision::KeyAcceptable => AuthOutcome::KeyAcceptable,
             Decision::More => AuthOutcome::More,
             Decision::Rejected(_) => AuthOutcome::Rejected,
-            Decision::SpentCode => AuthOutcome::SpentCode,
+            Decision::SpentCode => AuthOutcome::NoGuess,
             Decision::AcceptedButRefused(why) => AuthOutcome::AcceptedButRefused(bounded_text(why.text.into_owned())),
             Decision::Unavailable(why) => AuthOutcome::Unavailable(bounded_text(why)),
         }
@@ -68,6 +68,7 @@ impl Core {
         };
         let code = if let Credential::Answer(code) = &credential { Some(code) } else { None };
         let before = before.as_ref();
+        connection.login.has_right_password.store(false, Ordering::Relaxed);
         let login = Login { core: self, connection, username, credential: &credential, method, before, code, deadline };
         let decision = tokio::time::timeout_at(deadline, decide_with_ftp_code(&login)).await;
         let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
@@ -81,6 +82,7 @@ impl Core {
             Decision::Rejected(why) if is_invited(&login) || why.cause == RefusalCause::Unavailable => {
                 AuthOutcome::Declined
             }
+            Decision::Rejected(_) if login.is_habit() => AuthOutcome::NoGuess,
             decision => decision.into(),
         }
     }
@@ -200,7 +202,7 @@ fn record(login: &Login<'_>, decision: &Decision) {
 }
 
 fn refused(login: &Login<'_>, why: &RefusalReason) {
-    refused_client(login, why, is_invited(login));
+    refused_client(login, why, is_invited(login) || login.is_habit());
 }
 
 fn refused_client(login: &Login<'_>, why: &RefusalReason, guessed_nothing: bool) {

@@ -1,10 +1,11 @@
-//! Limits the wrong passwords for each name while a shared address is banned.
+//! Tells guesses from the habits of clients, and limits the guesses for each name while a shared address is banned.
 
 use std::sync::atomic::Ordering;
 
 use super::Credential;
 use super::authenticate::Decision;
 use super::verify::Login;
+use crate::connection::Protocol;
 use crate::login_monitor::{Guessed, RefusalCause, RefusalReason};
 
 impl Login<'_> {
@@ -31,8 +32,16 @@ impl Login<'_> {
         }
     }
 
+    /// Returns whether a refused password is no guess. FTP clients try `anonymous` before they ask for a name, and a
+    /// job may start before its user's hours.
+    pub fn is_habit(&self) -> bool {
+        let is_ftp = self.connection.protocol() == Protocol::Ftp;
+        is_ftp && self.username.eq_ignore_ascii_case("anonymous") && self.record().is_none()
+            || self.connection.login.has_right_password.load(Ordering::Relaxed)
+    }
+
     fn is_guess(&self) -> bool {
-        matches!(self.credential, Credential::Password(_))
+        matches!(self.credential, Credential::Password(_)) && !self.is_habit()
     }
 
     fn guessed(&self) -> Guessed {

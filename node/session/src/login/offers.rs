@@ -5,26 +5,22 @@
 
 use flotilla_auth::name;
 
-use crate::connection::{Connection, Protocol};
+use crate::connection::Connection;
 use crate::core::Core;
 use crate::login_monitor::{KeyOffer, RefusalCause, RefusedClient};
+use crate::text::bounded_text;
 
 impl Core {
     /// Records that the client has sent a username but no credential yet.
     pub fn begin_login(&self, connection: &Connection, username: &str) {
-        let user = name::find_login_user(&self.services.cluster.state(), username).cloned();
-        let why = RefusalCause::NothingTried.because(match user {
-            Some(user) if user.rules.allow_certificates && connection.protocol() == Protocol::Ssh => {
-                "the client tried neither a password nor a key, or only a certificate that is expired or not yet valid"
-            }
-            _ => "the client tried neither a password nor a key",
-        });
+        let why = RefusalCause::NothingTried.because("the client tried neither a password nor a key");
         let offer = KeyOffer { username: username.to_owned(), is_user: is_user(self, username), why, times: 0 };
         connection.offers.slot().get_or_insert(offer);
     }
 
-    /// Records the offer of a key whose type is not accepted for any user. `text` names the type.
-    pub fn refuse_kind_of_key(&self, connection: &Connection, username: &str, text: String) {
+    /// Records the offer of a key or certificate that no user could log in with. `text` says why.
+    pub fn refuse_kind_of_key(&self, connection: &Connection, username: &str, text: &str) {
+        let text = bounded_text(text.to_owned());
         connection.offers.note(username, is_user(self, username), RefusalCause::NoKeyTaken.because(text));
     }
 

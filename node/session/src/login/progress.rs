@@ -1,10 +1,11 @@
 //! What a connection has proved so far, and what it may present next.
 
 use std::borrow::Cow;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use flotilla_model::{LogIndex, User, Username};
+use flotilla_model::level::SSH_CLIENTS;
+use flotilla_model::{Handshake, LogIndex, State, User, Username};
 use parking_lot::Mutex;
 
 /// What a keyboard-interactive prompt asks for.
@@ -63,6 +64,9 @@ pub struct LoginProgress {
     /// Whether a directory has accepted an offer, so that the signature which follows is no guess.
     pub(super) is_invited: AtomicBool,
     pub(super) has_directory_failed: AtomicBool,
+    /// Whether the last password was right, but came at the wrong time or without TLS.
+    pub(super) has_right_password: AtomicBool,
+    handshake: Mutex<Option<Handshake>>,
 }
 
 impl LoginProgress {
@@ -91,6 +95,25 @@ impl LoginProgress {
     /// Returns whether the login is unavailable because of a directory.
     pub fn has_directory_failed(&self) -> bool {
         self.has_directory_failed.load(Ordering::Relaxed)
+    }
+
+    /// Records what an SSH client has negotiated.
+    pub fn note_handshake(&self, handshake: Handshake) {
+        *self.handshake.lock() = Some(handshake);
+    }
+
+    /// Records the algorithm with which the client has last signed.
+    pub fn note_signature(&self, algorithm: &str) {
+        self.handshake.lock().iter_mut().for_each(|handshake| handshake.signature = algorithm.to_owned());
+    }
+
+    /// Returns the handshake to store in the session of a login.
+    pub(super) fn stored_handshake(&self, state: &State, proof: &Proof) -> Option<Arc<Handshake>> {
+        let mut handshake = self.handshake.lock().clone().filter(|_| state.feature_level() >= SSH_CLIENTS)?;
+        if !proof.steps.contains(&"publickey") {
+            handshake.signature.clear();
+        }
+        Some(Arc::new(handshake))
     }
 
     /// Records that an FTP control connection uses TLS.

@@ -112,17 +112,30 @@ impl Login<'_> {
         let seen = record.as_deref().map(identity);
         let forbidden = record.as_deref().map(|user| self.check_terms(user));
         let usable = record.clone().filter(|_| matches!(forbidden, Some(Ok(()))));
+        let is_untimely = matches!(&forbidden, Some(Err(why)) if self.is_untimely(why));
         let why = match forbidden {
             None => unknown_user(),
             Some(Ok(())) => RefusalCause::WrongCredential.because(self.rejection_text(record.as_deref())),
             Some(Err(why)) => why,
         };
-        let verdict = match (self.verify(usable.as_deref()).await, usable) {
+        let verdict = self.verify(if is_untimely { record.as_deref() } else { usable.as_deref() }).await;
+        let is_right = is_untimely && matches!(verdict, Verdict::Right);
+        self.connection.login.has_right_password.store(is_right, Ordering::Relaxed);
+        let verdict = match (verdict, usable) {
             (Verdict::Right, Some(user)) => LoginVerdict::Valid(user),
             (Verdict::Busy, _) => LoginVerdict::Unavailable("too many logins at this moment, try again later".into()),
             _ => LoginVerdict::Rejected(why),
         };
         (seen, verdict)
+    }
+
+    /// Returns whether a password is refused only for now: the same client could try it later, or with TLS. Sparing a
+    /// right one the penalty then tells a guesser nothing new.
+    fn is_untimely(&self, why: &RefusalReason) -> bool {
+        let is_from_allowed = || self.record().is_some_and(|user| filters::check_origin(&user, self.attempt()).is_ok());
+        matches!(self.credential, Credential::Password(_))
+            && matches!(why.cause, RefusalCause::AccessTime | RefusalCause::Tls)
+            && is_from_allowed()
     }
 
     /// Checks the user's restrictions and those of a certificate.
@@ -139,7 +152,7 @@ impl Login<'_> {
         match self.credential {
             Credential::Password(_) if !has(|user| user.password_hash.is_some()) => "user has no password",
             Credential::Password(_) => "credential is wrong",
-            // russh drops such a certificate without a callback. The client then tries its bare key.
+            // A client tries its bare key before or after such a certificate.
             _ if has(|user| user.rules.allow_certificates) => {
                 "the key is none of the user's, and no valid certificate came: it may be expired or not yet valid"
             }

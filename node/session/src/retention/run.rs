@@ -46,6 +46,7 @@ pub(super) async fn attempt(core: Arc<Core>, user: Arc<User>, method: &'static s
         protocol: RetentionRun::PROTOCOL.into(),
         method: method.into(),
         ahead: Amount::ZERO,
+        handshake: None,
     };
     let (lifecycle, report) = owner::start(&core, &connection, &lease, open, OPEN_TIMEOUT);
     let runner = Runner { core, connection, lifecycle, lease };

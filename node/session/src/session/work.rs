@@ -118,6 +118,11 @@ impl Session {
         }
     }
 
+    /// Returns the rules that are in force for the session's user now.
+    pub fn rules(&self) -> flotilla_model::Rules {
+        self.state().user(self.username()).map(|user| user.rules.clone()).unwrap_or_default()
+    }
+
     pub(crate) fn note_uploaded(&self, bytes: u64) {
         self.bytes_uploaded.fetch_add(bytes, Ordering::Relaxed);
         self.services.monitor.uploaded_bytes.fetch_add(bytes, Ordering::Relaxed);

@@ -21,6 +21,9 @@ const MAX_SESSIONS_PER_PROBE: usize = 64;
 const MAX_CONCURRENT_PROBES: usize = 8;
 /// The interval between probes of an unreachable node, which may come back.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// The wait before the second look at sessions that seem alive. Their client may have just left, with its close still
+/// in a balancer or on the network.
+const SECOND_LOOK: Duration = Duration::from_millis(200);
 /// The age of a node's last lease renewal beyond which its sessions count as possibly dead, even if it reports them
 /// alive.
 const MISSED_RENEWAL_MS: u64 = TTL_MS / 2;
@@ -30,14 +33,15 @@ const MAX_DESCRIBED_HOLDERS: usize = 3;
 /// Checks whether the user's sessions, except `own`, are alive. Returns whether the user drops below the session limit
 /// before the deadline `until`.
 ///
-/// Waits for sessions that are ending or whose node may be dead. Returns `false` at once if the user would still be at
-/// the limit without those sessions.
+/// Waits for sessions that are ending or whose node may be dead. Returns `false` after a second look if the user would
+/// still be at the limit without those sessions.
 pub(super) async fn probe_and_wait(
     cluster: &dyn Cluster,
     username: &Username,
     own: Option<SessionId>,
     until: Instant,
 ) -> bool {
+    let mut has_looked = false;
     loop {
         let sessions = other_sessions(&cluster.state(), username, own);
         let ending = tokio::select! {
@@ -45,10 +49,12 @@ pub(super) async fn probe_and_wait(
             () = wait_for_free_slot(cluster, username) => return true,
             ending = timeout_at(until, ending_sessions(cluster, sessions)) => ending.unwrap_or_default(),
         };
-        if !would_free_slot(&cluster.state(), username, &ending) {
-            return false;
-        }
-        let ask_again = (Instant::now() + PROBE_INTERVAL).min(until);
+        let pause = match would_free_slot(&cluster.state(), username, &ending) {
+            true => PROBE_INTERVAL,
+            false if std::mem::replace(&mut has_looked, true) => return false,
+            false => SECOND_LOOK,
+        };
+        let ask_again = (Instant::now() + pause).min(until);
         if timeout_at(ask_again, wait_for_free_slot(cluster, username)).await.is_ok() {
             return true;
         }

@@ -395,6 +395,7 @@ impl FleetNode {
             protocol: "SFTP".into(),
             method: "publickey".into(),
             ahead: self.ledger().wanted_at_open(&user),
+            handshake: None,
         })
     }
 

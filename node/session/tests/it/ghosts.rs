@@ -210,6 +210,7 @@ fn rival(cluster: Arc<LocalCluster>, asks: Arc<AtomicU32>) -> impl FnMut(Moment)
                     protocol: "SFTP".into(),
                     method: "password".into(),
                     ahead: Amount::ZERO,
+                    handshake: None,
                 })
             }
             (Moment::Behind, session) => Command::CloseSession(CloseSession {
@@ -367,6 +368,7 @@ fn start_node_2_with_a_session(house: &House, start: u64, remote: &str) {
         protocol: "SFTP".into(),
         method: "password".into(),
         ahead: flotilla_model::Amount::ZERO,
+        handshake: None,
     };
     let id = CommandId::Node { node, epoch, number: 1, answered_below: 1 };
     house.cluster.apply_as(id, "node 2", Command::OpenSession(open)).reply.unwrap();

@@ -178,7 +178,7 @@ pub fn told(outcome: &AuthOutcome) -> String {
         AuthOutcome::Accepted(admitted) => format!("accepted {}", admitted.session().id()),
         AuthOutcome::More => "more".into(),
         AuthOutcome::Declined => "declined".into(),
-        AuthOutcome::SpentCode => "spent code".into(),
+        AuthOutcome::NoGuess => "spent code".into(),
         AuthOutcome::KeyAcceptable => "key acceptable".into(),
         AuthOutcome::AcceptedButRefused(text) => format!("refused: {text}"),
         AuthOutcome::Rejected => "rejected".into(),

@@ -91,7 +91,7 @@ impl Town {
         match self.cores[node].authenticate(&connection, "demo", password, deadline).await {
             AuthOutcome::Accepted(admitted) => admitted,
             AuthOutcome::Rejected => panic!("rejected"),
-            AuthOutcome::More | AuthOutcome::SpentCode | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
+            AuthOutcome::More | AuthOutcome::NoGuess | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
                 panic!("no key was offered")
             }
             AuthOutcome::AcceptedButRefused(text) | AuthOutcome::Unavailable(text) => panic!("{text}"),

@@ -39,6 +39,7 @@ fn open_elsewhere(house: &House, count: u64) {
             protocol: "SFTP".into(),
             method: "password".into(),
             ahead: Amount::ZERO,
+            handshake: None,
         };
         let id = CommandId::Node { node: OTHER, epoch, number, answered_below: number };
         house.cluster.apply_as(id, "node 2", Command::OpenSession(open)).reply.unwrap();

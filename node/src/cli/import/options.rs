@@ -108,6 +108,9 @@ pub struct MappingOptions {
     /// The order in which SFTPGo's database returns a member's groups: name for SQLite, listed for bolt, or id.
     #[arg(long, value_name = "ORDER", help_heading = MAPPING)]
     group_order: Option<GroupOrder>,
+    /// What FTP's ASCII mode does for the users that the import creates. A preset gives what its server does.
+    #[arg(long, value_name = "MODE", value_parser = flotilla_model::FTP_ASCII_MODES, help_heading = MAPPING)]
+    ftp_ascii: Option<String>,
     /// Accepts the loss of this event rule of SFTPGo. It is not taken over, and holds back no user.
     #[arg(long, value_name = "NAME", help_heading = MAPPING)]
     ignore_event_rule: Vec<String>,
@@ -177,6 +180,7 @@ impl MappingOptions {
             date_order: self.date_order,
             blank_keys: self.blank_keys,
             group_order: self.group_order,
+            ftp_ascii: self.ftp_ascii.clone(),
             ignore_event_rules: self.ignore_event_rule.clone(),
             event_rules_for_existing: self.event_rules_for_existing,
             keys: self.keys.clone(),

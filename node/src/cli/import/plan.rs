@@ -60,6 +60,8 @@ impl Job<'_> {
         let (seen, rows) = survey.finish(&mut layout, &cluster)?;
 
         let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
+        // Flotilla's own dump has each user's ASCII mode.
+        let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
         let (hold, mut revocations) =
             (layout.hold.take(), Revocations::new(&base, &mapping, prepared.log_index, prepared.merges));
         let (mut file, mut summary) = (self.create_file(&base, scope)?, Summary::of(layout, seen.rows));
@@ -76,7 +78,8 @@ impl Job<'_> {
         let mut needed = BTreeSet::new();
         while let Some(rows) = batch(&mut rows, |row| size(row, &records, &mut needed))? {
             rows.iter().for_each(|row| trials.note(row));
-            let mut checked = fetch_verdicts(link, &base, records.take_needed(&mut needed), rows, options).await?;
+            let mut checked =
+                fetch_verdicts(link, &base, records.take_needed(&mut needed), rows, options, ftp_ascii.clone()).await?;
             for checked in &mut checked {
                 checked.count(&mut summary);
                 match scope {

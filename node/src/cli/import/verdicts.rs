@@ -27,6 +27,7 @@ pub(super) async fn fetch_verdicts(
     records: Vec<v1::ImportRecord>,
     rows: Vec<Row>,
     options: &PlanOptions,
+    ftp_ascii: Option<String>,
 ) -> Result<Vec<CheckedRow>, CliError> {
     let to_request = |row: &Row| {
         let user = user_of(row)?;
@@ -43,6 +44,7 @@ pub(super) async fn fetch_verdicts(
         rows: rows.iter().filter_map(to_request).collect(),
         merges: true,
         credentials: Vec::new(),
+        ftp_ascii,
     };
     let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
     let checked = |row: Row| {

@@ -14,7 +14,7 @@ use super::channels::ChannelStage;
 use super::outlet::Outlet;
 use super::running::RunningCommand;
 use super::{Handler, HandlerError};
-use crate::command::{Command, Streams};
+use crate::command::{Command, Streams, is_sftp_server};
 
 const PIPE: usize = 256 << 10;
 
@@ -25,6 +25,9 @@ impl Handler {
         line: &[u8],
         session: &mut Session,
     ) -> Result<(), HandlerError> {
+        if is_sftp_server(line) {
+            return self.start_subsystem(id, "sftp", session);
+        }
         let command = Command::parse(line, &self.peer.shared.config.limits.commands);
         let (Some(command), Some(files), Some(ChannelStage::Open(outlet))) =
             (command, self.login.session(), self.channels.stages.get(&id))

@@ -5,12 +5,23 @@ use flotilla_session::Credential;
 use flotilla_session::login::Certificate;
 use russh::keys::{self, Algorithm, PublicKeyBase64};
 
+use super::Handler;
+use crate::algorithms::AlgorithmList;
+
 /// The algorithm `ssh-rsa`.
 const SHA1: Algorithm = Algorithm::Rsa { hash: None };
 
-/// Returns `None` for a key that we do not accept, or that would sign with SHA-1.
-pub(super) fn usable_key(key: &keys::PublicKey, algorithm: &Algorithm) -> Option<PublicKey> {
-    convert(key).filter(|_| *algorithm != SHA1)
+impl Handler {
+    /// Fails with the reason if the key or the algorithm of its signature is not accepted.
+    pub(super) fn usable_key(&self, key: &keys::PublicKey, algorithm: &Algorithm) -> Result<PublicKey, String> {
+        let key = PublicKey::from_blob(&key.public_key_bytes())
+            .map_err(|why| format!("an offered key is unusable: {why}"))?;
+        if !self.peer.shared.config.algorithms.takes_signature(algorithm) {
+            let list = AlgorithmList::Signatures.key();
+            return Err(format!("the client offered a key to sign with as {algorithm}, which {list} does not list"));
+        }
+        Ok(key)
+    }
 }
 
 /// Converts a certificate whose signatures russh has verified. russh has passed its key as an offer before.

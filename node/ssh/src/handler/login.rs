@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_session::{AdmittedSession, AuthOutcome, Credential};
+use russh::keys::Algorithm;
 use russh::server::{Auth, PublicKeyOffer, Session};
 use russh::{Disconnect, MethodKind, MethodSet};
 use tokio::time::Instant;
 
-use super::keys::usable_key;
 use super::{AttemptOutcome, Handler, HandlerError};
 use crate::policy;
 
@@ -23,6 +23,8 @@ pub(super) struct Login {
     wrong_secrets: usize,
     pub(super) prompts: usize,
     offers: usize,
+    /// The algorithm of the last offered key. russh takes a signature only by that key.
+    signature: Option<Algorithm>,
     /// The message for a client whose credential was correct but whose session was refused.
     refused: Option<String>,
     admitted: Option<AdmittedSession>,
@@ -103,14 +105,17 @@ impl Handler {
         if self.login.offers > self.peer.shared.config.limits.key_offers {
             return Err(HandlerError::TooManyAttempts);
         }
-        let Some(key) = usable_key(offer.public_key, offer.algorithm) else {
-            let text = format!("the client offered a key to sign with as {}, which is not taken", offer.algorithm);
-            self.peer.shared.core.refuse_kind_of_key(&self.peer.connection, user, text);
-            return Ok(self.rejection());
+        let key = match self.usable_key(offer.public_key, offer.algorithm) {
+            Ok(key) => key,
+            Err(why) => {
+                self.peer.shared.core.refuse_kind_of_key(&self.peer.connection, user, &why);
+                return Ok(self.rejection());
+            }
         };
+        self.login.signature = Some(offer.algorithm.clone());
         match self.authenticate(user, Credential::PublicKeyOffer(key)).await? {
             AuthOutcome::KeyAcceptable => Ok(Auth::Accept),
-            AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
+            AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::NoGuess => Ok(self.rejection()),
             // The client signs, and then reads the reason.
             AuthOutcome::Unavailable(reason) => self.say_try_later(reason).await.map(|()| Auth::Accept),
             AuthOutcome::Accepted(_) | AuthOutcome::AcceptedButRefused(_) | AuthOutcome::More => {
@@ -122,24 +127,29 @@ impl Handler {
     /// Authenticates with a key or certificate whose signature russh has verified. `None` stands for an unusable one.
     pub(super) async fn login_signed(&mut self, user: &str, key: Option<Credential>) -> Result<Auth, HandlerError> {
         self.login.check_attempt(user)?;
+        if let Some(algorithm) = &self.login.signature {
+            self.peer.connection.login.note_signature(algorithm.as_str());
+        }
         match key {
             Some(key) => self.decide(user, key).await,
             None => Ok(self.rejection()),
         }
     }
 
-    /// Runs after a successful authentication, and disconnects the client if its session was refused.
+    /// Runs after a successful authentication, and announces the host keys. If the session was refused, it
+    /// disconnects the client instead.
     ///
-    /// russh has not flushed its output yet, so the reason directly follows the success message. Clients display it in
+    /// russh has not written its output yet, so the reason directly follows the success message. Clients display it in
     /// that position.
     pub(super) fn login_succeeded(&mut self, session: &mut Session) -> Result<(), HandlerError> {
         if let Some(text) = self.login.refused.as_deref() {
             self.peer.stream.note_disconnect();
-            session.disconnect(Disconnect::TooManyConnections, text, "en")?;
-        } else if self.login.admitted.is_none() {
+            return Ok(session.disconnect(Disconnect::TooManyConnections, text, "en")?);
+        }
+        if self.login.admitted.is_none() {
             return Err(HandlerError::Unavailable("login without a session".into()));
         }
-        Ok(())
+        self.announce_host_keys(session)
     }
 
     async fn decide(&mut self, user: &str, credential: Credential) -> Result<Auth, HandlerError> {
@@ -155,7 +165,7 @@ impl Handler {
                 self.login.refused = Some(text);
                 Ok(Auth::Accept)
             }
-            AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::SpentCode => Ok(self.rejection()),
+            AuthOutcome::Rejected | AuthOutcome::Declined | AuthOutcome::NoGuess => Ok(self.rejection()),
             // A client in batch mode would show any reply to its signature as "Permission denied".
             AuthOutcome::Unavailable(reason) if is_key => Err(HandlerError::Unavailable(reason)),
             // A client that can repeat no method and has one left shows the reason, and not "Permission denied".
@@ -199,11 +209,11 @@ impl Handler {
             // This is no offence, because clients offer their keys in turn until one is acceptable.
             AuthOutcome::Rejected if is_offer => {}
             // A guesser must not clear its record by making a directory fail.
-            AuthOutcome::Declined | AuthOutcome::SpentCode | AuthOutcome::Unavailable(_)
+            AuthOutcome::Declined | AuthOutcome::NoGuess | AuthOutcome::Unavailable(_)
                 if peer.tried() == AttemptOutcome::WrongCredential => {}
             AuthOutcome::Declined if is_offer => peer.note_tried(AttemptOutcome::Blameless),
             AuthOutcome::Rejected => peer.note_tried(AttemptOutcome::WrongCredential),
-            AuthOutcome::AcceptedButRefused(_) | AuthOutcome::SpentCode | AuthOutcome::Unavailable(_) => {
+            AuthOutcome::AcceptedButRefused(_) | AuthOutcome::NoGuess | AuthOutcome::Unavailable(_) => {
                 peer.note_tried(AttemptOutcome::Blameless)
             }
             AuthOutcome::KeyAcceptable | AuthOutcome::Accepted(_) | AuthOutcome::More | AuthOutcome::Declined => {}

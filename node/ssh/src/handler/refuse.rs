@@ -1,4 +1,4 @@
-//! Refuses shells, unknown commands, terminals and forwarding. russh's defaults refuse global requests.
+//! Refuses shells, unknown commands and other requests on a channel.
 
 use std::sync::Arc;
 

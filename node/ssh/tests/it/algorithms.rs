@@ -45,7 +45,7 @@ async fn a_client_that_knows_only_one_older_algorithm_is_served() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_strict_list_is_without_the_older_algorithms() {
-    let world = World::with(|config| config.algorithms = Algorithms::Strict).await;
+    let world = World::with(|config| config.algorithms = Algorithms::Strict.into()).await;
     for (options, served) in [(&OLDER[..], false), (&TODAYS[..], true)] {
         for option in options {
             assert_eq!(gets_in(&world, option).await, served, "{option}");

@@ -21,7 +21,7 @@ async fn refused(world: &World) -> Vec<RefusedLogin> {
 
 #[tokio::test]
 async fn a_client_without_a_common_algorithm_is_told_of_with_what_both_offer() {
-    let world = World::with(|config| config.algorithms = Algorithms::Strict).await;
+    let world = World::with(|config| config.algorithms = Algorithms::Strict.into()).await;
     let options = ["-o", "Ciphers=aes128-ctr", "-o", "MACs=hmac-sha1,hmac-sha2-256"];
     let said = openssh::run(openssh::sftp(&world, PASSWORD, &options), "pwd\n").await;
     assert!(said.err.contains("no matching MAC"), "{}", said.err);

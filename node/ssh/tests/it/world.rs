@@ -37,7 +37,7 @@ pub fn config(keys: &HostKeys) -> Config {
         listen: vec![Listen { address: ([127, 0, 0, 1], 0).into(), proxy_protocol: ProxyProtocol::Off }],
         trusted_proxies: Vec::new(),
         host_keys: keys.clone(),
-        algorithms: Algorithms::Default,
+        algorithms: Algorithms::Default.into(),
         login_banner: String::new(),
         limits: Limits::default(),
         engine: flotilla_sftp::Config::default(),

@@ -11,6 +11,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     cut::report_all(scope, &username, CutReason::UserDeleted);
     scope.remove::<User>(&username);
     scope.remove::<crate::Activity>(&username);
+    scope.remove::<crate::SshClients>(&username);
     super::login::totp::store(scope, &crate::TotpOwner::User(username.clone()), None);
     scope.remove::<crate::DirectoryUser>(&username);
     scope.remove::<crate::ImportedValues>(&username);

@@ -18,6 +18,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &LoginCommand) -> Reply {
         LoginCommand::AddAuthority { name, public_key } => authority::add(scope, name, public_key),
         LoginCommand::RemoveAuthority { name } => authority::remove(scope, name),
         LoginCommand::Revoke { authority, certificates } => authority::revoke(scope, authority, certificates),
+        LoginCommand::FetchHostKeys { session, keys } => super::ssh_clients::fetched(scope, *session, keys),
     }
 }
 

@@ -112,6 +112,7 @@ fn narrows_rules(before: &Rules, after: &Rules) -> bool {
         || lacks(&before.two_factor_protocols, &after.two_factor_protocols)
         || before.allow_certificates && !after.allow_certificates
         || !before.require_ftp_tls && after.require_ftp_tls
+        || lacks(&after.ftp_data_addresses, &before.ftp_data_addresses)
         || before.checked_by != after.checked_by
 }
 

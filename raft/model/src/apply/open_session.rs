@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Scope, account, validate};
+use super::{Scope, account, ssh_clients, validate};
 use crate::command::OpenSession;
 use crate::event::Detail;
 use crate::event::EventKind;
@@ -16,6 +16,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession)
     validate::text("protocol", &command.protocol, 0, 32)?;
     let longest_method = if scope.state.feature_level() >= crate::level::ACCOUNTS { 160 } else { 64 };
     validate::text("method", &command.method, 0, longest_method)?;
+    command.handshake.as_deref().map_or(Ok(()), ssh_clients::bounds)?;
     if command.ahead.is_negative() {
         return Err(Refusal::Invalid("ahead: an amount must not be negative".into()));
     }
@@ -98,13 +99,16 @@ pub(super) fn new_row(scope: &Scope<'_>, id: SessionId, command: &OpenSession, u
         slots: 1,
         cut: None,
         first_grant: None,
+        handshake: command.handshake.clone(),
     }
 }
 
 fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User) {
     let mut session = new_row(scope, id, command, user);
     session.first_grant = account::session_opened(scope, &session, command.ahead);
-    let details = [super::activity::logged_in(scope, user, &session), protocol_details(scope, command)].concat();
+    let mut details = [super::activity::logged_in(scope, user, &session), protocol_details(scope, command)].concat();
+    details.extend(command.handshake.clone().map(Detail::Handshake));
+    ssh_clients::logged_in(scope, &session);
     scope.put(session);
     debug_assert!(user.max_sessions == 0 || scope.state.slots_in_use(&user.username) <= user.max_sessions);
     let (username, remote) = (command.username.clone(), command.remote.clone());

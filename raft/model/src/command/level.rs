@@ -3,12 +3,14 @@
 
 use super::{Command, UserChange, is_argon2id};
 use crate::level::ACCOUNTS;
-use crate::level::{BARE_FOLDERS, FILESYSTEMS, FULL_HISTORY, IMPORTS, MOVES};
+use crate::level::{BARE_FOLDERS, FILESYSTEMS, FTP_QUIRKS, FULL_HISTORY, IMPORTS, MOVES};
 use crate::{FolderSpec, GroupSpec};
 use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 
 /// The required level and the feature that requires it, or `None` if every version accepts the command.
 type Need = Option<(u32, &'static str)>;
+
+const FTP_QUIRK: Need = Some((FTP_QUIRKS, "a setting for an FTP client"));
 
 impl Command {
     pub fn needs_level(&self) -> Need {
@@ -20,6 +22,7 @@ impl Command {
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
             Command::WithFilesystem(with) => of_change(&with.change).max(Some((FILESYSTEMS, "a user's own storage"))),
+            Command::PutGroup(put) if put.spec.rules.has_ftp_quirks() => FTP_QUIRK,
             Command::PutGroup(put) if is_extended_group(&put.spec) => Some((ACCOUNTS, "a group with settings")),
             Command::PutFolder(put) if is_extended_folder(&put.spec) => Some((ACCOUNTS, "a virtual folder")),
             Command::Files(super::FilesCommand::Resend(_) | super::FilesCommand::Dismiss(_)) => {
@@ -90,6 +93,7 @@ fn of_spec(username: &Username, spec: &UserSpec) -> Need {
     of_user(username, &spec.groups, spec.role.as_ref())
         .or(of_hash(&spec.password_hash))
         .max(of_rules(!spec.rules.is_empty()))
+        .max(FTP_QUIRK.filter(|_| spec.rules.has_ftp_quirks()))
 }
 
 fn of_patch(username: &Username, patch: &UserPatch) -> Need {
@@ -97,6 +101,7 @@ fn of_patch(username: &Username, patch: &UserPatch) -> Need {
     of_user(username, patch.groups.as_deref().unwrap_or_default(), role)
         .or(patch.password_hash.as_ref().and_then(of_hash))
         .max(of_rules(!patch.rules.is_empty()))
+        .max(FTP_QUIRK.filter(|_| patch.rules.iter().any(|rule| rule.level() == FTP_QUIRKS)))
 }
 
 fn of_user(username: &Username, groups: &[MemberOf], role: Option<&Name>) -> Need {

@@ -1,8 +1,8 @@
-//! The commands and events for one-time codes and SSH certificate authorities.
+//! The commands and events for one-time codes, SSH certificate authorities and announced host keys.
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, Name, Revocation, TotpOwner};
+use crate::{KeyFingerprint, LogIndex, Name, Revocation, SessionId, TotpOwner, Username};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LoginCommand {
@@ -23,6 +23,11 @@ pub enum LoginCommand {
     Revoke {
         authority: Name,
         certificates: Vec<Revocation>,
+    },
+    /// Records that a session's client has asked for the proofs of announced host keys.
+    FetchHostKeys {
+        session: SessionId,
+        keys: Vec<KeyFingerprint>,
     },
 }
 
@@ -55,7 +60,7 @@ pub enum LoginEvent {
 }
 
 impl LoginEvent {
-    pub(crate) fn username(&self) -> Option<&crate::Username> {
+    pub(crate) fn username(&self) -> Option<&Username> {
         match self {
             LoginEvent::TotpSet(TotpOwner::User(name)) | LoginEvent::TotpRemoved(TotpOwner::User(name)) => Some(name),
             _ => None,

@@ -1,14 +1,17 @@
 //! Commands that open, close and terminate sessions, and count them against a user's `max_sessions` (protocol section
 //! 2).
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
-use crate::{Amount, LogIndex, SessionId, Username};
+use crate::record::extensible::extensible;
+use crate::{Amount, Handshake, LogIndex, SessionId, Username};
 
 /// Opens a session and counts it against the user's `max_sessions`. A login needs no other log entry.
 ///
 /// A node proposes it after verifying the credential. The number in its `CommandId::Node` becomes the session's number.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenSession {
     pub username: Username,
     /// The creation index of the user whose credential was verified. The command is refused if this or
@@ -21,7 +24,11 @@ pub struct OpenSession {
     /// The quota to reserve for the new session, or zero. If the user has a quota, this saves the first upload a round
     /// trip.
     pub ahead: Amount,
+    /// Set for SSH clients, from feature level `SSH_CLIENTS` on.
+    pub handshake: Option<Arc<Handshake>>,
 }
+
+extensible!(OpenSession: username incarnation credential_revision [remote + handshake] protocol method ahead);
 
 /// Counts a connection's additional file-transfer channel against the user's `max_sessions`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -58,6 +58,7 @@ fn entries(mut spec: UserSpec) -> Vec<(&'static str, String)> {
         rows("access_time", &mut spec.rules.access_times),
         rows("retention", &mut spec.rules.retention),
         rows("two_factor_protocols", &mut spec.rules.two_factor_protocols),
+        rows("ftp_data_addresses", &mut spec.rules.ftp_data_addresses),
     ];
     [spec.fields(), lists.concat()].concat()
 }

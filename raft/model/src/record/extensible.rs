@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, Error, SeqAccess};
 const MARKER: [u8; 1] = [0xFF];
 
 /// A text field whose place the marker can take.
-pub(super) trait Text: DeserializeOwned {
+pub(crate) trait Text: DeserializeOwned {
     /// A type with the same encoding that also accepts invalid UTF-8.
     type Bytes: serde::Serialize + DeserializeOwned + PartialEq;
     fn marker() -> Self::Bytes;
@@ -36,7 +36,7 @@ impl Text for Option<String> {
     }
 }
 
-pub(super) fn marker_for<T: Text>(_field: &T) -> T::Bytes {
+pub(crate) fn marker_for<T: Text>(_field: &T) -> T::Bytes {
     T::marker()
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn next<'de, T: serde::Deserialize<'de>, A: SeqAccess<'de>>(values: &
 }
 
 /// Reads the added fields and the text field.
-pub(super) fn added_and_text<'de, E: Default + DeserializeOwned, T: Text, A: SeqAccess<'de>>(
+pub(crate) fn added_and_text<'de, E: Default + DeserializeOwned, T: Text, A: SeqAccess<'de>>(
     values: &mut A,
 ) -> Result<(E, T), A::Error> {
     let bytes: T::Bytes = next(values)?;
@@ -107,4 +107,4 @@ macro_rules! extensible {
     };
 }
 
-pub(super) use extensible;
+pub(crate) use extensible;

@@ -79,6 +79,32 @@ rules! {
     CheckedBy, checked_by: String = "checked_by";
     /// How long a node remembers that a directory accepted a credential.
     ExternalAuthCacheSeconds, external_auth_cache_seconds: u32 = "external_auth_cache_time";
+    /// Which end of a data connection completes an upload: one of [`FTP_UPLOAD_ENDS`], or empty for the node's setting.
+    FtpUploadEnd, ftp_upload_end: String = "ftp_upload_end";
+    /// Whether ASCII mode converts line ends: one of [`FTP_ASCII_MODES`], or empty for `off`.
+    FtpAscii, ftp_ascii: String = "ftp_ascii";
+    /// The address ranges from which a passive data connection may come, besides the client's own address.
+    FtpDataAddresses, ftp_data_addresses: Vec<String> = "ftp_data_addresses";
+}
+
+pub const FTP_UPLOAD_ENDS: [&str; 2] = ["careful", "any"];
+/// With `on`, a session begins in ASCII mode. With `on-request`, it begins in binary mode.
+pub const FTP_ASCII_MODES: [&str; 3] = ["off", "on", "on-request"];
+
+impl Rule {
+    /// Returns the feature level from which all members can read this rule.
+    pub fn level(&self) -> u32 {
+        match self {
+            Rule::FtpUploadEnd(_) | Rule::FtpAscii(_) | Rule::FtpDataAddresses(_) => crate::level::FTP_QUIRKS,
+            _ => crate::level::ACCOUNTS,
+        }
+    }
+}
+
+impl RuleValues {
+    pub fn has_ftp_quirks(&self) -> bool {
+        !(self.ftp_upload_end.is_empty() && self.ftp_ascii.is_empty() && self.ftp_data_addresses.is_empty())
+    }
 }
 
 /// Copy-on-write [`RuleValues`]. A user without rules pays for one pointer.

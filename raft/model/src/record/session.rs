@@ -1,8 +1,11 @@
 //! The replicated record of a session, which is one authenticated client connection.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
-use crate::{AccountId, Amount, Limits, LogIndex, LogTime, SessionId, Username, WallTime};
+use super::extensible::extensible;
+use crate::{AccountId, Amount, Handshake, Limits, LogIndex, LogTime, SessionId, Username, WallTime};
 
 /// The reason why a session was forcibly ended. The reason is shown to the client, in events and in logs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +23,7 @@ pub enum CutReason {
 }
 
 /// A session's replicated record. It is valid only while its node's lease lasts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     pub id: SessionId,
     pub username: Username,
@@ -48,7 +51,14 @@ pub struct Session {
     pub cut: Option<CutReason>,
     /// The quota that was reserved when the session opened. The node starts using it when it sees this row.
     pub first_grant: Option<FirstGrant>,
+    /// What an SSH client has negotiated.
+    pub handshake: Option<Arc<Handshake>>,
 }
+
+extensible!(
+    Session: id username incarnation credential_revision account opened_index opened_at opened_wall [remote + handshake]
+    protocol method slots cut first_grant
+);
 
 /// The quota that is reserved for a session's first writes when the session opens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

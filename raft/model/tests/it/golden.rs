@@ -4,6 +4,7 @@
 //! `FLOTILLA_WRITE_GOLDEN=1` rewrites the files.
 
 mod accounts;
+mod clients;
 mod full_history;
 mod hashes;
 mod rules;
@@ -67,6 +68,7 @@ fn samples_of_users_and_nodes() -> Vec<(&'static str, Command)> {
                 protocol: text("SFTP"),
                 method: text("password"),
                 ahead: Amount::new(1 << 20, 64),
+                handshake: None,
             }),
         ),
         ("add_slot", Command::AddSlot(AddSlot { session })),

@@ -30,6 +30,7 @@ mod rules;
 mod sessions;
 mod settings;
 mod snapshots;
+mod ssh_clients;
 mod tenants;
 mod users;
 mod world;

@@ -157,6 +157,7 @@ impl World {
             protocol: "SFTP".into(),
             method: "password".into(),
             ahead: Amount::ZERO,
+            handshake: None,
         })
     }
 

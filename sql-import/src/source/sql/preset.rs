@@ -27,7 +27,7 @@ pub enum Preset {
 
 impl Preset {
     pub(crate) fn mapping(self) -> Mapping {
-        Mapping::built_in(match self {
+        let mapping = Mapping::built_in(match self {
             Preset::Sftpgo => {
                 r#"[fields]
                 quota_size.unit = "B"
@@ -58,7 +58,17 @@ impl Preset {
                 fields = { status = "active", quota_size.unit = "MiB" }"#
             }
             Preset::VsftpdPam => "",
-        })
+        });
+        Mapping { ftp_ascii: self.ftp_ascii().map(Into::into), ..mapping }
+    }
+
+    /// Returns what the product's FTP server does in ASCII mode, if it converts by default.
+    fn ftp_ascii(self) -> Option<&'static str> {
+        match self {
+            Preset::Sftpgo => Some(flotilla_sftpgo::FTP_ASCII),
+            Preset::Proftpd | Preset::PureFtpd | Preset::Froxlor | Preset::Ispconfig => Some("on"),
+            Preset::VsftpdPam | Preset::Django | Preset::Laravel => None,
+        }
     }
 
     pub(super) fn note(self) -> Option<&'static str> {

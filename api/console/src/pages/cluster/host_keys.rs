@@ -27,6 +27,7 @@ fn list(keys: &[HostKeyView]) -> Markup {
                 li {
                     div {
                         b { (key.algorithm) } " " (ui::code(&key.fingerprint))
+                        @if key.is_next { " " (ui::pill(ui::Tone::Soft, "Announced")) }
                         small id=(id) { (ui::code(&key.public_key)) }
                     }
                     (ui::copy_button(&id))

@@ -59,6 +59,10 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
             html! {
                 (from) (method(detail(event, "method")))
                 @if let Some(key) = event.details.get("key") { " " (short_fingerprint(key)) }
+                @if let Some(client) = event.details.get("client") {
+                    @let names = ["kex", "host_key_algorithm", "cipher", "mac", "compression", "signature"];
+                    " " span title=[negotiated(names.map(|name| detail(event, name)))] { (ui::code(client)) }
+                }
             },
         ),
         "session_refused" => (Tone::Bad, Icon::Bad, "could not log in", html! { (reason(event)) (from) }),
@@ -89,6 +93,12 @@ pub fn origin(event: &EventView) -> Option<Markup> {
 /// Renders a protocol's name, and whether FTP used TLS if that is known.
 pub fn protocol(name: &str, tls: Option<bool>) -> Markup {
     html! { (ui::text(name)) @if let Some(tls) = tls { @if tls { " with TLS" } @else { " without TLS" } } }
+}
+
+/// Lists the algorithms of an SSH session, if it has any.
+pub fn negotiated<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let names = Vec::from_iter(names.into_iter().filter(|name| !name.is_empty()));
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// Renders enough of a fingerprint to tell a user's keys apart.

@@ -22,7 +22,10 @@ pub async fn card(cx: &Context, state: &State, user: &User) -> Markup {
             @if has_ssh {
                 code.command { (command(name, address.as_ref(), &cx.visit.host)) }
                 @for key in keys.iter().flat_map(|(_, keys)| keys) {
-                    p.small.under { "Host key: " (key.algorithm) ", " (ui::code(&key.fingerprint)) }
+                    p.small.under {
+                        @if key.is_next { "Next host key: " } @else { "Host key: " }
+                        (key.algorithm) ", " (ui::code(&key.fingerprint))
+                    }
                 }
             }
             @if let Some(listener) = ftps { p.under[has_ssh] { (ftps_settings(cx, name, listener, keys.is_ok())) } }

@@ -11,7 +11,7 @@ use crate::fields::Fields;
 use crate::ui;
 
 /// The name and label of each input that shows a rule, or a part of one.
-pub const INPUTS: [(&str, &str); 16] = [
+pub const INPUTS: [(&str, &str); 19] = [
     ("virtual_folders", "Mounted folders"),
     ("file_patterns", "File patterns"),
     ("retention", "Retention"),
@@ -28,6 +28,9 @@ pub const INPUTS: [(&str, &str); 16] = [
     ("ftp_security", "TLS for FTP"),
     ("checked_by", "Checked by"),
     ("external_auth_cache_time", "Directory cache (s)"),
+    ("ftp_upload_end", "End of an FTP upload"),
+    ("ftp_ascii", "FTP ASCII mode"),
+    ("ftp_data_addresses", "FTP data also from"),
 ];
 
 /// Returns the API's update mask for an input, if it shows a rule.
@@ -49,6 +52,8 @@ pub fn texts(rule: Rule) -> Vec<(&'static str, String)> {
         Rule::TwoFactorProtocols(protocols) => vec![(name, protocols.join(","))],
         Rule::AllowCertificates(is_set) | Rule::RequireFtpTls(is_set) => vec![(name, flag(is_set))],
         Rule::ExternalAuthCacheSeconds(seconds) => vec![(name, number(seconds.into()))],
+        Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) => vec![(name, word)],
+        Rule::FtpDataAddresses(ranges) => vec![(name, ranges.join("\n"))],
         Rule::TransferQuota(quota) => vec![
             ("upload_data_transfer", exact_size(quota.upload_bytes)),
             ("download_data_transfer", exact_size(quota.download_bytes)),
@@ -77,6 +82,9 @@ pub fn parse(settings: &Settings, form: &Fields, mut rules: Rules) -> Result<Rul
         Rule::AllowCertificates(form.has("allow_certificates")),
         Rule::RequireFtpTls(form.has("ftp_security")),
         Rule::ExternalAuthCacheSeconds(form.number("external_auth_cache_time")?.unwrap_or(0)),
+        Rule::FtpUploadEnd(form.get("ftp_upload_end").into()),
+        Rule::FtpAscii(form.get("ftp_ascii").into()),
+        Rule::FtpDataAddresses(words(form.get("ftp_data_addresses"))),
     ];
     rules.extend(lists.into_iter().chain(others));
     Ok(rules)

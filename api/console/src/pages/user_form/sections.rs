@@ -91,7 +91,23 @@ impl SettingsForm<'_> {
             (self.protocols("two_factor_protocols", "Set it up on the user's page.", code))
             (further)
             (self.field("external_auth_cache_time", "How long a login is remembered.").placeholder("None").text())
+            (self.ftp_quirks())
         } }
+    }
+
+    fn ftp_quirks(&self) -> Markup {
+        let ends = [("", "As a group or the node says"), ("careful", "Only a confirmed end"), ("any", "Any end")];
+        let modes = [
+            ("", "As a group says, or off"),
+            ("off", "Off"),
+            ("on", "Converts line ends"),
+            ("on-request", "Converts only after TYPE A"),
+        ];
+        html! {
+            (self.field("ftp_upload_end", "With any end, a killed client stores a part. .NET needs it.").select(&ends))
+            (self.field("ftp_ascii", "").select(&modes))
+            (self.field("ftp_data_addresses", "Ranges, for a client behind a NAT pool.").placeholder("None").textarea(2))
+        }
     }
 
     /// Renders a choice of no protocol, SSH, FTP or both. A stored list gets the label of its effect.

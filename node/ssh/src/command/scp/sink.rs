@@ -21,7 +21,9 @@ struct EntryHeader {
 
 impl Scp<'_> {
     pub(super) async fn receive(&mut self, target: &[u8], must_be_folder: bool) -> io::Result<()> {
-        let is_folder = must_be_folder || target.ends_with(b"/") || self.session.takes_files(target).await;
+        let found = self.session.is_folder(target).await;
+        let is_new = !must_be_folder && matches!(found, Err(FileError::NotFound));
+        let is_folder = must_be_folder || target.ends_with(b"/") || found.unwrap_or(false);
         self.answer(target, Ok(())).await?;
         let (mut folders, mut times) = (Vec::<EntryHeader>::new(), None);
         while let Some(line) = self.line().await? {
@@ -33,7 +35,9 @@ impl Scp<'_> {
                 Some((kind @ (b'C' | b'D'), rest)) => {
                     let (mode, size, name) =
                         parse_entry(rest).ok_or_else(|| protocol_error("bad mode, size or name"))?;
-                    let folder = folders.last().map(|folder| &folder.path[..]).or(is_folder.then_some(target));
+                    // A folder that is copied to `NEW/` becomes `NEW`.
+                    let goes_inside = is_folder && !(is_new && *kind == b'D');
+                    let folder = folders.last().map(|folder| &folder.path[..]).or(goes_inside.then_some(target));
                     let path = folder.map_or_else(|| target.to_vec(), |folder| join(folder, name));
                     let attributes =
                         SetStat { mode: self.preserves.then_some(mode), times: times.take(), ..SetStat::default() };

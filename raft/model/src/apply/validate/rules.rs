@@ -27,6 +27,9 @@ pub(in crate::apply) fn rules(rules: &Rules) -> CheckResult {
     access_times(&rules.access_times)?;
     list("two_factor_protocols", &rules.two_factor_protocols, 16, 64)?;
     text("checked_by", &rules.checked_by, 0, 255)?;
+    one_of("ftp_upload_end", &rules.ftp_upload_end, &crate::FTP_UPLOAD_ENDS)?;
+    one_of("ftp_ascii", &rules.ftp_ascii, &crate::FTP_ASCII_MODES)?;
+    list("ftp_data_addresses", &rules.ftp_data_addresses, MAX_ENTRIES, 64)?;
     rule_paths(rules)?;
     size("filters", rules)
 }
@@ -101,6 +104,13 @@ fn count<T>(field: &str, entries: &[T]) -> CheckResult {
         return Err(invalid(field, format_args!("more than {MAX_ENTRIES} entries")));
     }
     Ok(())
+}
+
+fn one_of(field: &str, value: &str, allowed: &[&str]) -> CheckResult {
+    if value.is_empty() || allowed.contains(&value) {
+        return Ok(());
+    }
+    Err(invalid(field, format_args!("give one of {}", allowed.join(", "))))
 }
 
 fn access_times(times: &[AccessTime]) -> CheckResult {

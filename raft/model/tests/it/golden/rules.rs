@@ -40,7 +40,8 @@ fn the_extended_records_of_level_10_stay_the_same() {
     };
     group.virtual_folders[0].read_only = true;
     let groups = vec![MemberOf { group: kept("g"), membership: Membership::Primary }];
-    let patch = UserPatch { rules: Rules::default().all(), ..UserPatch::default() };
+    let cleared = Rules::default().all().into_iter().filter(|rule| rule.level() == level::ACCOUNTS);
+    let patch = UserPatch { rules: cleared.collect(), ..UserPatch::default() };
     let (mut world, mut now) = (World::new(1), String::new());
     for command in [
         Command::RaiseFeatureLevel(level::ACCOUNTS),

@@ -199,6 +199,7 @@ impl Driver {
             protocol: "SFTP".into(),
             method: self.method(),
             ahead: Amount::new(self.random.below(3) as i64 * 40, self.random.below(3) as i64),
+            handshake: None,
         };
         let mut sent = self.numbered(node, |_| Command::OpenSession(command))?;
         sent.view = Some(view);

@@ -1,0 +1,64 @@
+//! Lists each user's latest SSH clients, so that an operator sees who needs an old algorithm or lacks a host key.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use flotilla_auth::name;
+use flotilla_model::{Learnt, SshClient, SshClients, State, Username};
+
+use super::host_keys::has_next_key;
+use super::{Caller, Service};
+use crate::access::Verb;
+use crate::error::ApiError;
+
+/// The most users that one page examines.
+const MAX_EXAMINED: usize = 10_000;
+
+/// The conditions of a search. An empty text matches all.
+pub(crate) struct ClientSearch {
+    pub username: String,
+    /// The name of a negotiated algorithm.
+    pub uses: String,
+    pub after: Option<Username>,
+    pub limit: usize,
+}
+
+pub(crate) struct ClientView {
+    pub username: Username,
+    pub client: SshClient,
+    pub has_next_key: Option<Learnt>,
+}
+
+pub(crate) struct ClientPage {
+    pub state: Arc<State>,
+    pub clients: Vec<ClientView>,
+    /// The user after whom the next page begins.
+    pub next: Option<Username>,
+}
+
+impl Service {
+    pub(crate) async fn list_ssh_clients(&self, caller: &Caller, search: ClientSearch) -> Result<ClientPage, ApiError> {
+        caller.authorize(Verb::ListSessions)?;
+        let state = self.state(false).await?;
+        let keys = self.vault.as_ref().map(|vault| vault.host_keys()).transpose()?.unwrap_or_default();
+        let only =
+            Some(&search.username).filter(|text| !text.is_empty()).map(|text| name::username(text)).transpose()?;
+        let from = search.after.map_or(only.clone().map_or(Bound::Unbounded, Bound::Included), Bound::Excluded);
+        let is_seen = |row: &&Arc<SshClients>| state.user(&row.username).is_some_and(|user| caller.sees(user));
+        let rows = state.ssh_clients(from).take_while(|row| only.as_ref().is_none_or(|only| row.username == *only));
+        let mut rows = rows.filter(is_seen).enumerate().peekable();
+        let (mut clients, mut last) = (Vec::new(), None);
+        while let Some((_, row)) = rows.next_if(|(at, _)| *at < MAX_EXAMINED && clients.len() < search.limit) {
+            let wanted =
+                row.clients.iter().rev().filter(|one| search.uses.is_empty() || one.handshake.uses(&search.uses));
+            clients.extend(wanted.map(|client| ClientView {
+                username: row.username.clone(),
+                has_next_key: has_next_key(&keys, client),
+                client: client.clone(),
+            }));
+            last = Some(&row.username);
+        }
+        let next = rows.peek().and(last).cloned();
+        Ok(ClientPage { state: Arc::clone(&state), clients, next })
+    }
+}

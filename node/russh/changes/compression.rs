@@ -1,0 +1,49 @@
+//! Corrects when the server compresses.
+//!
+//! `zlib@openssh.com` begins directly after the success of the login, and not at the client's next packet. OpenSSH
+//! otherwise cannot read a refusal or an announcement that follows the success.
+//!
+//! A new key exchange keeps each direction's method. JSch lets a program compress only one direction.
+
+use crate::Edit;
+
+pub const EDITS: &[Edit] = &[
+    Edit {
+        file: "server/encrypted.rs",
+        find: "handler.auth_succeeded(self).await?;",
+        with: "self.begin_delayed_compression()?;
+                    $0",
+    },
+    Edit {
+        file: "server/encrypted.rs",
+        find: "handler.auth_succeeded(self).await\n",
+        with: "self.begin_delayed_compression()?;
+                    $0",
+    },
+    Edit {
+        file: "server/encrypted.rs",
+        find: "    pub(crate) async fn process_packet<H: Handler + Send>(",
+        with: "    fn begin_delayed_compression(&mut self) -> Result<(), Error> {
+        // The success itself is not compressed.
+        self.flush()?;
+        if let Some(enc) = &mut self.common.encrypted
+            && matches!(enc.state, EncryptedState::InitCompression)
+        {
+            if enc.server_compression.is_deferred() {
+                enc.server_compression.init_compress(self.common.packet_writer.compress());
+            }
+            enc.state = EncryptedState::Authenticated;
+        }
+        Ok(())
+    }
+
+$0",
+    },
+    Edit {
+        file: "server/mod.rs",
+        find: "enc.last_rekey = Instant::now();",
+        with: "$0
+                                enc.server_compression.init_compress(common.packet_writer.compress());
+                                enc.client_compression.init_decompress(&mut enc.decompress);",
+    },
+];
