@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts test-clients bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -29,9 +29,10 @@ fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
-	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl haproxy:haproxy faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
-	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -x $$tool ] || need+=($${pair##*:}); done; \
+test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, Net::SFTP, phpseclib, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
+	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl php:php-cli /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
+	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -e $$tool ] || need+=($${pair##*:}); done; \
+	ruby -rnet/sftp -red25519 -rbcrypt_pbkdf -e '' 2>/dev/null || need+=(ruby-net-sftp ruby-ed25519 ruby-bcrypt-pbkdf); \
 	python3 -c 'import ensurepip, venv' 2>/dev/null || need+=(python3-venv); \
 	if [ $${#need[@]} -gt 0 ]; then echo "installing for the tests: $${need[*]}"; \
 	  sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; $$sudo apt-get update -qq && $$sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "$${need[@]}" >/dev/null; \
@@ -85,6 +86,10 @@ test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, a
 test-accounts: test-needs test-programs ## groups, folders, directories, second factors, rules, bans and their import, with real clients and servers
 	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/accounts
 	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
+
+test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 4 minutes)
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/clients
+	jepsen/clients/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py
