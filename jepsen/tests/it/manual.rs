@@ -3,6 +3,7 @@
 use std::fs::Permissions;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use flotilla_jepsen::client::openssh_sftp;
 use flotilla_jepsen::lab::Lab;
@@ -49,14 +50,43 @@ async fn the_commands_for_rules_print_what_the_manual_shows() {
     check_transcript("docs/rules.md", 4).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_groups_print_what_the_manual_shows() {
+    check_transcript("docs/groups.md", 13).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_folders_print_what_the_manual_shows() {
+    check_transcript("docs/folders.md", 24).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_logins_print_what_the_manual_shows() {
+    check_transcript("docs/logins.md", 23).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_directories_print_what_the_manual_shows() {
+    let mut lab = Lab::start(1).await.unwrap();
+    shell(&lab, &code("docs/directories.md", "sh")).await;
+    lab.stop(1).await.unwrap();
+    lab.restart(1).await.unwrap();
+    lab.until_ready(Duration::from_secs(30)).await.unwrap();
+    check_transcript_on(&lab, "docs/directories.md", 13).await;
+}
+
 async fn check_transcript(page: &str, least_steps: usize) {
     let lab = Lab::start(1).await.unwrap();
+    check_transcript_on(&lab, page, least_steps).await;
+}
+
+async fn check_transcript_on(lab: &Lab, page: &str, least_steps: usize) {
     let transcript = format!("\n{}", code(page, "console"));
     let steps: Vec<_> =
         transcript.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, ""))).collect();
     assert!(steps.len() >= least_steps, "{steps:?}");
     let commands: Vec<_> = steps.iter().map(|(command, _)| *command).collect();
-    let output = shell(&lab, &commands.join("\nprintf '\\0'\n")).await;
+    let output = shell(lab, &commands.join("\nprintf '\\0'\n")).await;
     assert_eq!(output.split('\0').count(), steps.len(), "{output}");
     for ((command, expected), printed) in steps.into_iter().zip(output.split('\0')) {
         assert!(matches(expected.trim(), printed.trim()), "$ {command}\n{printed}\nThe manual shows:\n{expected}");
