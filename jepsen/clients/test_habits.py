@@ -14,6 +14,7 @@ HABITS = {
     "a look at the login methods": "! ssh -o PreferredAuthentications=none $LOGIN",
     "an unknown host key in batch mode": "! sftp -b - -o UserKnownHostsFile=/dev/null $LOGIN",
     "a script that lacks its key": "! sftp -b - $LOGIN",
+    "the same without batch mode, which sends empty passwords": "! sftp $LOGIN",
     "a test of the login": "ssh -i .ssh/partner $LOGIN exit",
     "a browser's anonymous login": "! curl -s ftp://$HOST/",
 }

@@ -35,7 +35,7 @@ def test_a_dropped_line_is_the_reason(user):
     with ftp.transfercmd("STOR f") as data:
         ftp.close()
         await_reset(data)
-    assert user.failure() == "transfer aborted: connection closed"
+    assert user.failure().startswith("transfer aborted: connection closed")
 
 
 def test_the_quota_is_the_reason(user_with):

@@ -71,14 +71,14 @@ def test_a_converted_transfer_never_resumes(user):
     ftp.write("f", NETWORK)
     refused(554, ftp.read, "f", at=4)
     refused(554, ftp.write, "f", b"x", at=len(UNIX))
+    ftp.expect(("SIZE f", f"213 {len(UNIX)}"))
+    refused(554, ftp.write, "f", NETWORK[len(UNIX) :], "APPE")
     data = ftp.transfercmd("STOR cut")
     data.sendall(NETWORK * 100_000)
     user.await_bytes()
     user.await_logout()
     data.close()
-    again = user.ftp(binary=False)
-    again.ask("SIZE cut")
-    again.write("cut", NETWORK, "APPE")
+    user.ftp(binary=False).write("cut", NETWORK, "APPE")
     assert (user.home / "cut").read_bytes() == UNIX, "broken promise P5"
 
 

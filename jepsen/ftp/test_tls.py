@@ -48,16 +48,23 @@ def test_required_reuse_takes_only_the_session_of_the_same_control_connection(cl
 
 
 def test_clients_that_reuse_meet_required_reuse_in_each_transfer(cluster, user, tmp_path):
-    (tmp_path / "f").write_bytes(content := os.urandom(300_000))
-    listener, names = cluster.listeners[STRICT]["required"], "abcd"
-    ruby = f"""Net::FTP.open("{listener.host}", port: {listener.port}, ssl: {{ca_file: "{cluster.certificate}"}}) do |ftp|
+    """Ruby and curl 7.88 do not read the ticket behind an upload, so that is their last transfer."""
+    for folder in [tmp_path, user.home]:
+        (folder / "f").write_bytes(content := bytes(range(256)) * 20_000)
+    listener = cluster.listeners[STRICT]["required"]
+    ruby = f"""tls = {{ca_file: "{cluster.certificate}"}}
+        Net::FTP.open("{listener.host}", port: {listener.port}, ssl: tls) do |ftp|
         ftp.login("{user.name}", "{PASSWORD}")
-        "{names}".each_char {{ |name| ftp.putbinaryfile("f", "ruby-" + name); ftp.getbinaryfile("ruby-" + name) }} end"""
+        3.times {{ |n| ftp.getbinaryfile("f", "ruby#{{n}}") }}; ftp.putbinaryfile("f", "ruby") end"""
+    php = f"""$ftp = ftp_ssl_connect("{listener.host}", {listener.port});
+        ftp_login($ftp, "{user.name}", "{PASSWORD}"); ftp_pasv($ftp, true);
+        foreach (["php0", "php1"] as $name) ftp_put($ftp, $name, "f") && ftp_get($ftp, $name, $name) || exit(1);"""
     run("ruby", "-rnet/ftp", "-e", ruby, cwd=tmp_path)
-    user.lftp("; ".join(f"put f -o lftp-{name}; get lftp-{name}" for name in names), STRICT, cwd=tmp_path)
-    user.curl("curl-a", "-T", "f", node=STRICT, cwd=tmp_path)
-    user.curl("{curl-a,ruby-a,ruby-b,lftp-a}", "-o", "again-#1", node=STRICT, cwd=tmp_path)
-    assert [file.read_bytes() == content for file in tmp_path.iterdir()] == [True] * 13
+    run("php", "-r", php, cwd=tmp_path)
+    user.lftp("put f -o lftp0; get lftp0; put f -o lftp1; get lftp1", STRICT, cwd=tmp_path)
+    user.curl("curl", "-T", "f", node=STRICT, cwd=tmp_path)
+    user.curl("{curl,ruby,php0,lftp0}", "-o", "curl-#1", node=STRICT, cwd=tmp_path)
+    assert [file.read_bytes() == content for file in tmp_path.iterdir()] == [True] * 12
 
 
 def test_a_reload_serves_the_new_certificate_and_keeps_open_sessions(cluster, user):

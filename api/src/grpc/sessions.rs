@@ -71,7 +71,10 @@ impl Sessions for GrpcAdapter {
         let log_index = page.state.applied_index();
         let next_page_token = page.next.map(|last| page_token(&page.state, CLIENTS, last)).unwrap_or_default();
         let clients = page.clients.into_iter().map(shown).collect();
-        Ok(answer(log_index, v1::ListSshClientsResponse { clients, next_page_token, log_index }))
+        Ok(answer(
+            log_index,
+            v1::ListSshClientsResponse { clients, next_page_token, log_index, unrecorded_users: page.unrecorded },
+        ))
     }
 
     type WatchSessionsStream = Pin<Box<dyn Stream<Item = Result<v1::WatchSessionsResponse, Status>> + Send>>;

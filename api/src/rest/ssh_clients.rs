@@ -37,6 +37,8 @@ pub(super) struct ClientsShown {
     /// Where the next page begins. Omitted on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     next: Option<String>,
+    /// Up to ten users whose last login was before the cluster began to record clients. Only the first page has them.
+    unrecorded_users: Vec<String>,
 }
 
 /// One program at one address, as it was at its last login.
@@ -95,5 +97,6 @@ pub(super) async fn list(
         has_next_key: has_next_key.map_or("", Learnt::name),
     };
     let clients = page.clients.into_iter().map(shown).collect();
-    Ok(JsonResponse::at(page.state.applied_index(), ClientsShown { clients, next: page.next.map(String::from) }))
+    let shown = ClientsShown { clients, next: page.next.map(String::from), unrecorded_users: page.unrecorded };
+    Ok(JsonResponse::at(page.state.applied_index(), shown))
 }

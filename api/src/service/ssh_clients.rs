@@ -4,7 +4,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::{Learnt, SshClient, SshClients, State, Username};
+use flotilla_model::level::SSH_CLIENTS;
+use flotilla_model::{Learnt, SshClient, State, Username};
 
 use super::host_keys::has_next_key;
 use super::{Caller, Service};
@@ -13,6 +14,7 @@ use crate::error::ApiError;
 
 /// The most users that one page examines.
 const MAX_EXAMINED: usize = 10_000;
+const MAX_UNRECORDED: usize = 10;
 
 /// The conditions of a search. An empty text matches all.
 pub(crate) struct ClientSearch {
@@ -34,19 +36,26 @@ pub(crate) struct ClientPage {
     pub clients: Vec<ClientView>,
     /// The user after whom the next page begins.
     pub next: Option<Username>,
+    /// The first users whose clients are not known, although they have logged in.
+    pub unrecorded: Vec<String>,
 }
 
 impl Service {
     pub(crate) async fn list_ssh_clients(&self, caller: &Caller, search: ClientSearch) -> Result<ClientPage, ApiError> {
         caller.authorize(Verb::ListSessions)?;
         let state = self.state(false).await?;
+        self.require_feature_level(SSH_CLIENTS, "the list of clients")?;
         let keys = self.vault.as_ref().map(|vault| vault.host_keys()).transpose()?.unwrap_or_default();
         let only =
             Some(&search.username).filter(|text| !text.is_empty()).map(|text| name::username(text)).transpose()?;
+        let is_seen = |name: &Username| state.user(name).is_some_and(|user| caller.sees(user));
+        let is_wanted = |name: &Username| only.as_ref().is_none_or(|only| name == only);
+        let unrecorded = state.users_with_unknown_clients().filter(|name| is_wanted(name) && is_seen(name));
+        let unrecorded = unrecorded.take(if search.after.is_none() { MAX_UNRECORDED } else { 0 });
+        let unrecorded = unrecorded.map(Username::to_string).collect();
         let from = search.after.map_or(only.clone().map_or(Bound::Unbounded, Bound::Included), Bound::Excluded);
-        let is_seen = |row: &&Arc<SshClients>| state.user(&row.username).is_some_and(|user| caller.sees(user));
-        let rows = state.ssh_clients(from).take_while(|row| only.as_ref().is_none_or(|only| row.username == *only));
-        let mut rows = rows.filter(is_seen).enumerate().peekable();
+        let rows = state.ssh_clients(from).take_while(|row| is_wanted(&row.username));
+        let mut rows = rows.filter(|row| is_seen(&row.username)).enumerate().peekable();
         let (mut clients, mut last) = (Vec::new(), None);
         while let Some((_, row)) = rows.next_if(|(at, _)| *at < MAX_EXAMINED && clients.len() < search.limit) {
             let wanted =
@@ -59,6 +68,6 @@ impl Service {
             last = Some(&row.username);
         }
         let next = rows.peek().and(last).cloned();
-        Ok(ClientPage { state: Arc::clone(&state), clients, next })
+        Ok(ClientPage { state: Arc::clone(&state), clients, next, unrecorded })
     }
 }

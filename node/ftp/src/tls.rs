@@ -1,14 +1,18 @@
 //! TLS for control and data connections. A data connection can resume only a TLS session that stems from its own
 //! control connection, so resuming proves whose it is.
 
+mod late_ticket;
+
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use rustls::server::{ResolvesServerCert, ServerSessionMemoryCache, StoresServerSessions};
 use rustls::{HandshakeKind, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
+use self::late_ticket::LateTicket;
 use crate::stream::{CHUNK, Stream};
 
 /// The capacity of a store of sessions. A handshake stores at most two entries.
@@ -40,8 +44,7 @@ impl Tls {
         let (mut control, mut data) = (self.config.clone(), self.config.clone());
         let stores = [(); 2].map(|()| ServerSessionMemoryCache::new(STORED_SESSIONS) as Arc<dyn StoresServerSessions>);
         control.session_storage = Arc::clone(&stores[0]);
-        // OpenSSL uses a ticket only once, so its clients need a new one for each transfer. But the close of an uploader
-        // that never reads its ticket becomes a reset, which fails the upload. So tickets are sent only where needed.
+        // OpenSSL uses a ticket only once, so its clients need a new one for each transfer.
         data.send_tls13_tickets = usize::from(self.requires_reuse);
         let stream = TlsAcceptor::from(Arc::new(control)).accept(plain).await?;
         Ok((Box::new(stream), DataTls { config: Arc::new(data), stores }))
@@ -51,11 +54,14 @@ impl Tls {
 impl DataTls {
     /// Runs the handshake of a data connection. Also returns whether it has resumed a session.
     pub async fn accept(&self, plain: Stream) -> io::Result<(Stream, bool)> {
-        let sessions = Arc::new(HandshakeSessions { known: self.stores.clone(), new: Mutex::default() });
+        let (new, has_given_ticket, is_ticket) = Default::default();
+        let sessions = Arc::new(HandshakeSessions { known: self.stores.clone(), new, has_given_ticket, is_ticket });
+        let plain = LateTicket::new(plain, Arc::clone(&sessions.is_ticket));
         let mut config = ServerConfig::clone(&self.config);
         config.session_storage = Arc::clone(&sessions) as _;
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let stream = acceptor.accept_with(plain, |tls| tls.set_buffer_limit(Some(CHUNK))).await?;
+        sessions.is_ticket.store(false, Ordering::Relaxed);
         let is_resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
         // A stranger's ticket must prove nothing.
         if let Some((key, value)) = sessions.new.lock().take().filter(|_| is_resumed) {
@@ -70,11 +76,16 @@ impl DataTls {
 struct HandshakeSessions {
     known: [Arc<dyn StoresServerSessions>; 2],
     new: Mutex<Option<(Vec<u8>, Vec<u8>)>>,
+    /// Whether the client has presented a known TLS 1.3 ticket. Only for those does rustls call `take`.
+    has_given_ticket: AtomicBool,
+    /// Whether the rest of the handshake is the next ticket.
+    is_ticket: Arc<AtomicBool>,
 }
 
 impl StoresServerSessions for HandshakeSessions {
     fn put(&self, key: Vec<u8>, value: Vec<u8>) -> bool {
         *self.new.lock() = Some((key, value));
+        self.is_ticket.store(self.has_given_ticket.load(Ordering::Relaxed), Ordering::Relaxed);
         true
     }
 
@@ -83,7 +94,7 @@ impl StoresServerSessions for HandshakeSessions {
     }
 
     fn take(&self, key: &[u8]) -> Option<Vec<u8>> {
-        self.get(key)
+        self.get(key).inspect(|_| self.has_given_ticket.store(true, Ordering::Relaxed))
     }
 
     fn can_cache(&self) -> bool {

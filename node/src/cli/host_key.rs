@@ -60,11 +60,13 @@ pub(super) async fn run(client: &Client, command: HostKeyCommand) -> Result<Outp
             Ok(Output::many(COLUMNS, answer.host_keys.iter().map(to_json).collect()))
         }
         HostKeyCommand::Add { types } => {
-            let has_new_type = !types.is_empty();
-            let request = v1::AddHostKeysRequest { types, request_id: client.request_id.clone() };
+            let request = v1::AddHostKeysRequest { types: types.clone(), request_id: client.request_id.clone() };
             let answer = client.changed(client.membership().add_host_keys(request).await)?;
-            let next = answer.host_keys.iter().any(|key| key.next).then_some(NEXT_STEPS);
-            let first = answer.host_keys.last().is_some_and(|key| has_new_type && !key.next).then_some(NEW_TYPE);
+            let has_successor = |kind: &String| {
+                answer.host_keys.iter().any(|key| key.next && key.algorithm.contains(&kind.to_lowercase()))
+            };
+            let next = (types.is_empty() || types.iter().any(has_successor)).then_some(NEXT_STEPS);
+            let first = (!types.iter().all(has_successor)).then_some(NEW_TYPE);
             let notes = [rsa_risk(&answer), first, next];
             Ok(notes.into_iter().flatten().fold(changed("added", answer), Output::with_note))
         }

@@ -23,12 +23,16 @@ const COLUMNS: &[&str] = &[
 
 pub(super) async fn list(client: &Client, username: String, uses: String) -> Result<Output, CliError> {
     let mut request = v1::ListSshClientsRequest { page_size: 1000, page_token: String::new(), username, uses };
-    let mut rows = Vec::new();
+    let (mut rows, mut notes) = (Vec::new(), Vec::new());
     loop {
         let page = client.sessions().list_ssh_clients(request.clone()).await?.into_inner();
         rows.extend(page.clients.into_iter().map(to_json));
+        if !page.unrecorded_users.is_empty() {
+            let users = page.unrecorded_users.join(", ");
+            notes.push(format!("the list lacks the users who have not logged in since the upgrade, such as {users}"));
+        }
         if page.next_page_token.is_empty() {
-            return Ok(Output::many(COLUMNS, rows));
+            return Ok(Output { notes, ..Output::many(COLUMNS, rows) });
         }
         request.page_token = page.next_page_token;
     }

@@ -129,7 +129,8 @@ fn what_breaks_the_rules_is_named() {
     );
     assert_eq!(judge(&package("a", REGISTRY, "MIT", "*")), "a takes any version of other");
 
-    let packages = ["flotilla-russh", "rsa", "mine", "openssl-sys"].map(|name| serde_json::json!({ "id": name, "name": name }));
+    let packages =
+        ["flotilla-russh", "rsa", "mine", "openssl-sys"].map(|name| serde_json::json!({ "id": name, "name": name }));
     let uses = |user: &str, used: &str| serde_json::json!({ "id": user, "deps": [{ "pkg": used }] });
     let nodes = [uses("flotilla-russh", "rsa"), uses("mine", "rsa"), uses("mine", "openssl-sys")];
     let found = rules.intruders(&serde_json::json!({ "packages": packages, "resolve": { "nodes": nodes } }));

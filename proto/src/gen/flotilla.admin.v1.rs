@@ -15084,6 +15084,9 @@ pub struct ListSshClientsResponse {
     pub next_page_token: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub log_index: u64,
+    /// Up to ten users whose last login was before the cluster began to record clients. Only the first page has them.
+    #[prost(string, repeated, tag = "4")]
+    pub unrecorded_users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Generated client implementations.
 pub mod sessions_client {

@@ -139,6 +139,10 @@ expect(200, "DELETE", "/users/one/password", "/users/{username}/password")
 expect(201, "POST", "/tokens", body={"name": "reports", "permissions": ["view_users"]})
 expect(200, "GET", "/tokens")
 expect(200, "DELETE", "/tokens/reports", "/tokens/{name}")
+assert [key["next"] for key in expect(200, "POST", "/hostkeys/add", body={})] == [False, False, True, True]
+assert [client["has_next_key"] for client in expect(200, "GET", "/logins/clients")["clients"]] == ["no"]
+expect(409, "POST", "/hostkeys/retire", body={})
+assert [key["next"] for key in expect(200, "POST", "/hostkeys/retire", body={"force": True})] == [False, False]
 assert expect(200, "GET", "/hostkeys") != expect(200, "POST", "/hostkeys/rotate")
 host_key = Path(FILE).with_name("imported_host_key")
 subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", host_key], check=True)

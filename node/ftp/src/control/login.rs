@@ -26,9 +26,17 @@ struct Login {
     user: Option<String>,
     /// The names for which the client has sent a wrong password, and no right one since.
     rejected: Vec<String>,
+    refused_passwords: usize,
     /// Whether a password was right, or could not be checked.
     is_blameless: bool,
     admitted: Option<AdmittedSession>,
+}
+
+impl Login {
+    fn refuse_password(&mut self) -> Reply {
+        self.refused_passwords += 1;
+        Reply { is_last: self.refused_passwords >= MAX_PASSWORDS, ..Reply::new(530, "Login incorrect") }
+    }
 }
 
 impl Control<'_> {
@@ -144,11 +152,11 @@ impl Control<'_> {
             }
             AuthOutcome::NoGuess => {
                 login.is_blameless = true;
-                Err(Reply::new(530, "Login incorrect"))
+                Err(login.refuse_password())
             }
             AuthOutcome::Rejected | AuthOutcome::More | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {
                 login.rejected.push(user);
-                Err(Reply { is_last: login.rejected.len() >= MAX_PASSWORDS, ..Reply::new(530, "Login incorrect") })
+                Err(login.refuse_password())
             }
         }
     }

@@ -54,9 +54,11 @@ impl Client<'_, '_> {
 
     pub async fn upload(&mut self, name: &[u8], store: Store) -> Outcome {
         let Announced { offset, size } = self.prepare_transfer()?;
-        let (path, line_ends, append) = (self.path(name)?, self.line_ends(offset)?, store == Store::Append);
+        let (path, append) = (self.path(name)?, store == Store::Append);
         let restart = Some(offset).filter(|offset| *offset > 0);
         let shown = self.shown_size.as_ref().filter(|(shown, _)| *shown == path).map(|(_, size)| *size);
+        // APPE behind SIZE resumes too.
+        let line_ends = self.line_ends(restart.or(shown.filter(|_| append)).unwrap_or(0))?;
         // The sizes of a converted file are not the client's. Without a shown size, no kept upload is continued.
         let (size, shown) = if line_ends.is_some() { (None, None) } else { (size, shown) };
         let continues =

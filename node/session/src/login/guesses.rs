@@ -32,11 +32,16 @@ impl Login<'_> {
         }
     }
 
-    /// Returns whether a refused password is no guess. FTP clients try `anonymous` before they ask for a name, and a
-    /// job may start before its user's hours.
+    pub fn has_empty_password(&self) -> bool {
+        matches!(self.credential, Credential::Password(password) if password.expose().is_empty())
+    }
+
+    /// Returns whether a refused password is no guess. FTP clients try `anonymous` before they ask for a name, a job
+    /// may start before its user's hours, and OpenSSH sends empty passwords if it has no terminal.
     pub fn is_habit(&self) -> bool {
         let is_ftp = self.connection.protocol() == Protocol::Ftp;
         is_ftp && self.username.eq_ignore_ascii_case("anonymous") && self.record().is_none()
+            || self.has_empty_password()
             || self.connection.login.has_right_password.load(Ordering::Relaxed)
     }
 

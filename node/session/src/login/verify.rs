@@ -150,6 +150,7 @@ impl Login<'_> {
     fn rejection_text(&self, user: Option<&User>) -> &'static str {
         let has = |is_there: fn(&User) -> bool| user.is_some_and(is_there);
         match self.credential {
+            _ if self.has_empty_password() => "the password is empty: a job sends that if none of its keys is taken",
             Credential::Password(_) if !has(|user| user.password_hash.is_some()) => "user has no password",
             Credential::Password(_) => "credential is wrong",
             // A client tries its bare key before or after such a certificate.

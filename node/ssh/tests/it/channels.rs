@@ -55,7 +55,7 @@ async fn everything_but_sftp_is_refused() {
     let client = client::logged_in(&world).await;
     let mut channel = client.channel_open_session().await.unwrap();
     channel.request_pty(true, "xterm", 80, 24, 0, 0, &[]).await.unwrap();
-    assert!(!answer(&mut channel).await);
+    assert!(answer(&mut channel).await, "a terminal is granted, and has no effect");
     channel.request_x11(true, false, "MIT-MAGIC-COOKIE-1", "00", 0).await.unwrap();
     assert!(!answer(&mut channel).await);
     channel.set_env(true, "LANG", "C").await.unwrap();
