@@ -16,6 +16,7 @@ COPY --from=build /out/flotilla /usr/bin/flotilla
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY deploy/docker/entrypoint.sh /usr/bin/flotilla-entrypoint
 COPY deploy/docker/flotilla.toml /etc/flotilla/flotilla.toml
+ENV FLOTILLA_SHARED=/srv/flotilla
 USER 10022:10022
 VOLUME ["/var/lib/flotilla", "/srv/flotilla"]
 # SFTP, administration, health for balancers, peers

@@ -1,20 +1,15 @@
 # Three nodes behind HAProxy on one machine: docker compose -f deploy/docker/compose.yaml up --build
 # SFTP on port 2022 of this machine. The first admin token: docker compose exec node1 cat /var/lib/flotilla/admin.token
 # The console asks for that token at https://localhost:8443/web/admin
-version: "3.9"
 
 x-node: &node
   image: flotilla:latest
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
   restart: unless-stopped
   # A drain lets transfers go on for sftp.drain_seconds (30), then the node leaves.
   stop_grace_period: 60s
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  networks: [sftp]
   healthcheck:
     test: ["CMD", "bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/8081 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && head -1 <&3 | grep -q ' 200 '"]
     interval: 2s
@@ -22,39 +17,57 @@ x-node: &node
     retries: 30
     start_period: 60s
 
+x-environment: &environment
+  FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.0/24"]'
+  FLOTILLA_ADMIN__TRUSTED_PROXIES: '["172.29.22.200"]'
+  FLOTILLA_ADMIN__TLS__NAMES: '["localhost"]'
+
+# The nodes have fixed addresses, because HAProxy looks a name up only when it starts.
 services:
   node1:
     <<: *node
+    # Only one service builds the image. Simultaneous builds of one tag fail with "already exists".
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
+    networks:
+      sftp: {ipv4_address: 172.29.22.201}
     environment:
-      FLOTILLA_FIRST: "1"
+      <<: *environment
       FLOTILLA_NODE__NAME: node1
       FLOTILLA_PEERS__ADVERTISE: node1:8082
-      FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.0/24"]'
-      FLOTILLA_ADMIN__TRUSTED_PROXIES: '["172.29.22.200"]'
-      FLOTILLA_ADMIN__TLS__NAMES: '["localhost"]'
-    volumes: [node1:/var/lib/flotilla, files:/srv/flotilla]
+      FLOTILLA_JOIN_TOKEN_FILE: /join/node1
+      # This has no effect once the files volume or another node shows that the cluster exists.
+      FLOTILLA_FIRST: "1"
+      FLOTILLA_OTHER_NODES: node2:8081 node3:8081
+    volumes: [node1:/var/lib/flotilla, files:/srv/flotilla, join:/join]
   node2:
     <<: *node
-    environment: &joins
+    pull_policy: never
+    networks:
+      sftp: {ipv4_address: 172.29.22.202}
+    environment:
+      <<: *environment
       FLOTILLA_NODE__NAME: node2
       FLOTILLA_PEERS__ADVERTISE: node2:8082
       FLOTILLA_JOIN_TOKEN_FILE: /join/node2
-      FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.0/24"]'
-      FLOTILLA_ADMIN__TRUSTED_PROXIES: '["172.29.22.200"]'
-      FLOTILLA_ADMIN__TLS__NAMES: '["localhost"]'
-    volumes: [node2:/var/lib/flotilla, files:/srv/flotilla, join:/join:ro]
+    volumes: [node2:/var/lib/flotilla, files:/srv/flotilla, join:/join]
   node3:
     <<: *node
+    pull_policy: never
+    networks:
+      sftp: {ipv4_address: 172.29.22.203}
     environment:
-      <<: *joins
+      <<: *environment
       FLOTILLA_NODE__NAME: node3
       FLOTILLA_PEERS__ADVERTISE: node3:8082
       FLOTILLA_JOIN_TOKEN_FILE: /join/node3
-    volumes: [node3:/var/lib/flotilla, files:/srv/flotilla, join:/join:ro]
+    volumes: [node3:/var/lib/flotilla, files:/srv/flotilla, join:/join]
 
   # Asks node1 for a join token for each of the others, once.
   tokens:
     image: flotilla:latest
+    pull_policy: never
     networks: [sftp]
     restart: on-failure
     read_only: true
@@ -78,20 +91,15 @@ services:
     environment:
       FLOTILLA_LB_BIND: ":2022"
       FLOTILLA_LB_SOCKET: /tmp/admin.sock
-      FLOTILLA_NODE1: node1:2022
-      FLOTILLA_NODE2: node2:2022
-      FLOTILLA_NODE3: node3:2022
+      FLOTILLA_NODE1: 172.29.22.201:2022
+      FLOTILLA_NODE2: 172.29.22.202:2022
+      FLOTILLA_NODE3: 172.29.22.203:2022
       FLOTILLA_LB_ADMIN: ":8443"
-      FLOTILLA_ADMIN1: node1:8080
-      FLOTILLA_ADMIN2: node2:8080
-      FLOTILLA_ADMIN3: node3:8080
+      FLOTILLA_ADMIN1: 172.29.22.201:8080
+      FLOTILLA_ADMIN2: 172.29.22.202:8080
+      FLOTILLA_ADMIN3: 172.29.22.203:8080
     volumes: [../haproxy/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro]
     ports: ["2022:2022", "127.0.0.1:8443:8443"]
-    # Names must be known when it starts.
-    depends_on:
-      node1: {condition: service_started}
-      node2: {condition: service_started}
-      node3: {condition: service_started}
 
 networks:
   sftp:

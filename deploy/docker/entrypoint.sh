@@ -1,35 +1,75 @@
 #!/bin/sh
 # Initializes the node on the container's first start, then serves.
 #
-#   FLOTILLA_FIRST=1                 the one node that creates the cluster
-#   FLOTILLA_JOIN_TOKEN_FILE=FILE    the others: waits up to FLOTILLA_JOIN_WAIT seconds (300) for the token
+#   FLOTILLA_JOIN_TOKEN_FILE=FILE    joins with this token; waits up to FLOTILLA_JOIN_WAIT seconds (300) for it
+#   FLOTILLA_FIRST=1                 creates the cluster, unless there is a token or one of the next two shows a cluster
+#   FLOTILLA_SHARED=FOLDER           the volume that all nodes mount
+#   FLOTILLA_OTHER_NODES=HOST:PORT…  the other nodes' health addresses, separated by spaces
 #
 # `serve` is the default; anything else is run as `flotilla …`. FLOTILLA_PROGRAM is for tests outside a container.
 set -eu
 flotilla=${FLOTILLA_PROGRAM:-/usr/bin/flotilla}
 config=${FLOTILLA_CONFIG:-/etc/flotilla/flotilla.toml}
 data=${FLOTILLA_NODE__DATA:-/var/lib/flotilla}
+token=${FLOTILLA_JOIN_TOKEN_FILE:-}
+shared=${FLOTILLA_SHARED:-}
 
 if [ "${1:-serve}" != serve ]; then
 	exec "$flotilla" "$@"
 fi
 
+# A container's first process ignores every signal for which it has no handler.
+trap 'exit 143' TERM
+
+fail() {
+	echo "$1" >&2
+	exit 1
+}
+
+# Bash tries each address of the host $0. A container that waits for its token does not listen yet.
+# An accepted connection alone proves nothing, because the proxy of a service mesh accepts all.
+is_alive='exec 3<>"/dev/tcp/$0/$1" && printf "GET /livez HTTP/1.1\r\nHost: $0\r\n\r\n" >&3 && read -r _ code _ <&3 && [ "$code" = 200 ]'
+
+# Succeeds if nothing shows that a cluster exists. Doubt ends the container, so that its next start looks again.
+is_first() {
+	[ "${FLOTILLA_FIRST:-}" = 1 ] && [ ! -s "$token" ] || return 1
+	if [ -n "$shared" ]; then
+		used=$(find "$shared/" -maxdepth 1 -name .flotilla) || fail "not creating a cluster: $shared cannot be read"
+		if [ -n "$used" ]; then
+			echo "not creating a cluster: $used shows that one exists" >&2
+			return 1
+		fi
+	fi
+	for other in ${FLOTILLA_OTHER_NODES:-}; do
+		status=0
+		timeout 30 bash -c "$is_alive" "${other%:*}" "${other##*:}" 2>/dev/null || status=$?
+		case $status in
+		0)
+			echo "not creating a cluster: a node answers at $other" >&2
+			return 1
+			;;
+		1) ;;
+		*) fail "not creating a cluster: cannot tell whether a node runs at $other" ;;
+		esac
+	done
+}
+
+join() {
+	[ -n "$token" ] || fail "needed at the first start: FLOTILLA_JOIN_TOKEN_FILE, or FLOTILLA_FIRST=1 on one node of a new cluster"
+	[ -s "$token" ] || echo "waiting for a join token in $token" >&2
+	left=${FLOTILLA_JOIN_WAIT:-300}
+	while [ ! -s "$token" ]; do
+		left=$((left - 1))
+		[ "$left" -gt 0 ] || fail "no join token in $token"
+		sleep 1
+	done
+	"$flotilla" join --config "$config" --join-token-file "$token"
+}
+
 # `init` and `join` rename this folder into place only when it is complete.
 if [ ! -d "$data/identity" ]; then
-	if [ "${FLOTILLA_FIRST:-}" = 1 ]; then
-		"$flotilla" init --config "$config"
-	else
-		token=${FLOTILLA_JOIN_TOKEN_FILE:?needed at the first start: FLOTILLA_JOIN_TOKEN_FILE, or FLOTILLA_FIRST=1 on one node}
-		left=${FLOTILLA_JOIN_WAIT:-300}
-		while [ ! -s "$token" ]; do
-			left=$((left - 1))
-			if [ "$left" -le 0 ]; then
-				echo "no join token in $token" >&2
-				exit 1
-			fi
-			sleep 1
-		done
-		"$flotilla" join --config "$config" --join-token-file "$token"
-	fi
+	if is_first; then "$flotilla" init --config "$config"; else join; fi
 fi
+# A node makes this folder only in its storages, and they may all be elsewhere. It can serve without the folder.
+[ -z "$shared" ] || mkdir -p -m 0700 "$shared/.flotilla" || true
 exec "$flotilla" serve --config "$config"
