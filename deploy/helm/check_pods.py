@@ -13,16 +13,27 @@ from typing import Any
 
 import yaml  # type: ignore[import-untyped]
 
+RULES = Path(__file__).resolve().parents[1] / "prometheus/flotilla.rules.yml"
 CERTIFICATE = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=chart"
-ENTRYPOINT = """
-"$PROGRAM" config check --config etc/flotilla/flotilla.toml >&2
-echo "${FLOTILLA_FTP__PASSIVE_PORTS:-}"
+CONFIG = "--config etc/flotilla/flotilla.toml"
+ENTRYPOINT = f"""
+"$PROGRAM" config check {CONFIG} >&2
+echo "${{FLOTILLA_FTP__PASSIVE_PORTS:-}}"
 """
+# The values of ci/everything.yaml give the node these settings.
+EVERYTHING = [
+    "drain_seconds = 120",
+    "sftp-admin.example.com",
+    "/etc/flotilla-tls/tls.crt",
+    "/etc/flotilla-secrets/vault/passphrase",
+    "/srv/flotilla-archive",
+    "max_connections = 500",
+]
 
 
 def shell(script: str, folder: Path, **environment: str) -> str:
     command = ["sh", "-euc", script]
-    return subprocess.check_output(command, cwd=folder, env=os.environ | environment, text=True)
+    return subprocess.check_output(command, cwd=folder, env=os.environ | environment, text=True, timeout=60)
 
 
 def relocate(text: str, root: Path) -> str:
@@ -30,13 +41,31 @@ def relocate(text: str, root: Path) -> str:
     return re.sub(r"/(etc|srv|var/lib)/flotilla", rf"{root}\g<0>", text)
 
 
-def mount_volumes(container: Any, config: str, root: Path) -> None:
-    for mount in container["volumeMounts"]:
-        folder = root / mount["mountPath"].lstrip("/")
+def mount_volumes(pod: Any, config: dict[str, str], root: Path) -> None:
+    volumes: dict[str, Any] = {volume["name"]: volume for volume in pod["volumes"]} | {"data": {}}
+    for mount in pod["containers"][0]["volumeMounts"]:
+        folder, volume = root / mount["mountPath"].lstrip("/"), volumes[mount["name"]]
         folder.mkdir(parents=True)
         if mount["name"].endswith("tls"):
             shell(f"{CERTIFICATE} -out tls.crt -keyout tls.key", folder)
-    (root / "etc/flotilla/flotilla.toml").write_text(relocate(config, root))
+        elif "secret" in volume:
+            assert volume["secret"].get("defaultMode") == 0o440, f"the node would refuse the files of {volume}"
+            shell("umask 077; openssl rand -hex 32 >passphrase", folder)
+        for item in volume.get("configMap", {}).get("items", []):
+            (folder / item["path"]).parent.mkdir(exist_ok=True)
+            (folder / item["path"]).write_text(relocate(config[item["key"]], root))
+
+
+def variables(container: Any, pod_name: str) -> dict[str, str]:
+    given = {one["name"]: one.get("value", pod_name).replace("$(POD_NAME)", pod_name) for one in container["env"]}
+    return given | {"HOSTNAME": pod_name}
+
+
+def check_scrape(monitor: Any, labels: dict[str, str]) -> None:
+    """The operator names the job by the pod's label `jobLabel`, or else by the monitor."""
+    job = labels.get(monitor["spec"].get("jobLabel"), monitor["metadata"]["name"])
+    selected = set(re.findall(r'job="(.*?)"', RULES.read_text()))
+    assert selected == {job}, f"the alerts select the jobs {selected}, but the pods are scraped as {job}"
 
 
 def check(program: str, manifest: Path, root: Path) -> None:
@@ -45,12 +74,21 @@ def check(program: str, manifest: Path, root: Path) -> None:
     by_kind = {one["kind"]: one for one in objects}
     pods = by_kind["StatefulSet"]["spec"]
     container = pods["template"]["spec"]["containers"][0]
-    mount_volumes(container, by_kind["ConfigMap"]["data"]["flotilla.toml"], root)
+    mount_volumes(pods["template"]["spec"], by_kind["ConfigMap"]["data"], root)
     start = relocate(container["args"][0], root).partition("exec ")[0]
-    shell(start + '"$PROGRAM" init --config etc/flotilla/flotilla.toml', root, HOSTNAME="pod-0", PROGRAM=program)
+
+    def run(ordinal: int, script: str) -> str:
+        return shell(script, root, PROGRAM=program, **variables(container, f"pod-{ordinal}"))
+
+    run(0, f'{start}"$PROGRAM" init {CONFIG}')
+    # A command under `kubectl exec` lacks what the start script exports.
+    shown = run(0, f'"$PROGRAM" config show {CONFIG}')
+    if manifest.stem == "everything":
+        assert all(setting in shown for setting in EVERYTHING), shown
+        check_scrape(by_kind["PodMonitor"], pods["template"]["metadata"]["labels"])
     owned: list[int] = []
     for ordinal in range(pods["replicas"]):
-        if block := shell(start + ENTRYPOINT, root, HOSTNAME=f"pod-{ordinal}", PROGRAM=program).strip():
+        if block := run(ordinal, start + ENTRYPOINT).strip():
             first, last = map(int, block.split("-"))
             owned += range(first, last + 1)
     ports = [port for one in objects if one["kind"] == "Service" for port in one["spec"]["ports"]]

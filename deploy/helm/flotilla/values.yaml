@@ -71,8 +71,20 @@ admin:
   trustedProxies: []
   proxyHeader: proxy-protocol
 
-# Further keys of flotilla.toml, as TOML.
+# Keys of the node's configuration, as TOML. They override the chart's own, and each [[storage]] adds a storage.
+# Keys before the first header belong to the storage "files".
 extraConfig: ""
+
+# Names of existing secrets. Each key becomes the private file /etc/flotilla-secrets/NAME/KEY.
+secrets: []
+# Further entries for the container's env and volumeMounts, and for the pod's volumes.
+extraEnv: []
+extraVolumeMounts: []
+extraVolumes: []
+
+# While this is true, a pod that starts waits and does not start its node. Running nodes go on.
+# Recovery and restore need it: see docs/containers.md.
+maintenance: false
 
 resources:
   requests: {cpu: 250m, memory: 256Mi}
@@ -81,6 +93,8 @@ resources:
 # When a pod stops: 5 s in which the Service lets go of it, sftp.drain_seconds (30) for transfers to finish, and half a minute.
 terminationGracePeriodSeconds: 65
 
+# required: each pod needs a Kubernetes node of its own. With preferred or none, one machine's loss can cost the quorum.
+antiAffinity: required
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
@@ -88,4 +102,9 @@ podAnnotations: {}
 # A PodMonitor for the Prometheus operator; metrics need a token with view_status from other machines.
 podMonitor:
   enabled: false
+  # A secret with that token under the key "token".
   tokenSecret: ""
+  # The labels by which your Prometheus selects monitors.
+  labels: {}
+  # The endpoint's tlsConfig. Prometheus dials the pod's address, so admin.tlsSecret needs a serverName here.
+  tlsConfig: {}

@@ -9,8 +9,22 @@ data: {size: 20Gi, storageClassName: fast}
 files: {existingClaim: files}
 admin: {tlsSecret: admin-tls}
 extraConfig: |
+  passphrase_file = "/etc/flotilla-secrets/vault/passphrase"
+  [[storage]]
+  name = "archive"
+  path = "/srv/flotilla-archive"
   [log]
   level = "debug"
+  [sftp]
+  drain_seconds = 120
+  [admin.tls]
+  names = ["sftp-admin.example.com"]
+secrets: [vault]
+extraEnv: [{name: FLOTILLA_SFTP__MAX_CONNECTIONS, value: "500"}]
+extraVolumes: [{name: archive, persistentVolumeClaim: {claimName: archive}}]
+extraVolumeMounts: [{name: archive, mountPath: /srv/flotilla-archive}]
+antiAffinity: preferred
+podMonitor: {enabled: true, tokenSecret: metrics, labels: {release: prometheus}, tlsConfig: {serverName: sftp-admin.example.com}}
 nodeSelector: {disk: ssd}
 tolerations: [{key: sftp, operator: Exists}]
 podAnnotations: {a: b}

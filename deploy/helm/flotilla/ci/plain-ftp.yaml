@@ -1,1 +1,2 @@
 ftp: {enabled: true, tls: "off", service: {type: ClusterIP}}
+antiAffinity: none

@@ -16,7 +16,7 @@
 proxy_protocol = {{ .proxyProtocol | quote }}{{ with .advertise }}, advertise = {{ quote . }}{{ end }}
 {{- end }}
 
-{{/* The [ftp] section. Each pod adds its own passive_ports when it starts. */}}
+{{/* The [ftp] section. It has the passive_ports of pod 0, and each pod sets its own when it starts. */}}
 {{- define "flotilla.ftp.config" -}}
 {{- $ftp := .Values.ftp }}
 {{- if and (eq $ftp.proxyProtocol "required") (not .Values.sftp.trustedProxies) }}
@@ -29,6 +29,7 @@ listen = [
   { address = "0.0.0.0:2990", tls = "implicit", {{ include "flotilla.ftp.listener" $ftp }} },
   {{- end }}
 ]
+passive_ports = "{{ int $ftp.firstPassivePort }}-{{ add $ftp.firstPassivePort $ftp.portsPerPod -1 }}"
 cluster_ports = {{ include "flotilla.ftp.clusterPorts" . | quote }}
 relay_port = 7022
 upload_end = {{ quote $ftp.uploadEnd }}

@@ -1,10 +1,15 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "flotilla.name" . }}
+  name: {{ include "flotilla.name" . }}-config
   labels:
     {{- include "flotilla.labels" . | nindent 4 }}
 data:
+  maintenance: {{ .Values.maintenance | default false | quote }}
+  {{- include "flotilla.config" . }}
+
+{{- /* The files whose change restarts the pods. */}}
+{{- define "flotilla.config" }}
   flotilla.toml: |
     [node]
     data = "/var/lib/flotilla/node"
@@ -40,6 +45,12 @@ data:
     [[storage]]
     name = "files"
     path = "/srv/flotilla"
+  # The node merges this file over the one above. A list replaces a list, so the storage stands here again.
+  extra.toml: |
+    [[storage]]
+    name = "files"
+    path = "/srv/flotilla"
     {{- with .Values.extraConfig }}
     {{- . | nindent 4 }}
     {{- end }}
+{{- end }}

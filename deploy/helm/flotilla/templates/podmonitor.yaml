@@ -5,7 +5,12 @@ metadata:
   name: {{ include "flotilla.name" . }}
   labels:
     {{- include "flotilla.labels" . | nindent 4 }}
+    {{- with .Values.podMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
 spec:
+  # The alerts select job="flotilla", which is the value of this label.
+  jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:
       {{- include "flotilla.selector" . | nindent 6 }}
@@ -14,8 +19,12 @@ spec:
       scheme: https
       path: /metrics
       tlsConfig:
+        {{- with .Values.podMonitor.tlsConfig }}
+        {{- toYaml . | nindent 8 }}
+        {{- else }}
         # The cluster's own CA names nodes, not addresses.
         insecureSkipVerify: {{ empty .Values.admin.tlsSecret }}
+        {{- end }}
       authorization:
         credentials:
           name: {{ required "podMonitor.tokenSecret: a secret with a token that may view_status, key token" .Values.podMonitor.tokenSecret }}

@@ -20,7 +20,7 @@ spec:
       labels:
         {{- include "flotilla.selector" . | nindent 8 }}
       annotations:
-        checksum/config: {{ include (print $.Template.BasePath "/config.yaml") . | sha256sum }}
+        checksum/config: {{ include "flotilla.config" . | sha256sum }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -44,6 +44,7 @@ spec:
         sysctls:
           - {name: net.ipv4.ip_local_reserved_ports, value: {{ include "flotilla.ftp.clusterPorts" . | quote }}}
         {{- end }}
+      {{- if eq (.Values.antiAffinity | default "required") "required" }}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -51,6 +52,17 @@ spec:
               labelSelector:
                 matchLabels:
                   {{- include "flotilla.selector" . | nindent 18 }}
+      {{- else if eq .Values.antiAffinity "preferred" }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    {{- include "flotilla.selector" . | nindent 20 }}
+      {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector:
         {{- toYaml . | nindent 8 }}
@@ -66,14 +78,18 @@ spec:
           command: ["/bin/sh", "-eu", "-c"]
           args:
             - |
-              # Pod 0 makes the cluster; the others join with a token of `flotilla cluster token` from the secret
-              # {{ include "flotilla.name" . }}-join, key pod-N (see NOTES).
+              trap 'exit 143' TERM
+              held() { grep -qsx true /etc/flotilla/maintenance; }
+              if held; then echo "maintenance: the node starts when that value is false" >&2; fi
+              while held; do sleep 1; done
+              # A pod with an empty volume joins with the token pod-N of the secret {{ include "flotilla.name" . }}-join.
+              # Pod 0 creates the cluster instead, if it has no token and finds no sign of a cluster.
               ordinal=${HOSTNAME##*-}
               if [ "$ordinal" = 0 ]; then export FLOTILLA_FIRST=1; fi
+              export FLOTILLA_SHARED=/srv/flotilla
               export FLOTILLA_JOIN_TOKEN_FILE=/join/pod-$ordinal
               export FLOTILLA_NODE__NAME=$HOSTNAME
               export FLOTILLA_NODE__DATA=/var/lib/flotilla/node
-              export FLOTILLA_PEERS__ADVERTISE=$HOSTNAME.{{ include "flotilla.name" . }}-peers:8082
               {{- if (.Values.ftp).enabled }}
               first=$(({{ .Values.ftp.firstPassivePort }} + ordinal * {{ .Values.ftp.portsPerPod }}))
               export FLOTILLA_FTP__PASSIVE_PORTS=$first-$((first + {{ .Values.ftp.portsPerPod }} - 1))
@@ -83,6 +99,16 @@ spec:
           env:
             - name: FLOTILLA_JOIN_WAIT
               value: "86400"
+            - name: FLOTILLA_OTHER_NODES
+              value: {{ include "flotilla.name" . }}-peers:8081
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            # The address is not set in the script, because a recovery or restore under `kubectl exec` needs it too.
+            - name: FLOTILLA_PEERS__ADVERTISE
+              value: $(POD_NAME).{{ include "flotilla.name" . }}-peers:8082
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: sftp, containerPort: 2022}
             - {name: admin, containerPort: 8080}
@@ -115,7 +141,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # The first start waits for a token.
+          # A pod may wait a day for its token, or for the end of maintenance.
           startupProbe:
             httpGet: {path: /livez, port: health}
             periodSeconds: 5
@@ -134,10 +160,20 @@ spec:
             {{- if and (.Values.ftp).enabled (.Values.ftp).tlsSecret }}
             - {name: ftp-tls, mountPath: /etc/flotilla-ftp-tls, readOnly: true}
             {{- end }}
+            {{- range $index, $name := .Values.secrets }}
+            - {name: secret-{{ $index }}, mountPath: /etc/flotilla-secrets/{{ $name }}, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           configMap:
-            name: {{ include "flotilla.name" . }}
+            name: {{ include "flotilla.name" . }}-config
+            items:
+              - {key: flotilla.toml, path: flotilla.toml}
+              - {key: extra.toml, path: conf.d/extra.toml}
+              - {key: maintenance, path: maintenance}
         - name: join
           secret:
             secretName: {{ include "flotilla.name" . }}-join
@@ -159,6 +195,15 @@ spec:
           secret:
             secretName: {{ .Values.ftp.tlsSecret }}
             defaultMode: 0440
+        {{- end }}
+        {{- range $index, $name := .Values.secrets }}
+        - name: secret-{{ $index }}
+          secret:
+            secretName: {{ quote $name }}
+            defaultMode: 0440
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
