@@ -3,6 +3,7 @@
 #
 #   check.sh            all checks; with REQUIRE=1 a missing tool fails
 #   check.sh gate       checks that need no release binary; installs its linters (part of `make test`)
+#   check.sh kubernetes the manual's procedures against a real API server, which it installs (root; some 2 minutes)
 #   check.sh install    installs all tools (Debian packages, and a Python environment under $DEPLOY_TOOLS)
 #
 # FLOTILLA names a release binary. PROGRAM names any build, which is enough to check the chart's configuration.
@@ -10,6 +11,7 @@ set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 tools=${DEPLOY_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/flotilla-deploy-tools}
 PATH=$tools/venv/bin:$tools/bin:$PATH:$tools/helm/bin
+export PYTHONDONTWRITEBYTECODE=1
 program=${PROGRAM:-${FLOTILLA:-}}
 mode=${1:-all}
 failed=0 skipped=0
@@ -40,11 +42,16 @@ helm_prebuilt() { # Installs helm if micromamba is there. Compiling it would tak
   command -v helm >/dev/null || ! command -v micromamba >/dev/null ||
     micromamba create --quiet --yes --prefix "$tools/helm" --channel conda-forge kubernetes-helm=4.2.0
 }
+kubernetes_prebuilt() {
+  [ -x "$tools/kubernetes/bin/kube-apiserver" ] || ! command -v micromamba >/dev/null ||
+    micromamba create --quiet --yes --prefix "$tools/kubernetes" --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3 etcd
+}
 install_tools() {
   local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
   $sudo apt-get install -y -qq --no-install-recommends haproxy systemd prometheus docker-compose lintian logrotate >/dev/null
   $sudo ./boot.sh install >/dev/null
   linters
+  kubernetes_prebuilt
   if command -v go >/dev/null; then GOBIN=$tools/bin go install helm.sh/helm/v3/cmd/helm@v3.18.6; fi
 }
 
@@ -76,7 +83,28 @@ chart_refusals() { # Checks that each wrong value fails with its name, and that 
     if out=$(helm template test helm/flotilla --set "ftp.enabled=true,ftp.tlsSecret=tls,ftp.$wrong" 2>&1) ||
       [[ $out != *"${wrong%=*}"* ]]; then echo "ftp.$wrong: $out"; return 1; fi
   done
-  helm template test helm/flotilla --set ftp=null,networkPolicy=null | diff - "$scratch/default.yaml"
+  for wrong in antiAffinity=off maintenance=no secrets=one; do
+    if out=$(helm template test helm/flotilla --set "$wrong" 2>&1) || [[ $out != *"${wrong%=*}"* ]]; then echo "$wrong: $out"; return 1; fi
+  done
+  helm template test helm/flotilla --set ftp=null,networkPolicy=null,antiAffinity=null,maintenance=null,secrets=null | diff - "$scratch/default.yaml"
+}
+chart_choices() { # Checks each kind of anti-affinity, and that maintenance changes only its own key, so it restarts no pod.
+  local kinds changed
+  kinds=$(cd "$scratch" && grep -oE '\w+DuringScheduling' default.yaml everything.yaml plain-ftp.yaml | xargs)
+  [ "$kinds" = "default.yaml:requiredDuringScheduling everything.yaml:preferredDuringScheduling" ] || { echo "$kinds"; return 1; }
+  changed=$(helm template test helm/flotilla --set maintenance=true | diff - "$scratch/default.yaml" | grep '^<')
+  [ "$changed" = '<   maintenance: "true"' ] || { echo "$changed"; return 1; }
+}
+sandboxed() { # TOOL WHAT SCRIPT: runs a check whose containers are processes in namespaces.
+  mkdir -p "$scratch/lower" "$scratch/root"
+  if [ -z "$program" ]; then skip "$2" "give PROGRAM=path of a binary"
+  elif ! unshare --mount --net --pid --fork --mount-proc sh -c \
+    'mount -t tmpfs tmpfs "$0/lower" && mount -t overlay overlay -o "lowerdir=$0/lower:/" "$0/root" && ip link add type veth' "$scratch" 2>/dev/null
+  then skip "$2" "it needs root, ip, namespaces and overlay mounts"
+  else with "$1" "$2" env PYTHONPATH=docker python3 "$3" "$program"; fi
+}
+procedures() {
+  PATH=$tools/kubernetes/bin:$PATH sandboxed kube-apiserver "helm: the manual's procedures, against a real API server" helm/check_cluster.py
 }
 package() {
   FLOTILLA=${FLOTILLA:?} debian/build.sh "$FLOTILLA" "$scratch" >/dev/null || return 1
@@ -84,6 +112,8 @@ package() {
 }
 
 [ "$mode" = install ] && { install_tools; exit; }
+
+[ "$mode" = kubernetes ] && { linters && helm_prebuilt && kubernetes_prebuilt || exit; procedures; exit $((failed || skipped)); }
 
 [ "$mode" = gate ] && { { linters && promtool_alone && helm_prebuilt; } >/dev/null 2>&1 || echo "linters could not be installed: see what is skipped"; }
 
@@ -99,13 +129,19 @@ with promtool "prometheus: what the rules raise" promtool test rules prometheus/
 with yamllint "yaml: style" yamllint -d '{extends: relaxed, rules: {line-length: {max: 200}}}' prometheus docker
 with hadolint "docker: Dockerfile (linted only, no engine here)" hadolint --failure-threshold warning docker/Dockerfile
 with docker-compose "docker: compose file (read only, no engine here)" docker-compose -f docker/compose.yaml config -q
+# The Python checks need PyYAML, which comes with yamllint.
+if [ -n "$program" ]; then with yamllint "docker: the build's files, and when a node creates a cluster" python3 docker/check_files.py "$program"
+else skip "docker: entrypoint" "give PROGRAM=path of a binary"; fi
+sandboxed haproxy "docker: the manual's Compose commands, with processes for containers" docker/check_compose.py
 with logrotate "logrotate: configuration" rotation
 if command -v kubernetes-validate >/dev/null; then
   with helm "helm: chart, against the API's schemas (no cluster here)" chart
   with helm "helm: wrong values are refused" chart_refusals
+  with helm "helm: anti-affinity and maintenance" chart_choices
   if [ -n "$program" ]; then with helm "helm: each pod's configuration" python3 helm/check_pods.py "$program" "$scratch"/*.yaml
   else skip "helm: each pod's configuration" "give PROGRAM=path of a binary"; fi
 else skip "helm: chart" "kubernetes-validate is not installed (deploy/check.sh install)"; fi
+[ "$mode" = gate ] || procedures
 if [ -n "${FLOTILLA:-}" ]; then with lintian "debian: package" package
 else skip "debian: package" "give FLOTILLA=path of a release binary"; fi
 if [ -z "${FLOTILLA:-}" ]; then skip "docs/three-machines.sh, boot.sh" "give FLOTILLA=path of a binary"
