@@ -29,8 +29,8 @@ async fn a_client_without_a_common_algorithm_is_told_of_with_what_both_offer() {
     let [row] = &rows[..] else { panic!("one refusal: {rows:?}") };
     assert_eq!((row.cause.as_str(), row.address.to_string().as_str()), ("no_common_algorithm", "127.0.0.1"));
     assert!(row.client.starts_with("SSH-2.0-OpenSSH"), "{}", row.client);
-    let expected = "no common MAC: the client offers hmac-sha1, hmac-sha2-256; this node offers \
-                    hmac-sha2-512-etm@openssh.com, hmac-sha2-256-etm@openssh.com (sftp.algorithms = \"default\" offers more)";
+    let expected = "no common MAC (\"+hmac-sha2-256\" in sftp.macs admits it): the client offers hmac-sha1, \
+                    hmac-sha2-256; this node offers hmac-sha2-512-etm@openssh.com, hmac-sha2-256-etm@openssh.com";
     assert_eq!(row.reason, expected);
 }
 
