@@ -26,3 +26,9 @@ pub use server::{AddressHeader, ApiServer, Config, ServerCertificate, Tls, TlsEr
 pub use service::filesystem::{FilesystemError, Filesystems, WithSecret};
 pub use service::vault::{HostKeyChange, HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
 pub use service::{Caller, Service};
+
+/// The name of a cluster's first admin token, and the default of `token reset`.
+pub const FIRST_TOKEN: &str = "admin";
+
+/// The name of the Unix socket in the data folder that serves the admin API without a token.
+pub const LOCAL_SOCKET: &str = "admin.sock";

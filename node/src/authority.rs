@@ -11,12 +11,13 @@ use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
 use aws_lc_rs::hmac;
 use flotilla_api::{HostKeyChange, HostKeyView, PasswordMarker, Vault, VaultError};
+use flotilla_auth::algorithms::RSA_RISK;
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
 use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
 use flotilla_raft::roster::{Voucher, voucher_message};
 use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, Welcome, pki};
-use flotilla_ssh::{KeyType, RSA_RISK};
+use flotilla_ssh::KeyType;
 use sha2::{Digest, Sha256};
 
 use crate::bootstrap::{CA_KEY, HOST_KEYS, parse_host_keys};

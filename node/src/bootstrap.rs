@@ -22,9 +22,6 @@ pub const CA_KEY: &str = "ca-key";
 /// The lifetime of the join tokens with which `flotilla dev` adds nodes to a new cluster. It uses them within a minute.
 const JOIN_TOKEN_MS: u64 = 10 * 60 * 1_000;
 
-/// The name of a cluster's first admin token, and the default of `token reset`.
-pub const FIRST_TOKEN: &str = "admin";
-
 /// The timeout for each Raft write or read barrier during cluster setup.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before a failed read barrier is retried.

@@ -15,7 +15,6 @@ mod preflight;
 mod problem;
 mod quota;
 mod rules;
-pub mod secret_file;
 pub mod service_user;
 mod sftp;
 mod show;

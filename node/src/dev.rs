@@ -10,18 +10,20 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_api::FIRST_TOKEN;
 use flotilla_api::join_token::JoinToken;
+use flotilla_auth::secret::random_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::bootstrap::{DemoUser, FIRST_TOKEN};
+use crate::bootstrap::DemoUser;
 use crate::config::{
     AdminSection, Config, Durability, HealthSection, Listen, LogSection, NodeSection, PeersSection, RaftSection,
     SftpSection, StorageSection,
 };
 use crate::init::{InitialCredentials, create_cluster, join_folder};
-use crate::secrets::{random_text, write_secret};
+use crate::secrets::write_secret;
 use ports::Ports;
 
 /// The name of the file that holds a join token for each node after the first. It is removed once all nodes have

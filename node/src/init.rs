@@ -8,18 +8,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_api::FIRST_TOKEN;
 use flotilla_api::join_token::JoinToken;
+use flotilla_auth::secret::random_text;
 use flotilla_raft::{JOIN_VERSION, JoinError, JoinRequest, JoinResponse, Welcome, pki};
 use sha2::{Digest, Sha256};
 
 use crate::addresses;
-use crate::bootstrap::{Bootstrap, CA_KEY, DemoUser, FIRST_TOKEN, HOST_KEYS};
+use crate::bootstrap::{Bootstrap, CA_KEY, DemoUser, HOST_KEYS};
 use crate::config::{
     AdminSection, Config, ConfigArgs, DEFAULT_CONFIG_PATH, Listen, NodeSection, PeersSection, StorageSection,
 };
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
 use crate::owner;
-use crate::secrets::{Keyring, new_cluster_key, random_text};
+use crate::secrets::{Keyring, new_cluster_key};
 
 /// The name of the file that holds a node's private key while the node joins a cluster. The key is saved because a
 /// retried join must present the same key.

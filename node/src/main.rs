@@ -4,11 +4,8 @@ mod addresses;
 mod admin_tls;
 mod allocator;
 mod authority;
-mod backup;
 mod bootstrap;
-mod cli;
 mod config;
-mod confirm;
 mod decrypt;
 mod descriptors;
 mod dev;
@@ -20,12 +17,14 @@ mod hook;
 mod identity;
 mod init;
 mod join_token;
+mod machine;
 mod manual;
 mod notify;
 mod owner;
 mod pem_files;
 mod readiness;
 mod reload;
+mod restore;
 mod secrets;
 mod serve;
 mod stores;
@@ -47,7 +46,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 #[command(name = "flotilla", version, arg_required_else_help = true)]
 struct Arguments {
     #[command(flatten)]
-    globals: cli::Globals,
+    globals: flotilla_cli::Globals,
     #[command(subcommand)]
     command: Command,
 }
@@ -77,7 +76,7 @@ enum Command {
     /// Writes man pages into a folder.
     Man { folder: std::path::PathBuf },
     #[command(flatten)]
-    Admin(cli::AdminCommand),
+    Admin(flotilla_cli::AdminCommand),
 }
 
 fn main() -> ExitCode {
@@ -127,7 +126,7 @@ fn main() -> ExitCode {
             outcome(manual::pages(Arguments::command(), &folder).map(|pages| eprintln!("{pages} pages")))
         }
         Command::Admin(command) => match runtime() {
-            Ok(runtime) => runtime.block_on(cli::run(command, arguments.globals)),
+            Ok(runtime) => flotilla_cli::run(&runtime, command, arguments.globals, &machine::MACHINE),
             Err(error) => outcome(Err(error)),
         },
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use flotilla_auth::text;
 
-use crate::config::secret_file;
+use flotilla_auth::secret_file;
 
 /// Reads the chain and the private key that a section such as `ftp.tls` names.
 pub fn read_pair(section: &str, certificate_file: &Path, key_file: &Path) -> Result<(String, String)> {

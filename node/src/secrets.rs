@@ -13,8 +13,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use rand::RngExt;
 
-use crate::config::secret_file;
 use crate::identity::replace_private;
+use flotilla_auth::secret_file;
 
 /// A 32-byte key that encrypts the secrets stored in the Raft log.
 struct ClusterKey(LessSafeKey);
@@ -158,13 +158,6 @@ pub fn write_secret(file: &Path, content: &[u8]) -> Result<()> {
     out.write_all(content)?;
     out.sync_all()?;
     Ok(())
-}
-
-/// Returns random letters and digits for a password or token, with 5.95 bits per character.
-pub fn random_text(length: usize) -> String {
-    const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
-    let mut rng = rand::rng();
-    (0..length).map(|_| char::from(ALPHABET[rng.random_range(0..ALPHABET.len())])).collect()
 }
 
 #[cfg(test)]

@@ -21,9 +21,6 @@ use self::services::NodeServices;
 use self::signals::{StartInterrupted, StopSignals};
 use crate::config::ConfigArgs;
 
-/// The name of the Unix socket in the data folder that serves the admin API without a token.
-pub const LOCAL_SOCKET: &str = "admin.sock";
-
 #[derive(clap::Args)]
 pub struct ServeArgs {
     #[command(flatten)]

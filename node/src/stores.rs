@@ -9,17 +9,17 @@ mod address_filter;
 mod filesystem;
 mod location;
 mod pass_through;
-pub mod sftpgo_secret;
 mod user_stores;
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use flotilla_auth::secret_file;
 use flotilla_stores::*;
 use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
 
-use crate::config::{StorageSection, StoresSection, secret_file};
+use crate::config::{StorageSection, StoresSection};
 pub use location::Location;
 pub use user_stores::UserStores;
 

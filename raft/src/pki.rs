@@ -45,11 +45,6 @@ pub fn node_uri(cluster_id: &str, node: u64) -> String {
     format!("flotilla://{cluster_id}/nodes/{node}")
 }
 
-/// Returns a node's TLS server name. The node's identity comes from the URI, not from this name.
-pub fn node_dns(node: u64) -> String {
-    format!("node-{node}.flotilla.invalid")
-}
-
 /// Generates the CA of a new cluster.
 pub fn make_ca(cluster_id: &str) -> Result<Identity, PkiError> {
     let key = KeyPair::generate()?;
@@ -81,7 +76,7 @@ pub fn certify(
     params.distinguished_name.push(DnType::CommonName, format!("Flotilla node {node}"));
     params.subject_alt_names = vec![
         SanType::URI(node_uri(cluster_id, node).as_str().try_into()?),
-        SanType::DnsName(node_dns(node).as_str().try_into()?),
+        SanType::DnsName(flotilla_cluster::node_dns(node).as_str().try_into()?),
     ];
     for name in names {
         params.subject_alt_names.push(match name.parse() {

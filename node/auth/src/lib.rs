@@ -1,6 +1,7 @@
-//! Password hashes, SSH public keys, address ranges and the decoding of input files. This crate knows no sockets or
-//! sessions.
+//! Password hashes, SSH public keys and algorithms, address ranges and the reading of input files. This crate knows no
+//! sockets or sessions.
 
+pub mod algorithms;
 pub mod certificate;
 pub mod decoy;
 pub mod key;
@@ -8,6 +9,7 @@ mod kind;
 pub mod name;
 pub mod password;
 pub mod secret;
+pub mod secret_file;
 pub mod stored;
 pub mod text;
 pub mod totp;

@@ -1,6 +1,14 @@
-//! Secret bytes that are never printed and are zeroed on drop.
+//! Makes secrets, and holds them so that they are never printed and are zeroed on drop.
 
+use rand::RngExt;
 use zeroize::Zeroizing;
+
+/// Returns random letters and digits for a password or token, with 5.95 bits per character.
+pub fn random_text(length: usize) -> String {
+    const ALPHABET: &[u8; 62] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
+    let mut rng = rand::rng();
+    (0..length).map(|_| char::from(ALPHABET[rng.random_range(0..ALPHABET.len())])).collect()
+}
 
 /// A password or token as a client sent it.
 #[derive(Clone)]

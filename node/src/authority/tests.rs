@@ -1,9 +1,10 @@
 //! Tests of the join handler on a real one-node cluster. The second node joins but never responds.
 
+use flotilla_api::FIRST_TOKEN;
 use flotilla_raft::RaftNode;
 
 use super::*;
-use crate::bootstrap::{Bootstrap, FIRST_TOKEN};
+use crate::bootstrap::Bootstrap;
 use crate::config::Config;
 use crate::init::{InitialCredentials, create_cluster};
 

@@ -1,6 +1,7 @@
 //! Tests of cluster setup on an in-memory cluster, with and without a quorum.
 
 use async_trait::async_trait;
+use flotilla_api::FIRST_TOKEN;
 use flotilla_cluster::{
     Lease, LocalCluster, NodeCallbacks, ProbeAnswer, Status as ClusterStatus, SubmitError, SubmitOutcome, Unavailable,
 };

@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result};
 use clap::Subcommand;
+use flotilla_cli::Output;
 
 use super::problem::Problems;
 use super::{Config, ConfigArgs, LoadedConfig, check, preflight, service_user, show};
-use crate::cli::Output;
 
 #[derive(Subcommand)]
 pub enum ConfigCommand {

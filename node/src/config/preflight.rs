@@ -8,12 +8,13 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use flotilla_api::{Tls, TlsMaterial};
+use flotilla_auth::secret_file;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
 
 use super::check::ProblemCollector;
 use super::problem::Problem;
-use super::{Config, Layers, secret_file};
+use super::{Config, Layers};
 use crate::identity::Identity;
 use crate::{addresses, admin_tls, ftp_tls, pem_files};
 

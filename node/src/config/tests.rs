@@ -4,6 +4,8 @@ mod ftp;
 
 use std::time::Duration;
 
+use flotilla_auth::secret_file;
+
 use super::*;
 
 const MINIMAL: &str = r#"[node]

@@ -4,10 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use flotilla_auth::secret::random_text;
 use serde_json::json;
 
 use super::{START_TIMEOUT, get, send, status};
-use crate::secrets::{random_text, write_secret};
+use crate::secrets::write_secret;
 
 const PASSWORD_FILE: &str = "admin.password";
 

@@ -12,8 +12,8 @@ use tokio::io::AsyncReadExt;
 use super::source::{MAX_ANSWER_BYTES, Outage};
 use super::stderr;
 use crate::config::directory::{DirectoryKind, DirectorySection};
-use crate::config::secret_file;
 use crate::hook::program::{ProcessGroup, isolated};
+use flotilla_auth::secret_file;
 
 /// The body of a successful call, or `None` if the call's status means a refusal.
 pub type Output = Option<Vec<u8>>;

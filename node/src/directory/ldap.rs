@@ -25,7 +25,7 @@ use super::source::{
     with_groups,
 };
 use crate::config::directory::{DirectorySection, GroupMapping, LdapSection};
-use crate::config::secret_file;
+use flotilla_auth::secret_file;
 
 /// The ids of RFC 4530 and of Active Directory.
 const ID_ATTRIBUTES: [&str; 2] = ["entryUUID", "objectGUID"];

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, anyhow, bail};
 use aws_lc_rs::hmac;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use flotilla_auth::secret_file;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri, header};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::{Client, connect::HttpConnector};
@@ -12,7 +13,7 @@ use hyper_util::rt::TokioExecutor;
 use percent_encoding::percent_decode_str;
 
 use super::{DeliveryFailure, HookPayload};
-use crate::config::{ActionsSection, secret_file};
+use crate::config::ActionsSection;
 
 #[derive(Debug)]
 pub(super) struct Endpoint {

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Result;
+use flotilla_api::LOCAL_SOCKET;
 use flotilla_api::{ApiServer, Service, Tls};
 use flotilla_model::StorageName;
 use flotilla_ssh::SshServer;
@@ -19,7 +20,7 @@ use super::front_ends::FrontEnds;
 use super::host_keys::{follow_host_keys, wait_host_keys};
 use super::services::{NodeServices, storage_paths};
 use super::signals::StopSignals;
-use super::{LOCAL_SOCKET, RunningNode, ftp};
+use super::{RunningNode, ftp};
 use crate::bootstrap::{Bootstrap, parse_host_keys};
 use crate::config::{Config, ConfigArgs};
 use crate::reload::{Reloader, RunningConfig};

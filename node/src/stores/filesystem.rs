@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flotilla_model::{Root, StorageName};
+use flotilla_sftpgo::secret as sftpgo_secret;
 use flotilla_stores::*;
 use flotilla_vfs::Storage;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Location, Stores, key_prefix, sftpgo_secret, within};
+use super::{Location, Stores, key_prefix, within};
 
 /// The SFTPGo transfer settings that are accepted but ignored. The node applies its own memory budget and timeouts
 /// instead.

@@ -8,9 +8,6 @@ use aws_lc_rs::rsa::{KeyPair, KeySize};
 use russh::keys::ssh_key::LineEnding;
 use russh::keys::{Algorithm, EcdsaCurve, HashAlg, PrivateKey};
 
-/// The reason why an RSA host key is generated or imported only on request.
-pub const RSA_RISK: &str = "an RSA host key may leak to an attacker who times very many connections: the library's constant-time hardening is not finished (RUSTSEC-2023-0071)";
-
 /// The server's private host keys. The type deliberately cannot be printed.
 #[derive(Clone)]
 pub struct HostKeys(Vec<PrivateKey>);

@@ -22,12 +22,13 @@ mod stream;
 #[cfg(test)]
 mod plain_tests;
 
-pub use algorithms::{AlgorithmList, Algorithms, ListError, Offer};
+pub use algorithms::Offer;
 pub use command::Program;
 pub use config::{Config, Limits};
 pub use error::Error;
+pub use flotilla_auth::algorithms::{AlgorithmList, Algorithms, ListError};
 pub use flotilla_net::ReloadableConfig;
 pub use flotilla_net::listener::{Listen, ProxyProtocol};
 pub use flotilla_net::penalties::PenaltyRules;
-pub use host_keys::{ExportedKey, HostKeyError, HostKeys, KeyType, RSA_RISK, generate_host_keys};
+pub use host_keys::{ExportedKey, HostKeyError, HostKeys, KeyType, generate_host_keys};
 pub use server::{Handle, SshServer};

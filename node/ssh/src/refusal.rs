@@ -5,7 +5,7 @@ use flotilla_net::Refusal;
 use flotilla_session::{Protocol, RefusalCause, RefusalReason};
 use russh::{AlgorithmKind, Error};
 
-use crate::algorithms::AlgorithmList;
+use crate::AlgorithmList;
 use crate::connection::PreLoginError;
 use crate::handler::HandlerError;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 23] = [
+const ORDER: [&str; 24] = [
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",
@@ -26,13 +26,14 @@ const ORDER: [&str; 23] = [
     "flotilla-console",
     "flotilla-sql-import",
     "flotilla-stores",
+    "flotilla-cli",
     "flotilla",
     "flotilla-check",
     "flotilla-jepsen",
 ];
 
 /// The forbidden dependencies of each crate.
-const ABSENT: [(&str, &[&str]); 15] = [
+const ABSENT: [(&str, &[&str]); 16] = [
     ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
     ("flotilla-quota", &["tokio", "rand", "tracing", "rustix"]),
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),
@@ -47,6 +48,7 @@ const ABSENT: [(&str, &[&str]); 15] = [
     ("flotilla-ftp", &["russh", "flotilla-ssh", "openraft", "flotilla-raft"]),
     ("flotilla-api", &["openraft", "flotilla-raft", "flotilla-vfs", "russh"]),
     ("flotilla-sql-import", &["flotilla-cluster", "flotilla-vfs", "tonic"]),
+    ("flotilla-cli", &["flotilla-raft", "flotilla-ssh"]),
     ("flotilla", &["openraft", "sled", "sqlx"]),
 ];
 

@@ -26,6 +26,11 @@ pub use retry::{RetriedCommand, RetryError, RetryPolicy};
 use tokio::sync::watch;
 pub use voters::{promotion, voter_notes};
 
+/// Returns a node's TLS server name. The node's identity comes from the URI, not from this name.
+pub fn node_dns(node: u64) -> String {
+    format!("node-{node}.flotilla.invalid")
+}
+
 /// A command's reply, with the index at which it was applied.
 #[derive(Clone, Debug)]
 pub struct SubmitOutcome {

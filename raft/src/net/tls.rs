@@ -154,7 +154,7 @@ impl Tls {
     }
 
     pub fn server_name(node: NodeId) -> ServerName<'static> {
-        ServerName::try_from(pki::node_dns(node.0)).expect("the name is a valid DNS name")
+        ServerName::try_from(flotilla_cluster::node_dns(node.0)).expect("the name is a valid DNS name")
     }
 
     /// Extracts the peer's identity from its certificate. Fails if that names no node of this cluster.

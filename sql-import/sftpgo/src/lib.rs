@@ -12,6 +12,7 @@ mod group_order;
 mod json;
 mod member;
 mod retention;
+pub mod secret;
 mod unsettled;
 
 use std::collections::BTreeMap;

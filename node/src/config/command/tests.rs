@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use rcgen::{CertificateParams, KeyPair};
 
 use super::*;
-use crate::bootstrap::FIRST_TOKEN;
 use crate::init::{InitialCredentials, create_cluster};
+use flotilla_api::FIRST_TOKEN;
 
 /// The uid of the simulated service account. No real user on a test machine has it.
 const SERVICE: u32 = 54_321;

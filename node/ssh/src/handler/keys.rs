@@ -6,7 +6,7 @@ use flotilla_session::login::Certificate;
 use russh::keys::{self, Algorithm, PublicKeyBase64};
 
 use super::Handler;
-use crate::algorithms::AlgorithmList;
+use crate::AlgorithmList;
 
 /// The algorithm `ssh-rsa`.
 const SHA1: Algorithm = Algorithm::Rsa { hash: None };

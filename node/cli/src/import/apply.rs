@@ -1,0 +1,206 @@
+//! Applies an import plan in six steps:
+//!
+//! 1. Records: store the roles, folders, groups and address list entries.
+//! 2. Stage: create the new users, hidden.
+//! 3. Check: verify that the users to update have not changed since planning.
+//! 4. Show: make all new users visible at once.
+//! 5. Change: update or disable existing users.
+//! 6. Finish: record the import as done.
+//!
+//! If one of the first three steps finds the plan out of date, the import is rolled back.
+
+use std::path::Path;
+
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::advance_run_request::Step;
+use flotilla_proto::admin::v1::import_source::Phase;
+use flotilla_sql_import::catalog::Kind;
+use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
+
+use super::link::{RetryingClient, batch};
+use super::{records, report, undo};
+use crate::failure::CliError;
+use crate::output::Output;
+use crate::progress::ProgressBar;
+
+const NEW: &[Verdict] = &[Verdict::Create];
+const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
+const WRITTEN: &[Verdict] = &[Verdict::Create, Verdict::Change];
+/// The maximum number of records in one request. Each takes a log entry of its own.
+const RECORDS_PER_CALL: usize = 50;
+/// The maximum number of users listed in an error message.
+const MAX_NAMED_USERS: usize = 10;
+
+pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bool) -> Result<Output, CliError> {
+    check_refused(plan, skip_refused)?;
+    write(plan, link).await
+}
+
+/// Fails if a plan leaves new users out. `done` tells what has happened to the rest.
+pub(super) fn check_held(plan: &Plan, done: Output) -> Result<Output, CliError> {
+    match &plan.summary.held {
+        Some(why) => Err(CliError::conflict(format!("new users wait, because {why}; {}", done.notes.join("; ")))),
+        None => Ok(done),
+    }
+}
+
+/// Applies a plan without its refused rows.
+pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Output, CliError> {
+    let PlanHeader { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
+    let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
+    let records = plan.summary.count_records(WRITTEN);
+    if to_create + to_change + records == 0 {
+        // Start no run, so that the previous one can still be undone.
+        return Ok(Output::done(format!("{source}: the plan changes nothing")));
+    }
+    let base = Some(v1::PlanBase { cluster_id, source, follows, sealed_key });
+    let begin = v1::BeginRunRequest { base, plan: plan.digest.into(), to_create };
+    let mut run = link.call(async |mut node| node.begin_run(begin.clone()).await).await?.source.unwrap_or_default();
+    if run.phase() == Phase::Done {
+        return Ok(report::run(link, &run, "this plan was applied before"));
+    }
+    if run.phase() == Phase::Staging {
+        stage_and_show(plan, link, &mut run).await?;
+    }
+    let misfits = send(plan, link, &mut run, Step::Change).await?;
+    link.advance(&mut run, Step::Finish, Vec::new()).await?;
+    let others = if records > 0 { format!("; {records} other records stored") } else { String::new() };
+    let done = format!("{} users created, {} changed{others}", run.created, run.changed);
+    if misfits.is_empty() {
+        return Ok(report::run(link, &run, &done));
+    }
+    let left = to_change.saturating_sub(run.changed);
+    Err(CliError::conflict(format!(
+        "{done}; {left} changed here meanwhile and were left alone ({}): make a new plan",
+        misfits.join("; ")
+    )))
+}
+
+pub(super) fn check_refused(plan: &Plan, skip_refused: bool) -> Result<(), CliError> {
+    // A refused group or folder shows in its users' rows. A refused list entry shows in no row.
+    let of_lists = plan.summary.records.get(&Kind::IpListEntry).and_then(|counts| counts.get(&Verdict::Refused));
+    if let Some(refused) = of_lists.filter(|_| !skip_refused && !plan.head.skip_refused) {
+        return Err(CliError::conflict(format!(
+            "{refused} address list entries are refused, and nothing is changed: pass --skip-refused or --without ip_lists"
+        )));
+    }
+    match plan.summary.count(&[Verdict::Refused]) {
+        refused if refused > 0 && refused == plan.summary.rows_read => {
+            Err(CliError::conflict(format!("all {refused} rows are refused, and nothing is changed: fix them")))
+        }
+        refused if refused == 0 || skip_refused || plan.head.skip_refused => Ok(()),
+        refused => Err(CliError::conflict(format!(
+            "{refused} of {} rows are refused, and nothing is changed: fix them, or pass --skip-refused",
+            plan.summary.rows_read
+        ))),
+    }
+}
+
+/// Completes an interrupted import from `source`, if the file at `path` still holds that import's plan.
+pub(super) async fn finish_open_run(link: &mut RetryingClient, source: &str, path: &Path) -> Result<(), CliError> {
+    let is_open =
+        |run: &v1::ImportSource| run.name == source && matches!(run.phase(), Phase::Staging | Phase::Changing);
+    let Some(open) = link.sources().await?.into_iter().find(is_open) else { return Ok(()) };
+    if let Some(plan) = Plan::open(path).ok().filter(|plan| open.plan == plan.digest) {
+        eprintln!("finished the open run first: {}", write(&plan, link).await?.notes.join("; "));
+    }
+    Ok(())
+}
+
+async fn stage_and_show(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
+    for step in [Step::Records, Step::Stage, Step::Check] {
+        let misfits = match step {
+            Step::Records => send_records(plan, link, run).await?,
+            _ => send(plan, link, run, step).await?,
+        };
+        // In any other phase, a second process is applying the same plan and caused these changes.
+        if !misfits.is_empty() && run.phase() == Phase::Staging {
+            undo::run_until_undone(link, run, Step::Undo).await?;
+            let why = misfits.join("; ");
+            return Err(CliError::conflict(format!(
+                "users have changed since the plan was made ({why}). Nothing is imported: make a new plan"
+            )));
+        }
+    }
+    link.advance(run, Step::Show, Vec::new()).await.map(drop)
+}
+
+/// Sends the plan entries that `step` needs to the cluster, in batches. Returns up to [`MAX_NAMED_USERS`] users that
+/// have changed in the cluster since planning.
+///
+/// Every step except `Step::Change` stops after the first batch with such a user.
+async fn send(
+    plan: &Plan,
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+    step: Step,
+) -> Result<Vec<String>, CliError> {
+    let (verdicts, stage) = match step {
+        Step::Stage => (NEW, "staging"),
+        Step::Check => (CHANGED, "checking"),
+        _ => (CHANGED, "changing"),
+    };
+    let total = plan.summary.count(verdicts);
+    let users = plan.entries(verdicts)?.skip(plan.summary.count_records(verdicts) as usize);
+    let mut rows = users.take(total as usize).map(|entry| entry.map(planned));
+    let (mut bar, mut sent, mut misfits) = (ProgressBar::new(format!("import of {}", run.name)), 0, Vec::new());
+    while (misfits.is_empty() || step == Step::Change)
+        && let Some(rows) = batch(&mut rows, size)?
+    {
+        sent += rows.len() as u64;
+        misfits.extend(link.advance(run, step, rows).await?);
+        misfits.truncate(MAX_NAMED_USERS);
+        bar.count(stage, sent, total, "users");
+    }
+    Ok(misfits)
+}
+
+/// Sends the records other than users. Returns the first that has changed in the cluster since planning.
+async fn send_records(
+    plan: &Plan,
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+) -> Result<Vec<String>, CliError> {
+    let total = plan.summary.count_records(WRITTEN);
+    let mut all = plan.entries(WRITTEN)?.take(total as usize).map(|entry| entry.map(planned_record));
+    let (mut bar, mut sent, mut misfits) = (ProgressBar::new(format!("import of {}", run.name)), 0, Vec::new());
+    while misfits.is_empty()
+        && let Some(records) = batch(&mut all.by_ref().take(RECORDS_PER_CALL), records::size)?
+    {
+        sent += records.len() as u64;
+        misfits =
+            link.send(run, v1::AdvanceRunRequest { step: Step::Records.into(), records, ..Default::default() }).await?;
+        bar.count("storing", sent, total, "records");
+    }
+    Ok(misfits)
+}
+
+fn planned_record(Entry { kind, user, depth_in_home, revision, .. }: Entry) -> v1::ImportRecord {
+    v1::ImportRecord {
+        kind: kind.map_or("", Kind::word).into(),
+        json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
+        depth_in_home: depth_in_home.unwrap_or_default(),
+        overwrite: false,
+        revision,
+    }
+}
+
+fn size(row: &v1::PlannedRow) -> usize {
+    let keys = row.revocation.iter().flat_map(|revoked| &revoked.public_keys);
+    row.user_json.len() + row.username.len() + keys.map(String::len).sum::<usize>()
+}
+
+fn planned(Entry { username, user, password_mark, revision, merges, revocation, .. }: Entry) -> v1::PlannedRow {
+    v1::PlannedRow {
+        merges,
+        revocation: revocation.map(|revoked| v1::ImportRevocation {
+            public_keys: revoked.keys,
+            password: revoked.password,
+            ..Default::default()
+        }),
+        username,
+        user_json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
+        password_mark,
+        revision,
+    }
+}

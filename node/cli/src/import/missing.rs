@@ -1,0 +1,67 @@
+//! Plans to disable previously imported users that the import source no longer lists. Their number is limited, so that
+//! importing an empty or wrong table does not disable everyone.
+
+use flotilla_sql_import::plan::{Entry, Verdict};
+use flotilla_sql_import::survey::RowIndex;
+
+use super::link::RetryingClient;
+use super::options::{MissingPolicy, PlanOptions};
+use crate::failure::CliError;
+
+/// The default limit on how many users an import may disable because its source no longer lists them. If a tenth of the
+/// enabled users from that source is more, the tenth is the limit.
+const BASE_DISABLE_LIMIT: u64 = 100;
+
+pub(super) async fn plan(
+    link: &mut RetryingClient,
+    source: (&str, u64),
+    seen: &RowIndex,
+    in_doubt: u64,
+    options: &PlanOptions,
+    mut add: impl FnMut(Entry) -> anyhow::Result<()>,
+) -> Result<(), CliError> {
+    let (mut all, mut going) = (0u64, in_doubt);
+    link.each_enabled(source, |user| {
+        all += 1;
+        if options.missing == MissingPolicy::Keep || seen.has(&user.username) {
+            return Ok(());
+        }
+        going += 1;
+        add(Entry {
+            revision: user.revision,
+            ..Entry::new(None, user.username, Verdict::Disable, "no longer at the source".into())
+        })
+    })
+    .await?;
+    check(all.saturating_sub(going), going, options.disable_at_most)
+}
+
+fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), CliError> {
+    let all = staying + going;
+    if going <= at_most.unwrap_or(if staying == 0 { 0 } else { BASE_DISABLE_LIMIT.max(all / 10) }) {
+        return Ok(());
+    }
+    Err(CliError::conflict(format!(
+        "{going} of the {all} users imported from this source are missing from it or have no readable status or password, so \
+         nothing is planned. Is it the right table? Another table needs its own --source NAME; --missing keep leaves \
+         them; --disable-at-most {going} disables them"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_hundred_or_a_tenth_may_go_and_never_all_unless_that_is_said() {
+        let cases = [
+            (0, 0, None),
+            (0, 1, None),
+            (1, 100, None),
+            (1, 101, None),
+            (1800, 200, None),
+            (1800, 201, None),
+            (0, 9, Some(9)),
+        ];
+        let may = cases.map(|(staying, going, at_most)| super::check(staying, going, at_most).is_ok());
+        assert_eq!(may, [true, false, true, false, true, false, true]);
+    }
+}

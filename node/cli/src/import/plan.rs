@@ -1,0 +1,138 @@
+//! Plans an import. Reads the source, has a node validate its records and users, and writes the plan file.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use flotilla_proto::admin::v1;
+use flotilla_sql_import::mapping::Mapping;
+use flotilla_sql_import::plan::{Plan, PlanHeader, Writer, folder_of};
+use flotilla_sql_import::row::Row;
+use flotilla_sql_import::source::Source;
+use flotilla_sql_import::summary::Summary;
+use flotilla_sql_import::survey::Survey;
+use flotilla_sql_import::{ClusterFacts, Layout};
+use futures::{StreamExt, TryStreamExt};
+
+use super::link::{RetryingClient, batch};
+use super::missing;
+use super::options::PlanOptions;
+use super::records::PlannedRecords;
+use super::revocations::Revocations;
+use super::secrets::MasterKey;
+use super::spot_checks::SpotChecks;
+use super::verdicts::{CheckedRow, fetch_verdicts, user_of};
+use crate::failure::CliError;
+use crate::progress::ProgressBar;
+
+/// A source, and all that the command line says about it.
+pub(super) struct Job<'a> {
+    pub name: String,
+    /// The plan file.
+    pub path: PathBuf,
+    pub source: Source,
+    pub mapping: Mapping,
+    pub options: &'a PlanOptions,
+}
+
+/// What a plan may do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    Everything,
+    /// It asks no question about a column. So it creates no user, and widens no user's rights.
+    Revocations,
+}
+
+impl Job<'_> {
+    pub fn path_of(&self, scope: Scope) -> PathBuf {
+        if scope == Scope::Everything { self.path.clone() } else { self.path.with_added_extension("revocations") }
+    }
+
+    pub async fn plan(&self, link: &mut RetryingClient, scope: Scope) -> Result<Plan, CliError> {
+        let (name, options) = (self.name.as_str(), self.options);
+        let mut trials = SpotChecks::new(options)?;
+        let master_key = MasterKey::read(options.master_key_file.as_deref())?;
+        let prepared =
+            link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
+        let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
+        let mut bar = ProgressBar::new(format!("plan of {name}"));
+        let (survey, mut layout) = self.read(prepared.default_parent, scope, &mut bar).await?;
+        let cluster = ClusterFacts { login_hooks: prepared.login_hooks, settles: prepared.merges };
+        let (seen, rows) = survey.finish(&mut layout, &cluster)?;
+
+        let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
+        // Flotilla's own dump has each user's ASCII mode.
+        let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
+        let (hold, mut revocations) =
+            (layout.hold.take(), Revocations::new(&base, &mapping, prepared.log_index, prepared.merges));
+        let (mut file, mut summary) = (self.create_file(&base, scope)?, Summary::of(layout, seen.rows));
+        if !prepared.takes_records && !catalog.records.is_empty() {
+            summary.notes.push("only users are imported until all nodes are upgraded".into());
+        }
+        let records = match prepared.takes_records {
+            true => PlannedRecords::plan(link, &base, catalog, &master_key, options).await?,
+            false => PlannedRecords::unserved(),
+        };
+        records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+
+        let mut rows = rows.map(|row| row.map(|row| master_key.open_row(seen.check_conflicts(records.check(row)))));
+        let mut needed = BTreeSet::new();
+        while let Some(rows) = batch(&mut rows, |row| size(row, &records, &mut needed))? {
+            rows.iter().for_each(|row| trials.note(row));
+            let mut checked =
+                fetch_verdicts(link, &base, records.take_needed(&mut needed), rows, options, ftp_ascii.clone()).await?;
+            for checked in &mut checked {
+                checked.count(&mut summary);
+                match scope {
+                    Scope::Everything => checked.check_columns(&mapping, options)?,
+                    Scope::Revocations => checked.hold_wider_rights(&mapping, options),
+                }
+                if (hold.is_some() || scope == Scope::Revocations) && checked.hold_new_user() {
+                    summary.held.clone_from(&hold);
+                }
+            }
+            let cores = std::thread::available_parallelism().map_or(1, usize::from);
+            let with_access = async |mut checked: CheckedRow| {
+                anyhow::Ok((checked.0.access, checked.take_credentials(), checked.entry().await?))
+            };
+            let mut entries = futures::stream::iter(checked).map(with_access).buffered(cores);
+            while let Some((access, credentials, entry)) = entries.try_next().await? {
+                file.add(&revocations.overrule(link, entry, access, credentials).await?, &mut summary)?;
+                bar.count("judging", summary.counts.values().sum::<u64>().min(seen.rows), seen.rows, "rows");
+            }
+            revocations.of_credentials(link).await?.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+        }
+        missing::plan(link, as_of, &seen, revocations.in_doubt, options, |entry| file.add(&entry, &mut summary))
+            .await?;
+        trials.finish(link, &mut summary).await?;
+        Ok(file.finish(&summary)?)
+    }
+
+    async fn read(
+        &self,
+        default_parent: String,
+        scope: Scope,
+        bar: &mut ProgressBar,
+    ) -> Result<(Survey, Layout), CliError> {
+        let mut survey = Survey::new(folder_of(&self.path), default_parent)?;
+        let mut take = |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"));
+        let layout = self.source.read(self.mapping.clone(), &mut take).await?;
+        if !layout.questions.is_empty() && scope == Scope::Everything {
+            let questions = layout.questions.join("; ");
+            return Err(CliError::conflict(format!(
+                "nothing is planned, because a restriction might be lost: {questions}"
+            )));
+        }
+        Ok((survey, layout))
+    }
+
+    fn create_file(&self, base: &v1::PlanBase, scope: Scope) -> anyhow::Result<Writer> {
+        let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
+        let skip_refused = self.options.skip_refused;
+        Writer::create(&self.path_of(scope), &PlanHeader { source, cluster_id, follows, sealed_key, skip_refused })
+    }
+}
+
+/// Returns the bytes that a row adds to a request, and notes the records that must go with it.
+fn size(row: &Row, records: &PlannedRecords, needed: &mut BTreeSet<usize>) -> usize {
+    user_of(row).map_or(0, |user| user.json().len() + records.need(&user.needs, needed))
+}

@@ -1,0 +1,172 @@
+//! Asks a node what importing each user would do, and turns the answers into entries of the plan.
+
+use anyhow::Context;
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::row_verdict::Kind;
+use flotilla_sql_import::mapping::Mapping;
+use flotilla_sql_import::plan::{Entry, Verdict};
+use flotilla_sql_import::row::{Credentials, Outcome, Password, Row, User};
+use flotilla_sql_import::summary::Summary;
+use serde_json::value::RawValue;
+
+use super::link::RetryingClient;
+use super::options::PlanOptions;
+use crate::failure::CliError;
+
+pub(super) fn user_of(row: &Row) -> Option<&User> {
+    if let Outcome::User(user) = &row.outcome { Some(user) } else { None }
+}
+
+/// A source row and the cluster's decision on it, such as create, change or refuse. The decision is empty if the row
+/// could not be converted to a user.
+pub(super) struct CheckedRow(pub Row, v1::RowVerdict);
+
+pub(super) async fn fetch_verdicts(
+    link: &mut RetryingClient,
+    base: &v1::PlanBase,
+    records: Vec<v1::ImportRecord>,
+    rows: Vec<Row>,
+    options: &PlanOptions,
+    ftp_ascii: Option<String>,
+) -> Result<Vec<CheckedRow>, CliError> {
+    let to_request = |row: &Row| {
+        let user = user_of(row)?;
+        let password_digest = user.password.as_ref().map(Password::digest).unwrap_or_default();
+        Some(v1::judge_rows_request::Row {
+            user_json: user.json(),
+            password_digest,
+            overwrite: options.overwrites(&row.username),
+        })
+    };
+    let request = v1::JudgeRowsRequest {
+        base: Some(base.clone()),
+        records,
+        rows: rows.iter().filter_map(to_request).collect(),
+        merges: true,
+        credentials: Vec::new(),
+        ftp_ascii,
+    };
+    let mut verdicts = link.call(async |mut node| node.judge_rows(request.clone()).await).await?.verdicts.into_iter();
+    let checked = |row: Row| {
+        let node_verdict = user_of(&row).and_then(|_| verdicts.next());
+        CheckedRow(row, node_verdict.unwrap_or_default())
+    };
+    Ok(rows.into_iter().map(checked).collect())
+}
+
+impl CheckedRow {
+    fn has_new_password(&self) -> bool {
+        self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
+    }
+
+    /// Fails if the import would change a user field that no source column provides. Otherwise, renaming a column at
+    /// the source would clear that field for all users.
+    ///
+    /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
+    pub fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
+        let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
+        let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
+            return Ok(());
+        };
+        Err(CliError::conflict(format!(
+            "{field}: an earlier run imported it for {}, but no column provides it now, so nothing is planned. Pass \
+             --field {field}=COLUMN, or --without {field} to clear it",
+            self.0.username
+        )))
+    }
+
+    /// Leaves the row out if it would create a user. Returns whether it would.
+    pub fn hold_new_user(&mut self) -> bool {
+        let is_new = self.1.kind() == Kind::Create;
+        if is_new {
+            self.0.outcome = Outcome::Skipped("it is new, and waits".into());
+        }
+        is_new
+    }
+
+    /// Refuses a change, unless it ends sessions or concerns only credentials and the expiry. A change that enables
+    /// the user or clears a field is refused too, because a renamed column may cause it.
+    pub fn hold_wider_rights(&mut self, mapping: &Mapping, options: &PlanOptions) {
+        let (fields, is_disabled) = (&self.1.fields, user_of(&self.0).is_some_and(User::is_disabled));
+        let is_safe = |field: &String| ["password", "public_keys", "expiration_date"].contains(&field.as_str());
+        let enables = fields.iter().any(|field| field == "status") && !is_disabled;
+        let revokes = (self.1.cuts || fields.iter().all(is_safe)) && !enables;
+        if self.1.kind() == Kind::Change && !(revokes && self.check_columns(mapping, options).is_ok()) {
+            self.0.refuse("it waits for a round that succeeds".into());
+        }
+    }
+
+    /// Returns the credentials of a row that is not imported.
+    pub fn take_credentials(&mut self) -> Option<Credentials> {
+        let is_rejected = matches!(self.1.kind(), Kind::Refused | Kind::Conflict);
+        self.0.credentials.take().or_else(|| user_of(&self.0).filter(|_| is_rejected).map(Credentials::of))
+    }
+
+    pub fn count(&self, summary: &mut Summary) {
+        let Some(user) = user_of(&self.0) else { return };
+        summary.users.note(user);
+        user.home.iter().for_each(|home| summary.note_home(home));
+        // A first plan often refuses all homes, but should still show the kinds of hashes.
+        if self.has_new_password() || self.1.kind() == Kind::Refused {
+            summary.note_password(user.password.as_ref());
+        }
+    }
+
+    pub async fn entry(self) -> anyhow::Result<Entry> {
+        let has_new_password = self.has_new_password();
+        let CheckedRow(Row { number, username, mut outcome, .. }, node_verdict) = self;
+        if let Outcome::User(user) = &mut outcome {
+            user.notes.extend(Some(node_verdict.reason.clone()).filter(|note| !note.is_empty()));
+        }
+        let entry = |verdict, reason| Entry::new(Some(number), username, verdict, reason);
+        let (mut user, verdict) = match (outcome, node_verdict.kind()) {
+            (Outcome::Refused(why), _) => return Ok(entry(Verdict::Refused, why)),
+            (Outcome::Skipped(why), _) => return Ok(entry(Verdict::Skipped, why)),
+            (_, Kind::Refused | Kind::Unspecified) => {
+                return Ok(entry(Verdict::Refused, with_advice(node_verdict.reason)));
+            }
+            (_, Kind::Conflict) => return Ok(entry(Verdict::Conflict, node_verdict.reason)),
+            (Outcome::User(user), Kind::Unchanged) => return Ok(entry(Verdict::Unchanged, user.notes.join("; "))),
+            (Outcome::User(user), Kind::Create) => (user, Verdict::Create),
+            (Outcome::User(user), Kind::Change) => (user, Verdict::Change),
+        };
+        if let Some(Password::Clear(text)) =
+            user.password.take_if(|password| has_new_password && matches!(password, Password::Clear(_)))
+        {
+            // A new hash of the same password would end the sessions of a user who came by a lookup.
+            let stored = node_verdict.adopted_hash;
+            let hash = move || match flotilla_auth::verify_password(&stored, text.as_bytes()) {
+                Ok(true) => Ok(stored),
+                _ => flotilla_auth::hash_password(text.as_bytes()),
+            };
+            let hash = tokio::task::spawn_blocking(hash).await?;
+            user.password = Some(Password::Hash(hash.with_context(|| format!("row {number}"))?));
+        }
+        if !node_verdict.sealed_json.is_empty() {
+            user.set_json(&node_verdict.sealed_json)?;
+        }
+        let json = RawValue::from_string(user.json())?;
+        let changes = (!node_verdict.fields.is_empty())
+            .then(|| node_verdict.fields.join(", ") + if node_verdict.cuts { " (ends sessions)" } else { "" });
+        let reason = Vec::from_iter(changes.into_iter().chain(user.notes)).join("; ");
+        Ok(Entry {
+            revision: node_verdict.revision,
+            password_mark: node_verdict.password_mark,
+            user: Some(json),
+            merges: node_verdict.merges,
+            ..entry(verdict, reason)
+        })
+    }
+}
+
+/// Appends a command-line hint to a node's reason for refusing a row. `reason` has the form `field: explanation`.
+pub(super) fn with_advice(reason: String) -> String {
+    match reason.split_once(": ") {
+        Some(("role", _)) => format!("{reason}: make it with `flotilla role add`, or say `--without role`"),
+        Some((field, why)) if why.starts_with("not served") => {
+            let field = field.trim_start_matches("user_settings.");
+            format!("{reason}; `--without {field}` brings the user all the same")
+        }
+        _ => reason,
+    }
+}
