@@ -18,6 +18,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use futures::future::BoxFuture;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -126,7 +127,13 @@ impl ApiServer {
     }
 
     /// Serves until `stop` is cancelled, then waits up to `DRAIN_TIMEOUT` for running requests.
-    pub async fn run(self, stop: CancellationToken) -> std::io::Result<()> {
+    ///
+    /// The future is boxed, so that the HTTP server is compiled here and not in the caller's crate.
+    pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, std::io::Result<()>> {
+        Box::pin(self.serve(stop))
+    }
+
+    async fn serve(self, stop: CancellationToken) -> std::io::Result<()> {
         let health = async {
             if let Some(health) = self.health {
                 health.serve(stop.clone()).await;

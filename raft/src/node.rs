@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{oneshot, watch};
@@ -46,9 +47,14 @@ pub struct RaftNode {
 
 impl RaftNode {
     /// Starts on the configured address.
-    pub async fn start(config: Config) -> Result<(RaftNode, Handle), StartError> {
-        let listener = StdListener::bind(config.listen).map_err(|error| StartError::Listen(config.listen, error))?;
-        Self::start_on(config, listener).await
+    ///
+    /// The future is boxed, so that it is compiled here and not in the caller's crate.
+    pub fn start(config: Config) -> BoxFuture<'static, Result<(RaftNode, Handle), StartError>> {
+        Box::pin(async {
+            let listener =
+                StdListener::bind(config.listen).map_err(|error| StartError::Listen(config.listen, error))?;
+            Self::start_on(config, listener).await
+        })
     }
 
     /// Starts on a bound socket, so that callers can know the ports before they start the nodes.

@@ -84,9 +84,14 @@ pub(super) fn page_after<T, E>(
 ///
 /// Authentication runs before every call, so a missing caller is an internal error.
 pub(super) fn caller<T: prost::Message>(request: &Request<T>) -> Result<Caller, ApiError> {
-    let digest_filter = request.extensions().get::<DigestFilter>().cloned().unwrap_or_default();
-    request_context::with_message(digest_filter.digest_input(&request.get_ref().encode_to_vec()));
-    let found = request.extensions().get::<Caller>().cloned();
+    caller_of(request.extensions(), &request.get_ref().encode_to_vec())
+}
+
+/// The part of [`caller`] that is compiled once, and not for each message.
+fn caller_of(extensions: &tonic::Extensions, message: &[u8]) -> Result<Caller, ApiError> {
+    let digest_filter = extensions.get::<DigestFilter>().cloned().unwrap_or_default();
+    request_context::with_message(digest_filter.digest_input(message));
+    let found = extensions.get::<Caller>().cloned();
     found.ok_or_else(|| ApiError::new(Code::Internal, "the call was not authenticated"))
 }
 

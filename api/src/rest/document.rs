@@ -10,7 +10,7 @@ use axum::Router;
 use axum::extract::Request;
 use axum::handler::Handler;
 use axum::middleware::{Next, from_fn};
-use axum::routing::{MethodFilter, on};
+use axum::routing::{MethodFilter, MethodRouter, on};
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -91,7 +91,7 @@ impl Routes {
 
     /// Adds a route at `path`, relative to the base path. The route refuses undocumented query parameters.
     pub(crate) fn route<H, A, D>(
-        mut self,
+        self,
         method: Method,
         path: &str,
         verb: access::Verb,
@@ -102,15 +102,28 @@ impl Routes {
         H: Handler<A, Arc<Service>> + DocumentedHandler<D>,
         A: 'static,
     {
+        self.add_route(method, path, verb, summary, <H as DocumentedHandler<D>>::describe, on(method.filter(), handler))
+    }
+
+    /// The part of [`Routes::route`] that is compiled once, and not for each handler.
+    fn add_route(
+        mut self,
+        method: Method,
+        path: &str,
+        verb: access::Verb,
+        summary: &str,
+        describe: fn(&mut Operation<'_>),
+        handler: MethodRouter<Arc<Service>>,
+    ) -> Routes {
         let mut operation = Operation::new(method, &mut self.request_schemas, &mut self.response_schemas);
-        <H as DocumentedHandler<D>>::describe(&mut operation);
+        describe(&mut operation);
         let body = operation.finish(path, summary, Some(permission(verb)));
         self.verbs.push((method.name(), path.to_owned(), verb));
         let known = Arc::new(RouteParameters { parameters: parameters(&body), ignored: ignored_parameter(path) });
         let judged =
             from_fn(move |request: Request, next: Next| reject_unknown_parameters(Arc::clone(&known), request, next));
         self.add(method, path, body);
-        Routes { router: self.router.route(path, on(method.filter(), handler).route_layer(judged)), ..self }
+        Routes { router: self.router.route(path, handler.route_layer(judged)), ..self }
     }
 
     fn add(&mut self, method: Method, path: &str, operation: Value) {
