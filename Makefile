@@ -67,7 +67,7 @@ BROWSER_TESTS = api/console/browser
 test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; under 3 minutes)
 	$(BROWSER_TESTS)/install.sh
 	npm --prefix $(BROWSER_TESTS) run --silent verify
-	.ci/lint-python $(TARGET)/tmp/python-lint jepsen/scripts/time-console.py deploy/helm/check_pods.py
+	.ci/lint-python $(TARGET)/tmp/python-lint jepsen/scripts/time-console.py deploy/docker/*.py deploy/helm/*.py
 	@rm -rf target/test-reports/console
 	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
 

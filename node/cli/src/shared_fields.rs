@@ -53,7 +53,8 @@ struct FilterFields {
     /// Address or network to deny logins from. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_ip: Vec<String>,
-    /// Login method to deny: password or publickey. Can be repeated. Replaces the current list. "" clears it.
+    /// Login method to deny: password, publickey, keyboard-interactive, password-over-SSH, publickey+password or
+    /// publickey+keyboard-interactive. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long)]
     denied_login_method: Vec<String>,
     /// Allows only logins behind sshd, by denying all login methods. --denied-login-method "" ends that.
