@@ -18,7 +18,7 @@ use flotilla_api::Service;
 use flotilla_api::service::directories::{Answer, AnswerOutcome, DirectoryBounds};
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
 use flotilla_session::Credential;
-use flotilla_session::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
+use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use flotilla_session::actions::{Actions, Hook, HookCall, HookError};
+use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use tokio::sync::Semaphore;
 
 use crate::config::ActionsSection;

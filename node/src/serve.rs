@@ -41,6 +41,8 @@ struct RunningNode {
     status_updates: JoinHandle<()>,
     /// The tasks that run until the last session has ended.
     background: Vec<JoinHandle<()>>,
+    /// The jobs run as long as Raft does, so that they can hand their work over.
+    jobs: JoinHandle<()>,
 }
 
 pub async fn run(arguments: ServeArgs) -> Result<()> {

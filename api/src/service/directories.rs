@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use flotilla_model::command::DirectoryCommand;
 use flotilla_model::{Command, RequestId, State, User, UserPatch, Username};
 use flotilla_proto::admin::v1;
-use flotilla_session::directory::MonitoredDirectory;
+use flotilla_session::credentials::directory::MonitoredDirectory;
 
 pub use self::answer::{Answer, Entry};
 pub use self::bounds::DirectoryBounds;

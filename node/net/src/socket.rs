@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 
 use flotilla_session::Connection;
-use flotilla_session::gate::AbortId;
+use flotilla_session::connection::gate::AbortId;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 use tracing::Instrument;

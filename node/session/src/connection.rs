@@ -1,6 +1,9 @@
 //! The state of an accepted connection: its addresses, the liveness of its client (protocol rule 2.5), and the [`Gate`]
 //! that can stop its IO.
 
+pub mod gate;
+pub(crate) mod login_progress;
+
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -12,8 +15,8 @@ use flotilla_model::{State, StoredProtocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::gate::Gate;
-use crate::login::LoginProgress;
+use self::login_progress::LoginProgress;
+use crate::connection::gate::Gate;
 use crate::login_monitor::KeyOffers;
 
 /// A client silent for this long is probed.

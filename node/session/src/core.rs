@@ -1,5 +1,12 @@
 //! The entry point through which front ends accept connections and log users in.
 
+mod callbacks;
+mod directories;
+pub(crate) mod home_folders;
+mod lease_watch;
+pub(crate) mod monitor;
+pub(crate) mod registry;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,16 +19,17 @@ use flotilla_vfs::Storage;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::callbacks::CoreCallbacks;
-use crate::captures::Captures;
 use crate::connection::Connection;
-use crate::gate::EndReason;
+use crate::connection::gate::EndReason;
+use crate::core::callbacks::CoreCallbacks;
+use crate::core::monitor::{HealthSource, Monitor};
+use crate::core::registry::Registry;
 use crate::ledger::Ledger;
+use crate::ledger::captures::Captures;
+use crate::ledger::open_inodes::OpenInodes;
 use crate::login_monitor::LoginMonitor;
-use crate::monitor::{HealthSource, Monitor};
-use crate::open_inodes::OpenInodes;
-use crate::registry::Registry;
-use crate::services::{CoreConfig, Services};
+use crate::rules::LocalTime;
+use crate::session::services::{CoreConfig, Services};
 use crate::storages::{HomeStorage, StorageStatus, Storages};
 
 /// The session core of a node, shared by all its front ends.
@@ -29,15 +37,16 @@ pub struct Core {
     pub(crate) services: Arc<Services>,
     pub(crate) verifier: Verifier,
     pub(crate) decoys: Decoys,
-    pub(crate) directories: std::sync::OnceLock<Vec<crate::directory::MonitoredDirectory>>,
+    pub(crate) directories: std::sync::OnceLock<Vec<crate::credentials::directory::MonitoredDirectory>>,
     pub(crate) registry: Arc<Registry>,
-    draining: CancellationToken,
+    monitor: Arc<Monitor>,
+    pub(crate) draining: CancellationToken,
     tasks: Vec<tokio::task::AbortHandle>,
 }
 
 impl Core {
-    /// Creates the core, registers its callbacks with the cluster and starts the background tasks. Needs a tokio
-    /// runtime.
+    /// Creates the core, registers its callbacks with the cluster and starts its own tasks. Needs a tokio
+    /// runtime. The caller runs the [jobs](crate::jobs::run).
     pub fn new(config: CoreConfig, cluster: Arc<dyn Cluster>, storages: Vec<Arc<dyn Storage>>) -> Arc<Self> {
         let registry = Arc::new(Registry::default());
         let storages = Storages::new(Arc::clone(&cluster), storages, config.user_storage_factory.clone());
@@ -53,10 +62,10 @@ impl Core {
             storages: Arc::clone(&storages),
         };
         cluster.set_callbacks(Arc::new(agent));
-        let journal = Arc::<crate::journal::Journal>::default();
-        let mut watchers = vec![
+        let journal = Arc::<crate::events::journal::Journal>::default();
+        let watchers = [
             tokio::spawn(Arc::clone(&journal).run(Arc::clone(&cluster))),
-            tokio::spawn(crate::lease_watch::run(
+            tokio::spawn(crate::core::lease_watch::run(
                 Arc::clone(&cluster),
                 Arc::clone(&registry),
                 config.time_zone.clone(),
@@ -65,12 +74,6 @@ impl Core {
             tokio::spawn(Arc::clone(&monitor).run()),
             tokio::spawn(flotilla_cluster::groups::finish_updates(Arc::clone(&cluster))),
         ];
-        let history = flotilla_archive::History {
-            cluster: Arc::clone(&cluster),
-            archive: config.archive.clone(),
-            deadline: None,
-        };
-        watchers.extend(config.actions.clone().map(|actions| tokio::spawn(actions.run_pending(history))));
         let (open_inodes, captures, draining) = (OpenInodes::default(), Captures::default(), CancellationToken::new());
         let services = Arc::new(Services {
             journal,
@@ -83,15 +86,15 @@ impl Core {
             open_inodes,
             captures,
             login_monitor,
-            monitor,
+            traffic: Arc::clone(&monitor.traffic),
         });
-        watchers.push(tokio::spawn(crate::moves::run(Arc::clone(&services), draining.clone())));
         Arc::new(Core {
             verifier: Verifier::new(services.config.verifier.clone()),
             decoys: Decoys::default(),
             directories: Default::default(),
             services,
             registry,
+            monitor,
             draining,
             tasks: watchers.iter().map(tokio::task::JoinHandle::abort_handle).collect(),
         })
@@ -136,17 +139,21 @@ impl Core {
 
     /// Sets where the node's report gets its health from. Until then, the node gives no report.
     pub fn set_health_source(&self, source: HealthSource) {
-        let _ = self.services.monitor.health.set(source);
+        let _ = self.monitor.health.set(source);
     }
 
     /// Adds the FTP server's data ports to the node's report.
     pub fn set_ftp_ports(&self, ports: FtpPorts) {
-        let _ = self.services.monitor.ftp_ports.set(ports);
+        let _ = self.monitor.ftp_ports.set(ports);
     }
 
     /// Returns the failure of this node's latest queued hook call, if it failed.
     pub fn hook_error(&self) -> Option<HookFailure> {
         self.services.config.actions.as_ref()?.last_failure.lock().clone()
+    }
+
+    pub fn local_time(&self) -> LocalTime {
+        LocalTime::now(&self.services.config.time_zone)
     }
 
     /// Stops admitting new sessions. Running sessions continue.

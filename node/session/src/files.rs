@@ -3,6 +3,8 @@
 //! Paths are the bytes that the client sent, and the session normalizes them to a `VPath`. Relative paths begin in the
 //! user's start folder.
 
+pub mod path;
+
 use std::sync::Arc;
 
 use async_trait::async_trait;

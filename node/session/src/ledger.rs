@@ -24,6 +24,7 @@
 //! 7. It calls [`AccountHandle::leave`] after all jobs and charges have ended, and before `CloseSession`.
 
 mod account;
+pub(crate) mod captures;
 mod charge;
 mod charge_context;
 mod credit;
@@ -31,6 +32,7 @@ mod driver;
 mod fence;
 mod first_grant;
 mod inspect;
+pub(crate) mod open_inodes;
 mod parts;
 mod progress;
 mod recount;

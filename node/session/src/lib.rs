@@ -1,50 +1,40 @@
 //! The session core under every front end. It handles logins, permissions, quota, lease checks and file operations.
+//!
+//! The modules form layers, and each uses only those above it in this list:
+//!
+//! - `text` and [`files`]: the interface that front ends call, and clients' paths;
+//! - [`login_monitor`], [`connection`] and [`credentials`]: a client before its login;
+//! - `storages`, [`ledger`], [`rules`] and [`events`]: what a node knows and counts for all users;
+//! - [`session`]: one user's work, with its mounts, open files and verbs;
+//! - [`core`]: a node's sessions, and [`login`], which admits them;
+//! - [`jobs`]: the work that no client waits for.
 
-pub mod actions;
-mod callbacks;
-mod captures;
 pub mod connection;
 pub mod core;
-pub mod directory;
-mod file;
+pub mod credentials;
+pub mod events;
 pub mod files;
-pub mod filters;
-pub mod gate;
-mod home_folders;
-mod journal;
-mod lease_watch;
+pub mod jobs;
 pub mod ledger;
 pub mod login;
 pub mod login_monitor;
-mod monitor;
-mod mount;
-mod moves;
-mod open_inodes;
-pub mod path;
-mod refusals;
-mod registry;
-pub mod retention;
-pub mod rights;
 pub mod rules;
-mod services;
 pub mod session;
-mod slot;
 mod storages;
 mod text;
-mod user_storages;
-mod verb;
 
+pub use connection::gate::{EndReason, Gate};
 pub use connection::{Connection, Protocol};
 pub use core::Core;
+pub use core::home_folders::FolderReport;
+pub use credentials::Credential;
+pub use files::path::VPath;
 pub use files::*;
 pub use flotilla_model::Direction;
-pub use gate::{EndReason, Gate};
-pub use home_folders::FolderReport;
-pub use login::{AdmittedSession, AuthOutcome, Credential};
+pub use login::{AdmittedSession, AuthOutcome};
 pub use login_monitor::{LoginMonitor, RefusalCause, RefusalReason};
-pub use path::VPath;
-pub use rules::Bandwidth;
-pub use services::{CoreConfig, StoragePaths};
+pub use session::bandwidth::{Bandwidth, SharedRate};
+pub use session::services::{CoreConfig, StoragePaths};
 pub use session::{ChannelRefused, RequestSource, Session};
+pub use storages::own::UserStorageFactory;
 pub use storages::{HomeStorage, StorageStatus, Storages};
-pub use user_storages::UserStorageFactory;

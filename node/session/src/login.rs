@@ -2,12 +2,11 @@
 
 mod admit;
 mod authenticate;
-mod codes;
 mod external;
+pub mod filters;
 mod guesses;
 mod offers;
 pub(crate) mod owner;
-mod progress;
 mod steps;
 mod system;
 mod upgrade;
@@ -18,25 +17,11 @@ use std::sync::Arc;
 pub use flotilla_auth::certificate::Certificate;
 pub use flotilla_auth::{PublicKey, Secret};
 
-pub use self::codes::{CodeError, Codes, Sealer};
-pub use self::progress::{LoginProgress, NextStep, Prompt};
+pub use crate::connection::login_progress::{LoginProgress, NextStep, Prompt};
+pub use crate::credentials::codes::{CodeError, Codes, Sealer};
 
+pub use crate::credentials::Credential;
 use crate::session::Session;
-
-/// A credential that a client presents.
-pub enum Credential {
-    /// A password of at most 1 KiB. Longer ones are rejected at the same cost.
-    Password(Secret),
-    /// An unsigned query whether a key is acceptable. It gets `KeyAcceptable` or `Rejected`, and opens no session.
-    PublicKeyOffer(PublicKey),
-    /// A key whose signature the front end has verified.
-    PublicKey(PublicKey),
-    Certificate(Box<Certificate>),
-    /// The answer to a keyboard-interactive [`Prompt`].
-    Answer(Secret),
-    /// The kernel reports that the peer of a local socket runs as this user.
-    System,
-}
 
 impl Credential {
     /// Returns the login method's name, as used in records and filters.

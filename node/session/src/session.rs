@@ -1,11 +1,21 @@
 //! An admitted session, with its connection, mounts and open files.
 
+pub(crate) mod bandwidth;
 mod channel;
 mod end;
+pub(crate) mod file;
 mod host_keys;
 mod lifecycle;
 mod log;
+mod meters;
+pub(crate) mod mount;
+pub(crate) mod refusals;
 mod report;
+pub(crate) mod services;
+pub(crate) mod slot;
+pub(crate) mod start_folder;
+pub(crate) mod transfer_quota;
+pub(crate) mod verb;
 mod work;
 
 use std::collections::HashMap;
@@ -28,8 +38,8 @@ pub(crate) use work::Work;
 use crate::connection::Connection;
 use crate::files::OpenFile;
 use crate::ledger::{EnterRequest, Progress};
-use crate::mount::{Folders, MountState, open_home_root};
-use crate::services::Services;
+use crate::session::mount::{Folders, MountState, open_home_root};
+use crate::session::services::Services;
 
 /// The maximum number of removed files whose quota a session frees in the background. Beyond that, the client's reply
 /// waits for this work.
@@ -48,7 +58,7 @@ pub struct Session {
     pub(crate) home: Arc<MountState>,
     pub(crate) folders: Folders,
     pub(crate) start_folder: crate::VPath,
-    pub(crate) meter: Arc<crate::rules::UserMeter>,
+    pub(crate) meter: Arc<meters::UserMeter>,
     /// Whether the user had a transfer quota at the login. A new one ends the session.
     pub(crate) has_transfer_quota: bool,
     pub(crate) progress: Arc<Progress>,

@@ -3,6 +3,7 @@
 //! A marker file in each storage names the storage and its cluster. A background task, separate from lease renewal,
 //! reads it four times per lease TTL.
 
+pub(crate) mod own;
 mod restore;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,7 @@ use flotilla_model::{AccountId, Command, CommandId, MountTarget, Root, SealedSec
 use flotilla_vfs::{Marker, Storage, VfsError, sample};
 use parking_lot::Mutex;
 
-use crate::user_storages::{UserStorageCache, UserStorageFactory};
+use crate::storages::own::{UserStorageCache, UserStorageFactory};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(TTL_MS / 4);
 const SUBMIT_DEADLINE: Duration = Duration::from_secs(5);

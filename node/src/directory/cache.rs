@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use aws_lc_rs::hmac;
 use flotilla_model::User;
-use flotilla_session::directory::Question;
+use flotilla_session::credentials::directory::Question;
 use parking_lot::Mutex;
 
 use super::source::{password, public_key};

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_api::service::directories::Answer;
 use flotilla_session::Credential;
-use flotilla_session::directory::Question;
+use flotilla_session::credentials::directory::Question;
 use serde_json::{Map, Value, json};
 
 use super::hook::{Hook, Output, parse};

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use flotilla_api::service::directories::Answer;
 use flotilla_auth::name::folded;
-use flotilla_session::directory::Question;
+use flotilla_session::credentials::directory::Question;
 use serde_json::{Value, json};
 
 use super::hook::{Hook, Output, parse};

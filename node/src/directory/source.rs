@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use flotilla_api::service::directories::Answer;
 use flotilla_auth::PublicKey;
 use flotilla_session::Credential;
-use flotilla_session::directory::Question;
+use flotilla_session::credentials::directory::Question;
 use serde_json::{Value, json};
 
 use crate::config::directory::GroupMapping;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_session::OpenFlags;
-use flotilla_session::actions::HookCall;
+use flotilla_session::events::actions::HookCall;
 use rustix::fs::OFlags;
 use serde_json::Value;
 

@@ -53,6 +53,7 @@ impl RunningNode {
         self.stop_api.cancel();
         let _ = timeout(STEP_TIMEOUT, self.api).await;
         self.raft.shutdown().await;
+        self.jobs.abort();
         let _ = timeout(STEP_TIMEOUT, self.services.archive.sync()).await;
         tracing::info!(sender = "node", node, "drained");
         Ok(())

@@ -69,7 +69,7 @@ impl RunningNode {
             config.history.retention(),
         );
         let interval = std::time::Duration::from_secs(config.rules.retention_interval_seconds.into());
-        let retention = tokio::spawn(Arc::clone(&services.core).run_retention(interval));
+        let jobs = tokio::spawn(flotilla_session::jobs::run(Arc::clone(&services.core), interval));
         readiness.serving.store(true, Ordering::Release);
         tracing::info!(sender = "node", node = identity.member.node, version = env!("CARGO_PKG_VERSION"), "serving");
         Ok(RunningNode {
@@ -79,7 +79,8 @@ impl RunningNode {
             api,
             stop_api,
             status_updates,
-            background: vec![upkeep, key_updates, retention, tokio::spawn(archive.run())],
+            background: vec![upkeep, key_updates, tokio::spawn(archive.run())],
+            jobs,
         })
     }
 }

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use flotilla_model::{Root, User, UserSpec};
 use flotilla_session::Credential;
-use flotilla_session::directory::{Directory, DirectoryVerdict, LoginUnavailable, Question, StoreUser};
+use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, LoginUnavailable, Question, StoreUser};
 use flotilla_stores::{Swift, SwiftSettings};
 
 use super::UserStores;

@@ -290,3 +290,33 @@ fn the_console_escapes_all_text() {
     files.retain(|file| std::fs::read_to_string(file).unwrap().contains("PreEscaped"));
     assert!(files.is_empty(), "these files bypass escaping: {files:?}");
 }
+
+/// The modules of `node/session` from lowest to highest.
+const SESSION_LAYERS: &str =
+    "text files login_monitor connection credentials storages ledger rules events session core login jobs";
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|word| !word.is_empty())
+}
+
+#[test]
+fn the_modules_of_the_session_core_form_no_circle() {
+    let (source, layers) = (root().join("node/session/src"), Vec::from_iter(words(SESSION_LAYERS)));
+    let layer_of = |module: &str| layers.iter().position(|layer| *layer == module);
+    let lib = std::fs::read_to_string(source.join("lib.rs")).unwrap();
+    let exports = lib.lines().filter_map(|line| line.strip_prefix("pub use "));
+    let exports = exports.flat_map(|line| words(line).map(move |name| (name, layer_of(words(line).next().unwrap()))));
+    let exports = BTreeMap::from_iter(exports);
+    for file in files(&source).into_iter().filter(|file| !file.ends_with("lib.rs")) {
+        let own = layer_of(words(file.strip_prefix(&source).unwrap().to_str().unwrap()).next().unwrap()).unwrap();
+        let text = std::fs::read_to_string(&file).unwrap();
+        let code = String::from_iter(text.lines().filter(|line| !line.trim_start().starts_with("//")));
+        for path in code.split("crate::").skip(1) {
+            let names = path.strip_prefix('{').map_or(words(path).next(), |list| list.split('}').next()).unwrap();
+            for name in words(names) {
+                let used = layer_of(name).or_else(|| *exports.get(name)?);
+                assert!(used <= Some(own), "{} uses {name} of a higher layer", file.display());
+            }
+        }
+    }
+}

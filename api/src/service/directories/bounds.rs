@@ -1,7 +1,7 @@
 //! Confines a directory's answers to the homes, stores, folders, groups and roles that its section allows.
 
 use flotilla_model::{Name, UserSpec};
-use flotilla_session::directory::DirectoryVerdict;
+use flotilla_session::credentials::directory::DirectoryVerdict;
 use serde_json::Value;
 
 use crate::error::ApiError;

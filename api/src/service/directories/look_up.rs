@@ -4,7 +4,7 @@ use flotilla_auth::name;
 use flotilla_model::command::DirectoryCommand;
 use flotilla_model::{Command, DirectoryLink, KeyFingerprint, Membership, RequestId, State, Status, User};
 use flotilla_proto::admin::v1;
-use flotilla_session::directory::{Directory, DirectoryVerdict, Finding};
+use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding};
 
 use crate::access::Verb;
 use crate::error::ApiError;

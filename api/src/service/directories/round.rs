@@ -9,7 +9,7 @@ use flotilla_model::{
     AccountId, Command, CommandId, GroupSpec, HookCredentials, Rule, State, User, UserSpec, Username, WallTime, merge,
 };
 use flotilla_session::Credential;
-use flotilla_session::directory::{DirectoryVerdict, Question};
+use flotilla_session::credentials::directory::{DirectoryVerdict, Question};
 
 use super::identity::{self, Identity};
 use super::{Answer, DirectoryBounds};

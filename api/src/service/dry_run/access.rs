@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use flotilla_model::command::OpenSession;
 use flotilla_model::{Amount, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, Refusal, State, User};
-use flotilla_session::filters::{LoginAttempt, LoginForbidden, check_login, matching_range};
-use flotilla_session::{HomeStorage, Protocol, VPath, rights};
+use flotilla_session::login::filters::{LoginAttempt, LoginForbidden, check_login, matching_range};
+use flotilla_session::rules::{LocalTime, TimeZone, rights};
+use flotilla_session::{HomeStorage, Protocol, VPath};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -16,7 +17,6 @@ use super::rules;
 use crate::access::Verb;
 use crate::error::ApiError;
 use crate::service::{Caller, Service, wall_ms};
-use flotilla_session::rules::{LocalTime, TimeZone};
 
 /// What to check. Each field may be empty.
 #[derive(Clone, Debug, Default, Deserialize, JsonSchema)]

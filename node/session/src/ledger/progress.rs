@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::connection::SEND_STALL;
-use crate::gate::Gate;
+use crate::connection::gate::Gate;
 
 /// Counts the file operations of a session that are waiting for quota, to detect that the session can finish none.
 pub struct Progress {

@@ -14,12 +14,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::owner::{self, OpenReport};
-use super::progress::Proof;
 use super::verify::{Login, unknown_user};
 use crate::connection::Job;
+use crate::connection::login_progress::Proof;
 use crate::login_monitor::{RefusalCause, RefusalReason};
+use crate::session::slot::{self, SlotError, SlotRequest};
 use crate::session::{Lifecycle, Session};
-use crate::slot::{self, SlotError, SlotRequest};
 
 /// The maximum wait for a new lease after the current one has ended.
 const LEASE_WAIT: Duration = Duration::from_secs(8);

@@ -8,9 +8,9 @@ use flotilla_model::level::FILESYSTEMS;
 use flotilla_model::{Command, CommandId, Status, User};
 
 use super::verify::{Login, LoginVerdict};
-use crate::directory::{DirectoryVerdict, LoginUnavailable, MonitoredDirectory, Question, StoreUser};
-use crate::filters;
+use crate::credentials::directory::{DirectoryVerdict, LoginUnavailable, MonitoredDirectory, Question, StoreUser};
 use crate::login::Credential;
+use crate::login::filters;
 use crate::login_monitor::RefusalCause;
 
 impl Login<'_> {

@@ -16,9 +16,9 @@ use flotilla_model::{Command, Refusal, SessionId};
 use tokio::sync::oneshot;
 
 use crate::connection::Connection;
+use crate::connection::gate::EndReason;
 use crate::core::Core;
-use crate::gate::EndReason;
-use crate::registry::Entry;
+use crate::core::registry::Entry;
 use crate::session::Lifecycle;
 
 /// The time allowed for the last requests of a client that has left. It is shorter than the time that a new login waits

@@ -5,10 +5,10 @@ use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::{CERTIFICATE_METHOD, LogIndex, LoginMethods, TotpOwner, User, method_of_key};
 
 use super::authenticate::Decision;
-use super::progress::{NextStep, Prompt, Proof};
 use super::verify::Login;
 use super::{CodeError, Credential};
 use crate::connection::Protocol;
+use crate::connection::login_progress::{NextStep, Prompt, Proof};
 use crate::login_monitor::RefusalCause;
 
 /// The method name of a one-time code.

@@ -8,7 +8,7 @@ use flotilla_model::User;
 use super::Credential;
 use crate::connection::Connection;
 use crate::core::Core;
-use crate::directory::DirectoryVerdict;
+use crate::credentials::directory::DirectoryVerdict;
 use crate::login_monitor::{RefusalCause, RefusedClient};
 
 impl Core {

@@ -9,10 +9,10 @@ use flotilla_auth::{PublicKey, Secret, Verdict, name};
 use flotilla_model::{CertificateId, LogIndex, User};
 use tokio::time::Instant;
 
-use super::progress::Proof;
+use crate::connection::login_progress::Proof;
 use crate::connection::{Connection, Protocol};
 use crate::core::Core;
-use crate::filters::{self, LoginAttempt, LoginForbidden};
+use crate::login::filters::{self, LoginAttempt, LoginForbidden};
 use crate::login::{Certificate, Credential};
 use crate::login_monitor::{RefusalCause, RefusalReason};
 

@@ -6,8 +6,6 @@ use flotilla_model::AccessTime;
 use jiff::Timestamp;
 pub use jiff::tz::TimeZone;
 
-use crate::Core;
-
 /// A minute of the week in the node's time zone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LocalTime {
@@ -38,12 +36,6 @@ impl fmt::Display for LocalTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const DAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
         write!(f, "{} at {}", DAYS[usize::from(self.day_of_week)], AccessTime::clock(self.minute))
-    }
-}
-
-impl Core {
-    pub fn local_time(&self) -> LocalTime {
-        LocalTime::now(&self.services.config.time_zone)
     }
 }
 

@@ -3,7 +3,7 @@
 use flotilla_model::rights::fits;
 use flotilla_model::{FilePatterns, Permission, User};
 
-use crate::mount::split_side_name;
+use crate::files::path::split_side_name;
 use crate::{FileError, VPath};
 
 /// The way in which an operation uses a name.

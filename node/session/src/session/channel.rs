@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::Session;
 use crate::login_monitor::{RefusalCause, RefusedClient};
-use crate::slot::{self, DEAD_SESSION_WAIT, SlotError, SlotRequest};
+use crate::session::slot::{self, DEAD_SESSION_WAIT, SlotError, SlotRequest};
 use crate::text::bounded_text;
 
 /// The longest wait for a quorum when a connection opens an additional channel. Logins have the same timeout.

@@ -4,7 +4,7 @@
 use std::sync::atomic::Ordering;
 
 use super::Session;
-use crate::mount::Mount;
+use crate::session::mount::Mount;
 
 impl Session {
     /// Ends the session. Call it once the connection is gone. Later calls do nothing.

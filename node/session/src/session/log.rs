@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use super::Session;
 use crate::files::FileError;
 use crate::ledger::LeaseGuard;
-use crate::slot::{self, DEAD_SESSION_WAIT};
+use crate::session::slot::{self, DEAD_SESSION_WAIT};
 
 pub(crate) fn credited_inode(InodeName { inode, birth_ns }: InodeName) -> CreditedInode {
     CreditedInode { inode, birth_ns }

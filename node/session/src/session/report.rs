@@ -8,11 +8,11 @@ use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{Command, FileEvent, FileStatus, FileVerb};
 
 use super::Session;
-use crate::actions::{self, HookCall};
+use crate::events::actions::{self, HookCall};
+use crate::events::journal::MAX_QUEUED;
+use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
-use crate::journal::MAX_QUEUED;
-use crate::mount::Line;
-use crate::path::VPath;
+use crate::session::mount::Line;
 
 /// The kind of channel that a request came through. One connection can carry all three.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -114,7 +114,7 @@ impl Session {
     pub fn note_sent(&self, bytes: usize) {
         let rest = |unsent: u64| (unsent > 0).then(|| unsent.saturating_sub(bytes as u64));
         if let Ok(unsent) = self.bytes_unsent.fetch_update(Ordering::Relaxed, Ordering::Relaxed, rest) {
-            self.services.monitor.downloaded_bytes.fetch_add(unsent.min(bytes as u64), Ordering::Relaxed);
+            self.services.traffic.downloaded_bytes.fetch_add(unsent.min(bytes as u64), Ordering::Relaxed);
         }
     }
 
@@ -125,7 +125,7 @@ impl Session {
 
     pub(crate) fn note_uploaded(&self, bytes: u64) {
         self.bytes_uploaded.fetch_add(bytes, Ordering::Relaxed);
-        self.services.monitor.uploaded_bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.services.traffic.uploaded_bytes.fetch_add(bytes, Ordering::Relaxed);
         metrics::counter!("flotilla_bytes_uploaded_total").increment(bytes);
     }
 

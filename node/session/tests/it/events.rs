@@ -10,7 +10,7 @@ use flotilla_cluster::{Cluster, LocalCluster};
 use flotilla_model::command::*;
 use flotilla_model::level::{ACCOUNTS, TRUNCATIONS};
 use flotilla_model::{Permission, UserSpec};
-use flotilla_session::actions::{Actions, Hook, HookCall, HookError};
+use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use flotilla_session::*;
 use flotilla_vfs::{Durability, LocalOptions, LocalStorage, Storage};
 use tokio::time::Instant;

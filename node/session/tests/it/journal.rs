@@ -11,7 +11,7 @@ use flotilla_cluster::{Cluster, EventArchive, LocalCluster};
 use flotilla_model::command::*;
 use flotilla_model::level::FULL_HISTORY;
 use flotilla_model::{BatchId, FileEvent};
-use flotilla_session::actions::{Actions, Hook, HookCall, HookError};
+use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use flotilla_session::*;
 use flotilla_vfs::{LocalOptions, LocalStorage, Storage};
 use tokio::sync::mpsc;
@@ -40,6 +40,7 @@ impl Node {
         let storage: Arc<dyn Storage> =
             LocalStorage::open("files", folder.path(), LocalOptions::default()).await.unwrap();
         let core = Core::new(config, log.clone(), vec![storage]);
+        tokio::spawn(flotilla_session::jobs::run(Arc::clone(&core), Duration::ZERO));
         let (connection, password) = (core.connection(address, address), Credential::Password(PASSWORD.into()));
         let outcome = core.authenticate(&connection, "demo", password, Instant::now() + PATIENCE).await;
         let AuthOutcome::Accepted(admitted) = outcome else { panic!("not admitted") };

@@ -1,0 +1,39 @@
+//! The directories that this node asks.
+
+use std::net::Ipv4Addr;
+use std::sync::Arc;
+
+use flotilla_auth::name;
+use parking_lot::Mutex;
+
+use crate::credentials::directory::{Directory, Finding, MonitoredDirectory, Question};
+use crate::{Core, Credential, Protocol};
+
+impl Core {
+    /// Sets the directories, in the order in which they are asked. Call it once, before clients connect.
+    pub fn set_directories(&self, directories: Vec<Arc<dyn Directory>>) {
+        let monitored = |directory| MonitoredDirectory { directory, health: Mutex::default() };
+        let _ = self.directories.set(directories.into_iter().map(monitored).collect());
+    }
+
+    /// Asks a directory about a name, as a login from the node's own address would. The directory's health stays.
+    pub async fn look_up(&self, directory: &dyn Directory, username: &str) -> Option<Finding> {
+        let state = self.services.cluster.state();
+        let question = Question {
+            username,
+            credential: &Credential::System,
+            address: Ipv4Addr::LOCALHOST.into(),
+            protocol: Protocol::Ssh,
+            user: name::find_login_user(&state, username).filter(|user| directory.checks(user)),
+            is_verified: false,
+            may_be_certificate: false,
+            is_trial: true,
+            verifier: &self.verifier,
+        };
+        directory.look_up(&question).await
+    }
+
+    pub fn directories(&self) -> &[MonitoredDirectory] {
+        self.directories.get().map_or(&[], Vec::as_slice)
+    }
+}

@@ -1,0 +1,4 @@
+//! Takes file events to the history and to the operator's hook (protocol section 12).
+
+pub mod actions;
+pub(crate) mod journal;

@@ -1,0 +1,19 @@
+//! The work that no client waits for. It builds on the core, and nothing else in this crate depends on it.
+//!
+//! The log records which node does each piece of work. When that node dies, the runner of another takes it over.
+
+mod hooks;
+mod moves;
+pub mod retention;
+mod runner;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::Core;
+
+/// Runs all jobs until the future is dropped. Retention looks for expired files once per `retention_interval`, unless
+/// that is zero.
+pub async fn run(core: Arc<Core>, retention_interval: Duration) {
+    tokio::join!(hooks::run(&core), runner::run::<moves::Moves>(&core), retention::run_all(&core, retention_interval));
+}

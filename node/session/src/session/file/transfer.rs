@@ -1,0 +1,274 @@
+//! Counts and logs the bytes, duration and outcome of a transfer.
+//!
+//! A handle's events follow what happened to the bytes, not the flags of its OPEN. It reports a download if it has sent
+//! bytes, and an upload if it has created or changed the file. So it can report both, or nothing.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_cluster::ActiveTransfer;
+use flotilla_model::event::Detail;
+use flotilla_model::{FileEvent, FileStatus, FileVerb};
+use flotilla_vfs::{File, NoGuard};
+use tokio::time::Instant;
+
+use crate::connection::gate::EndReason;
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::session::RequestSource;
+use crate::session::mount::{Mount, ReadOnly};
+
+/// The statistics of one file handle.
+pub(crate) struct Transfer {
+    path: VPath,
+    /// The client's path of the file that `path` led to through symlinks, or nothing.
+    link_target: Vec<u8>,
+    /// The resolved folder of the file, if the user's permissions differ by folder.
+    folder: Option<VPath>,
+    /// Whether the handle edits an existing file. Such a file is not removed if the `upload` hook refuses it, because
+    /// the client cannot send the old content again.
+    is_edit: bool,
+    via: RequestSource,
+    started: Instant,
+    /// The size of a stored file when it was opened.
+    size: Option<u64>,
+    /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
+    fetches_empty_file: bool,
+    /// Whether the handle has created the file, or has tried to change its content.
+    has_changed: AtomicBool,
+    /// The offset after the last byte that was sent.
+    read_through: AtomicU64,
+    read: AtomicU64,
+    written: AtomicU64,
+    /// The error of the first failed READ. It is saved for the transfer's report, because the client's CLOSE still
+    /// succeeds.
+    read_error: OnceLock<String>,
+    /// The front end's reason for abandoning the handle.
+    interruption: OnceLock<String>,
+    skips_hook: AtomicBool,
+}
+
+impl Transfer {
+    pub fn new(path: VPath, folder: Option<VPath>) -> Self {
+        Transfer {
+            path,
+            link_target: Vec::new(),
+            folder,
+            is_edit: false,
+            via: RequestSource::current(),
+            started: Instant::now(),
+            size: None,
+            fetches_empty_file: false,
+            has_changed: AtomicBool::new(false),
+            read_through: AtomicU64::new(0),
+            read: AtomicU64::new(0),
+            written: AtomicU64::new(0),
+            read_error: OnceLock::new(),
+            interruption: OnceLock::new(),
+            skips_hook: AtomicBool::new(false),
+        }
+    }
+
+    pub fn editing(self, is_edit: bool) -> Self {
+        Transfer { is_edit, ..self }
+    }
+
+    pub fn leading_to(self, link_target: Vec<u8>) -> Self {
+        Transfer { link_target, ..self }
+    }
+
+    pub fn link_target(&self) -> Vec<u8> {
+        self.link_target.clone()
+    }
+
+    pub fn is_edit(&self) -> bool {
+        self.is_edit
+    }
+
+    pub fn of_size(self, size: u64) -> Self {
+        Transfer { size: Some(size), ..self }
+    }
+
+    /// Like [`Self::of_size`], for a handle that cannot write.
+    pub fn fetching(self, size: u64) -> Self {
+        Transfer { fetches_empty_file: size == 0, ..self.of_size(size) }
+    }
+
+    /// Records that the OPEN has created the file.
+    pub fn creating(self) -> Self {
+        self.note_change();
+        self
+    }
+
+    pub fn note_change(&self) {
+        self.has_changed.store(true, Ordering::Relaxed);
+    }
+
+    pub fn has_changed(&self) -> bool {
+        self.has_changed.load(Ordering::Relaxed)
+    }
+
+    pub fn has_read(&self) -> bool {
+        self.read.load(Ordering::Relaxed) > 0 || self.read_error.get().is_some()
+    }
+
+    pub fn note_read(&self, mount: &Mount, offset: u64, bytes: usize) {
+        if bytes > 0 {
+            self.read_through.fetch_max(offset + bytes as u64, Ordering::Relaxed);
+        }
+        self.read.fetch_add(bytes as u64, Ordering::Relaxed);
+        if self.via != RequestSource::Command {
+            mount.session.note_downloaded(bytes as u64);
+        }
+    }
+
+    /// Charges bytes to the transfer quota before they are sent, and counts them.
+    pub async fn charge_read(&self, mount: &Mount, offset: u64, bytes: usize) -> Result<(), FileError> {
+        if self.via != RequestSource::Command {
+            let charged = mount.session.charge_transfer(crate::Direction::Download, bytes).await;
+            charged.map_err(|failure| self.read_failed(failure))?;
+        }
+        self.note_read(mount, offset, bytes);
+        Ok(())
+    }
+
+    pub fn read_failed(&self, failure: FileError) -> FileError {
+        self.read_error.get_or_init(|| failure.to_string());
+        failure
+    }
+
+    pub fn note_interruption(&self, reason: &str) {
+        self.interruption.get_or_init(|| reason.to_owned());
+    }
+
+    /// Returns the reason why the handle ends without a CLOSE, if no write has failed.
+    pub fn interruption(&self, mount: &Mount) -> FileError {
+        match (mount.session.connection().gate().check(), self.interruption.get()) {
+            (Ok(()) | Err(EndReason::Other(_)), Some(reason)) => FileError::Invalid(reason.clone()),
+            (Ok(()) | Err(EndReason::Other(_)), None) => FileError::SessionOver("ended without CLOSE".into()),
+            (Err(forced), _) => FileError::SessionOver(forced.to_string()),
+        }
+    }
+
+    /// Suppresses the hook call at the end of the transfer. Used if the hook was already called before the upload got
+    /// its final name.
+    pub fn skip_hook(&self) {
+        self.skips_hook.store(true, Ordering::Relaxed);
+    }
+
+    pub fn note_written(&self, mount: &Mount, bytes: usize) {
+        self.written.fetch_add(bytes as u64, Ordering::Relaxed);
+        mount.session.note_uploaded(bytes as u64);
+    }
+
+    pub fn path(&self) -> &VPath {
+        &self.path
+    }
+
+    pub fn folder(&self) -> Option<&VPath> {
+        self.folder.as_ref()
+    }
+
+    /// Returns the current progress, for the list of active transfers.
+    pub fn active(&self, mount: &Mount, for_writing: bool) -> ActiveTransfer {
+        let started = SystemTime::now().checked_sub(self.started.elapsed()).unwrap_or(UNIX_EPOCH);
+        let moved = if for_writing { &self.written } else { &self.read };
+        ActiveTransfer {
+            session: mount.session.id(),
+            upload: for_writing,
+            started_at: started.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
+            size: moved.load(Ordering::Relaxed),
+            path: mount.client_path(&self.path).to_log_string(),
+        }
+    }
+
+    /// Reports the end of the handle, and returns the result for the client. `written` is the file and its path if an
+    /// upload must be reported.
+    pub async fn end(
+        &self,
+        mount: &Mount,
+        written: Option<(&ReadOnly<impl File + ?Sized>, &VPath)>,
+        status: FileStatus,
+        outcome: Result<(), FileError>,
+    ) -> Result<(), FileError> {
+        if self.via == RequestSource::Command {
+            return outcome;
+        }
+        // The failure of an upload is not that of the handle's reads, unless the session has ended.
+        let failure = outcome.as_ref().err();
+        let read_failure = failure.filter(|failure| written.is_none() || matches!(failure, FileError::SessionOver(_)));
+        let is_download = self.has_read() || written.is_none() && (self.fetches_empty_file || failure.is_some());
+        let mut reported = if is_download { self.report_download(mount, read_failure).await } else { Ok(()) };
+        if let Some((file, path)) = written {
+            reported = self.report_upload(mount, file, path, status, failure).await.and(reported);
+        }
+        outcome.and(reported)
+    }
+
+    async fn report_download(&self, mount: &Mount, failure: Option<&FileError>) -> Result<(), FileError> {
+        let error = self.read_error.get().cloned().or_else(|| failure.map(ToString::to_string));
+        let status = if error.is_some() { FileStatus::Failed } else { FileStatus::Ok };
+        let event = FileEvent { status, ..self.event(mount, FileVerb::Download, &self.path, &self.read) };
+        let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
+        let details = error.iter().map(Detail::reason).chain(reached_end).collect();
+        let reported = mount.session.report(event.clone(), details).await;
+        self.log(mount, &event, error.or_else(|| reported.as_ref().err().map(ToString::to_string)));
+        reported
+    }
+
+    async fn report_upload(
+        &self,
+        mount: &Mount,
+        file: &ReadOnly<impl File + ?Sized>,
+        path: &VPath,
+        status: FileStatus,
+        failure: Option<&FileError>,
+    ) -> Result<(), FileError> {
+        let logged = FileEvent { status, ..self.event(mount, FileVerb::Upload, path, &self.written) };
+        let mut event = logged.clone();
+        if failure.is_none() {
+            event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
+        }
+        let details = Vec::from_iter(failure.map(Detail::reason));
+        let reported = if self.skips_hook.load(Ordering::Relaxed) {
+            mount.session.record(event, details).await
+        } else {
+            mount.session.report(event, details).await
+        };
+        self.log(mount, &logged, failure.or(reported.as_ref().err()).map(ToString::to_string));
+        if matches!(reported, Err(FileError::RefusedByHook)) && !self.is_edit {
+            // Errors are ignored, because the hook may have moved the file away.
+            let _ = mount.remove_refused_upload(path, file.inode()).await;
+        }
+        reported
+    }
+
+    fn event(&self, mount: &Mount, verb: FileVerb, path: &VPath, moved: &AtomicU64) -> FileEvent {
+        let (size, elapsed_ms) = (moved.load(Ordering::Relaxed), self.started.elapsed().as_millis() as u64);
+        FileEvent { size, elapsed_ms, target: self.link_target(), ..mount.event(verb, self.via, Some(path)) }
+    }
+
+    /// Logs the transfer and counts it in the metrics. The `sender` field gives its direction.
+    fn log(&self, mount: &Mount, event: &FileEvent, error: Option<String>) {
+        let connection = mount.session.connection();
+        tracing::info!(
+            sender = mount.session.sender(event.verb),
+            local_addr = %connection.local(),
+            remote_addr = %connection.remote(),
+            elapsed_ms = event.elapsed_ms,
+            size_bytes = event.size,
+            username = %mount.session.username(),
+            file_path = mount.file_path(&self.path),
+            virtual_path = mount.client_path(&self.path).to_log_string(),
+            connection_id = %mount.session.id(),
+            protocol = event.protocol().name,
+            tls = connection.tls(true),
+            error,
+            "transfer"
+        );
+        let sender = if event.verb == FileVerb::Upload { "Upload" } else { "Download" };
+        let result = if error.is_some() { "failed" } else { "ok" };
+        metrics::counter!("flotilla_transfers_total", "sender" => sender, "result" => result).increment(1);
+    }
+}

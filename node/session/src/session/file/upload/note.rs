@@ -1,0 +1,181 @@
+//! Maintains an upload's note, the record in the Raft log that lets a client resume the upload after an interruption
+//! (protocol section 11).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use flotilla_model::Amount;
+use flotilla_model::command::NoteStep;
+use tokio::time::sleep;
+
+use super::Upload;
+use crate::files::FileError;
+use crate::session::mount::Mount;
+
+/// The longest interval between two records of an upload's length in the Raft log. The interval doubles until it
+/// reaches this value.
+const MAX_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(16);
+/// How long the cluster remembers an unfinished upload over a stored file, if resuming is disabled.
+const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
+/// The interval at which a non-resumable upload over a stored file renews its record in the Raft log, so that the
+/// record does not expire.
+const RENEW_EVERY: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NoteState {
+    NotYet,
+    /// The upload's record was submitted to the Raft log, but the client has not answered a liveness probe since. The
+    /// client may already have left, and restarted the upload elsewhere.
+    Unconfirmed,
+    Confirmed,
+    /// The upload will not be resumable. It has a record in the Raft log only if it replaces a stored file.
+    Never,
+}
+
+impl Upload {
+    /// Spawns a task that records the upload in the Raft log as resumable, and then updates its length periodically.
+    /// The first pause is twice the upload's `age`.
+    pub fn spawn_checkpoints(self: &Arc<Self>, mount: &Mount, age: Duration) {
+        if !mount.session.log_supports_uploads() {
+            return;
+        }
+        let (upload, mount) = (Arc::clone(self), mount.clone());
+        tokio::spawn(async move {
+            let (mut pause, mut noted) = (age, 0);
+            while !upload.unstaged.is_cancelled() {
+                match upload.checkpoint(&mount, noted).await {
+                    Ok(Some(length)) => noted = length,
+                    Ok(None) => return upload.renew_note(&mount).await,
+                    Err(_) => return,
+                }
+                pause = (pause * 2).clamp(Duration::from_millis(100), MAX_CHECKPOINT_INTERVAL);
+                upload.unstaged.run_until_cancelled(sleep(pause)).await;
+            }
+        });
+    }
+
+    async fn renew_note(&self, mount: &Mount) {
+        while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
+            && self.replaces.load(Ordering::Acquire)
+        {
+            let _ = mount.note_length(self.staged.name(), 0, false).await;
+        }
+    }
+
+    /// Syncs the staging file, and records in the Raft log how many bytes are kept for resuming. `noted` is the
+    /// previously recorded length.
+    ///
+    /// Returns the length that is now recorded, or `None` if the upload will not be resumable.
+    async fn checkpoint(&self, mount: &Mount, noted: u64) -> Result<Option<u64>, FileError> {
+        match self.begin_note(mount).await? {
+            NoteState::Never => return Ok(None),
+            NoteState::Unconfirmed if !mount.session.connection().probe_client().await => return Ok(Some(noted)),
+            _ => {}
+        }
+        match &mut *self.note.lock().await {
+            NoteState::Never => return Ok(None),
+            note => *note = NoteState::Confirmed,
+        }
+        let length = self.length_to_keep();
+        if length == noted {
+            return Ok(Some(noted));
+        }
+        self.sync(mount, &mount.begin().await?).await?;
+        let note = self.note.lock().await;
+        let stands = *note == NoteState::Confirmed && self.state.check().is_ok();
+        Ok((stands && mount.note_length(self.staged.name(), length, false).await?).then_some(length))
+    }
+
+    /// On the first call, records the upload in the Raft log if it can be made resumable. An upload that replaces a
+    /// stored file was already recorded at its OPEN.
+    async fn begin_note(&self, mount: &Mount) -> Result<NoteState, FileError> {
+        let mut note = self.note.lock().await;
+        if *note == NoteState::NotYet {
+            *note = NoteState::Never;
+            let can_keep = mount.parts().is_ok() && !mount.config().keep.is_zero() && !self.room.has_borrowed();
+            if can_keep && self.replaces.load(Ordering::Acquire) {
+                *note = NoteState::Confirmed;
+            } else if can_keep && self.is_name_free(mount).await {
+                let begun = mount.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
+                *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
+            }
+        }
+        Ok(*note)
+    }
+
+    /// Returns the number of bytes to keep for resuming: those before the first gap, except the last byte written.
+    ///
+    /// That byte is left out because a client that saw the full size would not resume, and the upload would never be
+    /// published.
+    fn length_to_keep(&self) -> u64 {
+        let whole = self.written().prefix_len;
+        if self.room.resumed() == Some(whole) { whole } else { whole.saturating_sub(1) }
+    }
+
+    async fn is_name_free(&self, mount: &Mount) -> bool {
+        matches!(self.staged.in_the_way(&mount.session.lease_guard()).await, Ok(None))
+    }
+
+    /// Records in the Raft log that the upload can no longer be resumed. Call it before the staging file is published,
+    /// renamed, shortened or unlinked.
+    ///
+    /// If this call fails, the file may still be kept for resuming when this node's staging folder is cleaned up.
+    pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), FileError> {
+        let mut note = self.note.lock().await;
+        if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {
+            match self.replaces.load(Ordering::Acquire) {
+                true => mount.note_length(self.staged.name(), 0, false).await?,
+                false => mount.note(self.staged.name(), NoteStep::Forget).await?,
+            };
+        }
+        *note = NoteState::Never;
+        Ok(())
+    }
+
+    pub(super) async fn may_be_kept(&self, mount: &Mount) -> bool {
+        let is_noted = *self.note.lock().await == NoteState::Confirmed;
+        let is_wanted = !mount.config().keep.is_zero() && self.length_to_keep() > 0;
+        is_noted
+            && is_wanted
+            && self.state.check().is_ok()
+            && !self.room.has_borrowed()
+            && (self.replaces.load(Ordering::Acquire) || self.is_name_free(mount).await)
+    }
+
+    pub(super) async fn keep(&self, mount: &Mount) -> Result<(), FileError> {
+        *self.note.lock().await = NoteState::Never;
+        let length = self.length_to_keep();
+        self.make_part(mount, length).await?;
+        if !mount.note_length(self.staged.name(), length, true).await? {
+            // The user has stored another file at the name meanwhile.
+            return mount.delete_part(self.staged.name()).await;
+        }
+        mount.evict(Amount::ZERO).await
+    }
+
+    /// Sets the first `length` bytes aside as a partial file. That file counts towards the quota, but has no name in
+    /// the home folder.
+    pub(super) async fn make_part(&self, mount: &Mount, length: u64) -> Result<(), FileError> {
+        let guard = mount.session.lease_guard();
+        // Never truncate a reviewed file, because the hook may have moved another link of it away.
+        if !self.is_reviewed() {
+            self.staged.cut(length, &guard).await?;
+        }
+        mount.parts()?.set_aside(self.staged.name(), mount.session.epoch(), &guard).await?;
+        self.room.store(mount, length).await;
+        // The file has moved, so this only closes its descriptor.
+        Ok(self.staged.discard().await?)
+    }
+}
+
+impl Mount {
+    pub(crate) async fn note_length(&self, file: &str, length: u64, is_over: bool) -> Result<bool, FileError> {
+        self.note(file, NoteStep::Synced { length, keep_ms: self.note_lifetime_ms(), is_over }).await
+    }
+
+    pub(super) fn note_lifetime_ms(&self) -> u64 {
+        let lifetime = Some(self.config().keep).filter(|keep| !keep.is_zero()).unwrap_or(NOTE_LIFETIME);
+        u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX)
+    }
+}

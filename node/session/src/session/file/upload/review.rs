@@ -1,0 +1,104 @@
+//! Lets a synchronous `upload` hook accept or refuse a staged file before it gets its final name (protocol rule 12.4).
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use flotilla_model::FileVerb;
+use flotilla_vfs::{FileStat, GuardRef};
+
+use super::Upload;
+use crate::events::actions::HookCall;
+use crate::session::RequestSource;
+use crate::session::mount::Change;
+use crate::session::mount::Mount;
+use crate::{FileError, OpenFlags, VPath};
+
+pub(super) struct Review {
+    via: RequestSource,
+    started: Instant,
+    /// The stored file that the upload changes.
+    pub base: Option<FileStat>,
+    /// Whether the stored file is only the empty placeholder that this upload's OPEN with EXCL created.
+    has_made_base: bool,
+    is_called: AtomicBool,
+}
+
+impl Upload {
+    /// Arranges for the `upload` hook to check the staged file at CLOSE, if the hook is configured that way. Call it
+    /// before the first write.
+    pub async fn plan_review(&self, mount: &Mount, change: &Change<'_>, base: Option<FileStat>, has_made_base: bool) {
+        if mount.reviews_uploads() {
+            self.staged.writable(change).plan_review().await;
+            self.review.get_or_init(|| Review {
+                via: RequestSource::current(),
+                started: Instant::now(),
+                base,
+                has_made_base,
+                is_called: false.into(),
+            });
+        }
+    }
+
+    pub fn is_reviewed(&self) -> bool {
+        self.review.get().is_some_and(|review| review.is_called.load(Ordering::Acquire))
+    }
+
+    /// Returns whether the upload edits an existing file and is subject to the `upload` hook's review. Such an upload
+    /// may replace only that file, because its OPEN was authorized for no other.
+    pub(super) fn has_base(&self) -> bool {
+        self.review.get().is_some_and(|review| review.base.is_some())
+    }
+
+    /// Lets the `upload` hook accept or refuse the staged file, if a review is needed. Returns whether the file must
+    /// still be published. That is `false` if the hook accepted the file and moved it away.
+    pub(super) async fn pass_review(
+        &self,
+        mount: &Mount,
+        change: &Change<'_>,
+        guard: &GuardRef,
+    ) -> Result<bool, FileError> {
+        let Some((review, actions)) = self.review.get().zip(mount.config().actions.as_ref()) else {
+            return Ok(true);
+        };
+        if !self.has_new_content.load(Ordering::Acquire) {
+            // A storage with versions checks by itself that the copy replaces only its base.
+            if let Some(base) = review.base.as_ref().filter(|_| !mount.root.has_versions()) {
+                self.check_base(mount, base, guard).await?;
+            }
+            return Ok(true);
+        }
+        let (staged, path, failure) =
+            (self.staged.writable(change), VPath::from_storage(self.target().1), |error| mount.failure(error));
+        let place = staged.begin_review(guard).await.map_err(failure)?;
+        let mut event = mount.event(FileVerb::Upload, review.via, Some(&path));
+        (event.size, event.elapsed_ms) =
+            (self.size.load(Ordering::Acquire), review.started.elapsed().as_millis() as u64);
+        review.is_called.store(true, Ordering::Release);
+        let call = HookCall {
+            action: event.verb.name(),
+            event: &event,
+            id: None,
+            flags: OpenFlags::default(),
+            staged: Some(&place),
+        };
+        let is_accepted = actions.call(call).await;
+        let (is_cut, lease) = (guard.check().is_err(), mount.session.lease_guard());
+        let reviewed =
+            staged.end_review(is_accepted && !is_cut, if is_cut { &lease } else { guard }).await.map_err(failure)?;
+        if reviewed.is_taken || reviewed.has_added || staged.stat(&lease).await.map_err(failure)?.size != event.size {
+            change.account.mark();
+        }
+        match &review.base {
+            Some(base) if is_accepted && !reviewed.is_taken => self.check_base(mount, base, guard).await?,
+            Some(empty) if review.has_made_base => _ = mount.remove_refused_upload(&path, empty.inode).await,
+            _ => {}
+        }
+        if is_accepted { Ok(!reviewed.is_taken) } else { Err(FileError::RefusedByHook) }
+    }
+
+    async fn check_base(&self, mount: &Mount, base: &FileStat, guard: &GuardRef) -> Result<(), FileError> {
+        let now = self.staged.in_the_way(guard).await.map_err(|error| mount.failure(error))?;
+        let is_same = now.is_some_and(|now| (now.inode, now.size) == (base.inode, base.size));
+        if is_same { Ok(()) } else { Err(FileError::Invalid("the file was changed by another meanwhile".into())) }
+    }
+}

@@ -1,0 +1,214 @@
+//! A handle on an upload. The first CLOSE of a writable handle gives the file its final name. Handles that are still
+//! open then access the stored file directly.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use flotilla_cluster::ActiveTransfer;
+use flotilla_macros::async_impl;
+use flotilla_vfs::{FileStat, SetStat};
+use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::{Transfer, Upload};
+use crate::files::{FileError, OpenFile, OpenFlags};
+use crate::session::mount::Mount;
+
+pub(crate) struct UploadHandle {
+    mount: Mount,
+    upload: Arc<Upload>,
+    number: u64,
+    flags: OpenFlags,
+    closed: AtomicBool,
+    transfer: Transfer,
+    /// The last new size that the client gave a stored file. It is reported at CLOSE, when it takes effect.
+    truncated_to: Mutex<Option<u64>>,
+    _handle: OwnedSemaphorePermit,
+}
+
+impl UploadHandle {
+    /// Creates a handle on a new or already open upload, and registers it with the session.
+    pub fn open(
+        mount: Mount,
+        upload: Arc<Upload>,
+        transfer: Transfer,
+        flags: OpenFlags,
+        handle: OwnedSemaphorePermit,
+    ) -> Arc<dyn OpenFile> {
+        let (number, transfer) =
+            (mount.session.next_handle(), transfer.editing(upload.is_version.load(Ordering::Acquire)));
+        let open: Arc<dyn OpenFile> = Arc::new(UploadHandle {
+            mount: mount.clone(),
+            upload,
+            number,
+            flags,
+            closed: AtomicBool::new(false),
+            transfer,
+            truncated_to: Mutex::default(),
+            _handle: handle,
+        });
+        mount.session.note_open(number, Arc::clone(&open));
+        open
+    }
+
+    fn demand(&self, held: bool, what: &str) -> Result<(), FileError> {
+        if held { Ok(()) } else { Err(FileError::Invalid(format!("file is not open for {what}"))) }
+    }
+
+    async fn finish(&self) -> Result<(), FileError> {
+        if !self.flags.write {
+            return self.mount.session.check();
+        }
+        let work = self.mount.begin().await?;
+        let _publishing = self.mount.session.publishing.read().await;
+        self.mount.follow_root(&work, &self.upload).await?;
+        self.upload.close(&self.mount, &work).await?;
+        if self.upload.staged().is_published() {
+            self.mount.store_late_attributes(&work, &self.upload).await;
+        }
+        Ok(())
+    }
+
+    async fn end(&self, outcome: Result<(), FileError>) -> Result<(), FileError> {
+        self.mount.session.note_closed(self.number);
+        self.upload.remove_handle(&self.mount).await;
+        let path = crate::VPath::from_storage(self.upload.target().1);
+        let written = self.is_upload(outcome.is_ok()).then(|| (self.upload.staged(), &path));
+        let truncated_to = self.truncated_to.lock().filter(|_| outcome.is_ok());
+        let reported = match truncated_to {
+            Some(size) => self.mount.report_truncation(&path, Vec::new(), size).await,
+            None => Ok(()),
+        };
+        // A hook that has accepted the file is called again if publishing fails.
+        if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(FileError::RefusedByHook)) {
+            self.transfer.skip_hook();
+        }
+        self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await.and(reported)
+    }
+
+    /// Returns whether the handle's end is reported as an upload. Of several handles, the one whose CLOSE stores new
+    /// content reports it.
+    fn is_upload(&self, is_ok: bool) -> bool {
+        match (self.flags.write, is_ok) {
+            (false, _) => false,
+            (true, true) => self.upload.take_new_content(),
+            (true, false) => self.transfer.has_changed() || !self.transfer.has_read(),
+        }
+    }
+}
+
+#[async_impl]
+impl OpenFile for UploadHandle {
+    fn active(&self) -> Option<ActiveTransfer> {
+        Some(self.transfer.active(&self.mount, self.flags.write))
+    }
+
+    fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<Result<usize, FileError>> {
+        if let Err(failure) = self.demand(self.flags.read, "reading").and_then(|()| self.mount.session.check()) {
+            return Some(Err(failure));
+        }
+        if self.mount.session.has_transfer_quota {
+            return None;
+        }
+        let read = self.upload.staged().read_now(offset, len, out)?;
+        Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
+    }
+
+    fn note_read(&self, offset: u64, bytes: usize) {
+        self.transfer.note_read(&self.mount, offset, bytes);
+    }
+
+    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
+        self.demand(self.flags.read, "reading")?;
+        let work = self.mount.begin().await?;
+        let read = self.upload.staged().read(offset, len, &work.guard).await;
+        let data = read.map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
+        self.transfer.charge_read(&self.mount, offset, data.len()).await?;
+        Ok(data)
+    }
+
+    async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
+        self.demand(self.flags.write, "writing")?;
+        let len = data.len();
+        self.transfer.note_change();
+        if self.upload.state.check().is_ok() {
+            let charged =
+                self.upload.state.note(self.mount.session.charge_transfer(crate::Direction::Upload, len).await);
+            if let Err(FileError::QuotaExceeded(text) | FileError::Unavailable(text)) = &charged {
+                let _work = self.mount.begin().await?;
+                self.upload.fail(&self.mount, text).await;
+            }
+            charged?;
+        }
+        self.upload.write(&self.mount, offset, data, self.flags.append).await?;
+        self.transfer.note_written(&self.mount, len);
+        Ok(())
+    }
+
+    async fn stat(&self) -> Result<FileStat, FileError> {
+        let work = self.mount.begin().await?;
+        self.upload.stat(&self.mount, &work).await
+    }
+
+    async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError> {
+        let wanted = self.mount.session.effective_attributes(wanted);
+        self.demand(self.flags.write, "writing")?;
+        let work = self.mount.begin().await?;
+        self.mount.authorize_attributes(&self.transfer, &wanted)?;
+        let resizes_stored_file = wanted.size.is_some()
+            && self.transfer.is_edit()
+            && self.upload.staged().fstat(&work.guard).await.ok().map(|found| found.size) != wanted.size;
+        self.upload.set_stat(&self.mount, &work, wanted).await?;
+        if resizes_stored_file {
+            self.transfer.note_change();
+            *self.truncated_to.lock() = wanted.size;
+        }
+        // A version that is emptied replaces its base as a whole.
+        if wanted.size == Some(0)
+            && self.upload.is_version.load(Ordering::Acquire)
+            && !self.upload.staged().is_published()
+            && self.mount.session.log_supports_replacements()
+        {
+            self.upload.note_replacement(&self.mount).await?;
+        }
+        self.mount.log_attributes(self.transfer.path(), wanted);
+        Ok(())
+    }
+
+    async fn sync(&self) -> Result<(), FileError> {
+        let work = self.mount.begin().await?;
+        self.upload.sync(&self.mount, &work).await
+    }
+
+    async fn close(&self) -> Result<(), FileError> {
+        // Start the job before the handle shows as closed, so that the session's end waits for the staged file to be
+        // unlinked.
+        let _job = self.mount.session.connection().job();
+        if self.closed.swap(true, Ordering::AcqRel) {
+            return Err(FileError::Invalid("file is closed already".into()));
+        }
+        // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
+        self.end(self.upload.end_on_error(&self.mount, self.finish().await).await).await
+    }
+
+    fn frees_room(&self) -> bool {
+        self.upload.is_removed()
+    }
+
+    fn note_interruption(&self, reason: &str) {
+        self.transfer.note_interruption(reason);
+    }
+
+    async fn abandon(&self) {
+        let _job = self.mount.session.connection().job();
+        if !self.closed.swap(true, Ordering::AcqRel) {
+            let failure = self.upload.state.check().err().filter(|_| self.flags.write);
+            let reason = failure.unwrap_or_else(|| self.transfer.interruption(&self.mount));
+            if self.flags.write {
+                self.upload.abandon(&self.mount).await;
+            }
+            let _ = self.end(Err(reason)).await;
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! A mount is one root folder in a session's view, with its storage, its quota account and its open uploads.
+//!
+//! Each file operation first finds the mount of its path with [`Session::resolve`]. The user's home is mounted at `/`
+//! from the login on. A virtual folder is opened at its first use.
+
+mod account;
+mod change;
+mod claim;
+mod command_log;
+mod events;
+mod folder;
+mod kept;
+mod notes;
+mod operation;
+mod points;
+mod quota;
+mod refusal;
+mod replaced_root;
+mod resume;
+mod route;
+mod series;
+mod shown;
+mod uploads;
+mod writers;
+
+use std::ops::Deref;
+use std::sync::Arc;
+
+use flotilla_model::{AccountId, EventMount, User};
+use flotilla_vfs::{InodeName, Owner, Root};
+use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+
+pub(crate) use change::{Change, ReadOnly};
+pub(crate) use claim::Claim;
+pub(crate) use command_log::Line;
+pub(crate) use folder::{Folders, open_folder_root};
+pub(crate) use notes::target_of;
+pub(crate) use points::mount_point_stat;
+pub(crate) use quota::settle;
+pub(crate) use resume::Resume;
+
+use crate::files::path::VPath;
+use crate::ledger::AccountHandle;
+use crate::session::Session;
+use crate::session::file::Upload;
+use crate::session::services::{CoreConfig, Services};
+use crate::storages::StorageState;
+
+/// A handle to one mount of a session. It is cheap to clone, and each open file holds one.
+#[derive(Clone)]
+pub(crate) struct Mount {
+    pub session: Arc<Session>,
+    state: Arc<MountState>,
+}
+
+/// The state of a mount. The session owns it, so it has no reference to the session.
+pub(crate) struct MountState {
+    pub account_id: AccountId,
+    location: flotilla_model::Root,
+    /// The mount point in the client's view.
+    pub at: VPath,
+    pub read_only: bool,
+    /// The virtual folder, or `None` for the home.
+    folder: Option<EventMount>,
+    /// The handle on the quota account. It is set once the account is entered, and emptied when the session ends.
+    account: OnceCell<Mutex<Option<Arc<AccountHandle>>>>,
+    storage: Arc<StorageState>,
+    pub root: ReadOnly<dyn Root>,
+    /// The session's unpublished uploads, which are looked up by parent inode and name.
+    uploads: Mutex<Vec<Arc<Upload>>>,
+    /// The file that the session published last. No other program is likely to be writing it.
+    pub last_published: Mutex<Option<InodeName>>,
+    pub checkpoint_timer: crate::session::file::CheckpointTimer,
+    series: Mutex<series::Series>,
+    shown_sizes: shown::ShownSizes,
+}
+
+impl Deref for Mount {
+    type Target = MountState;
+
+    fn deref(&self) -> &MountState {
+        &self.state
+    }
+}
+
+impl Mount {
+    pub fn config(&self) -> &CoreConfig {
+        &self.session.services.config
+    }
+}
+
+impl MountState {
+    /// Creates a writable mount at `/`.
+    pub fn new(
+        location: flotilla_model::Root,
+        account_id: AccountId,
+        account: Option<AccountHandle>,
+        storage: Arc<StorageState>,
+        root: Arc<dyn Root>,
+    ) -> Self {
+        MountState {
+            account_id,
+            location,
+            at: VPath::root(),
+            read_only: false,
+            folder: None,
+            account: OnceCell::new_with(account.map(|handle| Mutex::new(Some(Arc::new(handle))))),
+            storage,
+            root: ReadOnly::new(root),
+            uploads: Mutex::default(),
+            last_published: Mutex::default(),
+            checkpoint_timer: Default::default(),
+            series: Mutex::default(),
+            shown_sizes: shown::ShownSizes::default(),
+        }
+    }
+
+    pub fn is_home(&self) -> bool {
+        self.folder.is_none()
+    }
+
+    /// Converts a path within the mount to the storage's name and the path there.
+    pub fn location_of(&self, path: &VPath) -> (&str, VPath) {
+        (self.location.storage.as_str(), VPath::from_storage(self.location.path().into()).join(path.as_bytes()))
+    }
+
+    /// Converts a path within the mount to the path that the client sees.
+    pub fn client_path(&self, path: &VPath) -> VPath {
+        self.at.join(path.as_bytes())
+    }
+}
+
+/// Opens the user's home, and creates it if it is missing. The storage's marker and passphrase are checked.
+pub(crate) async fn open_home_root(
+    services: &Services,
+    user: &User,
+    account_id: AccountId,
+) -> Result<(Arc<StorageState>, Arc<dyn Root>), String> {
+    let storage = services.storages.of(&user.home, Some(&user.username)).await.map_err(|error| error.to_string())?;
+    let root = storage.storage.open_root_as(user.home.path(), account_id.0, owner_of(user)).await;
+    let root = root.map_err(|error| format!("home folder cannot be opened: {error}"))?;
+    let checked = storage.check_passphrase(account_id, &*root).await;
+    checked.map_err(|error| format!("the files of the home cannot be read: {error}"))?;
+
+    Ok((storage, root))
+}
+
+fn owner_of(user: &User) -> Owner {
+    let own = |id: u32| (id != 0).then_some(id);
+    Owner { uid: own(user.uid), gid: own(user.gid) }
+}

@@ -1,0 +1,162 @@
+//! Builds the events of file operations on a mount, and calls the hooks that may refuse them.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use flotilla_model::level::TRUNCATIONS;
+use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
+use flotilla_vfs::InodeName;
+
+use super::Mount;
+use super::command_log::Line;
+use crate::events::actions::HookCall;
+use crate::files::path::VPath;
+use crate::files::{FileError, OpenFlags};
+use crate::rules::rights;
+use crate::session::{RequestSource, Work};
+
+impl Mount {
+    pub(crate) fn event(&self, verb: FileVerb, via: RequestSource, path: Option<&VPath>) -> FileEvent {
+        let (name, is_transfer) = (self.session.protocol(via), matches!(verb, FileVerb::Upload | FileVerb::Download));
+        FileEvent {
+            verb,
+            status: FileStatus::Ok,
+            session: self.session.id,
+            username: self.session.username.clone(),
+            role: self.user().ok().and_then(|user| user.role.clone()),
+            address: self.session.connection.remote().ip().to_string(),
+            protocol: self.session.connection.stored_protocol(&self.session.state(), name, is_transfer),
+            home: self.session.home.location.clone(),
+            mounts: Vec::from_iter(self.folder.clone()),
+            path: path.map(|path| self.client_path(path).absolute()).unwrap_or_default(),
+            target: Vec::new(),
+            command: String::new(),
+            size: 0,
+            elapsed_ms: 0,
+            at_ms: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64),
+        }
+    }
+
+    /// Calls the hook that may refuse an operation, such as `pre-upload`. Returns the file's size if the hook was
+    /// called for an existing file.
+    ///
+    /// Skips the hook if the user has none of the permissions in `any`, because the operation is refused anyway.
+    /// An empty list stands for an operation that needs none.
+    pub(crate) async fn call_pre_hook(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        any: &[Permission],
+        flags: OpenFlags,
+    ) -> Result<Option<u64>, FileError> {
+        let Some(actions) = &self.config().actions else { return Ok(None) };
+        let Some(action) = actions.on.get(&format!("pre-{}", verb.name())) else { return Ok(None) };
+        let (work, user) = (self.begin().await?, self.user()?);
+        if !any.is_empty() && !any.iter().any(|right| rights::allows(&user, &path.parent(), *right)) {
+            return Ok(None);
+        }
+        let size = self.stored_size(&work, path).await;
+        let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, RequestSource::current(), Some(path)) };
+        let call = HookCall { action, event, id: None, flags, staged: None };
+        tokio::select! {
+            agrees = actions.call(call) => agrees.then_some(size).ok_or(FileError::RefusedByHook),
+            reason = self.session.connection.gate().closed() => Err(FileError::SessionOver(reason.to_string())),
+        }
+    }
+
+    /// Returns whether the `upload` hook checks a file before it gets its final name, rather than afterwards.
+    pub(crate) fn reviews_uploads(&self) -> bool {
+        let config = self.config();
+        let can_show = self.root.has_objects() || self.storage.storage.capability().hard_links;
+        config.reviews_uploads && can_show && (!config.in_place || self.root.has_versions())
+    }
+
+    /// Returns the size of the stored file at `path`, if it can be found.
+    pub(crate) async fn stored_size(&self, work: &Work, path: &VPath) -> Option<u64> {
+        self.root.stat(path.as_bytes(), true, &work.guard).await.ok().map(|found| found.size)
+    }
+
+    /// Returns the client's path of the file that `path` leads to through symlinks, for the `target` of its event. It
+    /// is empty if `path` has no symlink.
+    pub(crate) async fn link_target(&self, work: &Work, path: &VPath) -> Vec<u8> {
+        if self.root.has_objects() {
+            return Vec::new();
+        }
+        let real = self.real_path(work, path).await.ok().filter(|real| real != path);
+        real.map(|real| self.client_path(&real).absolute()).unwrap_or_default()
+    }
+
+    /// Reports that a stored file was given another size. `target` is from [`Self::link_target`].
+    pub(crate) async fn report_truncation(&self, path: &VPath, target: Vec<u8>, size: u64) -> Result<(), FileError> {
+        if self.session.state().feature_level() < TRUNCATIONS {
+            return Ok(());
+        }
+        let event = FileEvent { size, target, ..self.event(FileVerb::Truncate, RequestSource::current(), Some(path)) };
+        self.session.report(event, Vec::new()).await
+    }
+
+    pub(crate) async fn report_removal(&self, path: &VPath, size: u64) -> Result<(), FileError> {
+        self.log_command(
+            &self.session.sender(FileVerb::Delete),
+            RequestSource::current(),
+            Line { path: Some(path), ..Line::default() },
+        );
+        self.session
+            .report(
+                FileEvent { size, ..self.event(FileVerb::Delete, RequestSource::current(), Some(path)) },
+                Vec::new(),
+            )
+            .await
+    }
+
+    /// Removes an upload that the hook has refused, regardless of the user's permissions. Does nothing if another file
+    /// has taken its name.
+    pub(crate) async fn remove_refused_upload(&self, path: &VPath, file: InodeName) -> Result<(), FileError> {
+        // This must also run if the client left before the hook's verdict.
+        let work = self.session.begin_cleanup().await?;
+        let (change, path) = (self.begin_change(&work).await?, self.real_path(&work, path).await?);
+        if self.root.stat(path.as_bytes(), false, &work.guard).await?.inode != file {
+            return Ok(());
+        }
+        let (measuring, durability) = (change.account.begin_capture(), self.config().durability);
+        let removed = change.root().remove(path.as_bytes(), self.session.epoch(), durability, &work.guard).await;
+        self.credit_taken(change.account, measuring, removed.map(Some)).await
+    }
+
+    /// Logs and reports a command that created, renamed or removed a name.
+    pub(crate) async fn report_command(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        target: Option<&VPath>,
+    ) -> Result<(), FileError> {
+        self.report_names(verb, path, target.map(|target| (self, target))).await
+    }
+
+    /// Logs and reports a rename into the mount `other`.
+    pub(crate) async fn report_rename_to(&self, path: &VPath, other: &Mount, target: &VPath) -> Result<(), FileError> {
+        self.report_names(FileVerb::Rename, path, Some((other, target))).await
+    }
+
+    async fn report_names(
+        &self,
+        verb: FileVerb,
+        path: &VPath,
+        target: Option<(&Mount, &VPath)>,
+    ) -> Result<(), FileError> {
+        let mut event = self.event(verb, RequestSource::current(), Some(path));
+        if let Some((mount, target)) = target {
+            event.target = mount.client_path(target).absolute();
+            event.mounts.extend(mount.folder.clone().filter(|_| mount.at != self.at));
+        }
+        self.log_command(
+            &self.session.sender(verb),
+            RequestSource::current(),
+            Line { path: Some(path), target, ..Line::default() },
+        );
+        self.session.report(event, Vec::new()).await
+    }
+
+    pub(crate) fn file_path(&self, path: &VPath) -> String {
+        self.config().storage_paths.of(&self.location, path.to_log_string().as_bytes()).display().to_string()
+    }
+}

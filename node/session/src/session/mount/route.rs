@@ -1,0 +1,67 @@
+//! Finds the mount that holds a client's path.
+
+use std::sync::Arc;
+
+use super::Mount;
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::rules::patterns::NameAccess;
+use crate::session::Session;
+
+impl Session {
+    pub(crate) fn home(&self) -> Mount {
+        Mount { session: self.arc(), state: Arc::clone(&self.home) }
+    }
+
+    /// Returns the home and the virtual folders that the session has opened.
+    pub(crate) fn open_mounts(&self) -> Vec<Mount> {
+        let folders = self.folders.opened().into_iter().map(|state| Mount { session: self.arc(), state });
+        folders.chain([self.home()]).collect()
+    }
+
+    /// Normalizes a path that the client sent.
+    pub fn parse(&self, sent: &[u8]) -> Result<VPath, FileError> {
+        VPath::parse_from(self.start_folder(), sent)
+    }
+
+    /// Returns the mount that holds a client's path, and the canonical path within that mount.
+    ///
+    /// Mounts come from the user's current record, so a new one applies at once. Removing one ends the session.
+    pub(crate) async fn resolve(&self, path: &[u8]) -> Result<(Mount, VPath), FileError> {
+        let (path, user) = (self.parse(path)?, self.user_record()?);
+        let absolute = path.absolute();
+        let (mounted, within) = user.rules.mount_of(&absolute).unzip();
+        let mount = match mounted {
+            Some(mounted) => Mount { session: self.arc(), state: Box::pin(self.folder(&user, mounted)).await? },
+            None => self.home(),
+        };
+        if mount.root.stays_missing() {
+            Box::pin(mount.make_root(&self.connection.login.as_owner(&user), mounted)).await?;
+        }
+        Ok((mount, within.map_or(path, |within| VPath::from_storage(within.to_vec()))))
+    }
+
+    /// Resolves a path that will be removed or renamed. Refuses mount points and their parents.
+    pub(crate) async fn resolve_source(&self, path: &[u8]) -> Result<(Mount, VPath), FileError> {
+        self.resolve_name(path, NameAccess::Use).await
+    }
+
+    /// Resolves a path, unless it leads to a mount or the file patterns refuse it.
+    async fn resolve_name(&self, path: &[u8], access: NameAccess) -> Result<(Mount, VPath), FileError> {
+        if self.leads_to_mount(&self.parse(path)?) {
+            return Err(FileError::Denied);
+        }
+        let (mount, path) = self.resolve(path).await?;
+        mount.user()?.check_path(&path, access)?;
+        Ok((mount, path))
+    }
+
+    /// Resolves a path that will be created or replaced. Refuses mount points and their parents.
+    pub(crate) async fn resolve_target(&self, path: &[u8]) -> Result<(Mount, VPath), FileError> {
+        let (mount, path) = self.resolve_name(path, NameAccess::Create).await?;
+        if mount.is_home() && self.leads_to_mount(&path.parent()) {
+            Box::pin(mount.make_virtual_parent(&path.parent())).await?;
+        }
+        Ok((mount, path))
+    }
+}

@@ -1,0 +1,179 @@
+//! Finds a session's unfinished uploads by parent inode and name (protocol rule 8.2), and frees the quota of removed or
+//! replaced files.
+
+use std::sync::Arc;
+
+use flotilla_model::Permission;
+use flotilla_vfs::{CapturedFile, CreditClaim, FileKind, NoGuard, VfsError, VfsResult};
+
+use super::Mount;
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::ledger::{AccountHandle, CaptureGuard};
+use crate::rules::rights;
+use crate::session::Work;
+use crate::session::file::Upload;
+
+impl Mount {
+    pub(crate) fn add_upload(&self, upload: Arc<Upload>) -> Arc<Upload> {
+        self.uploads.lock().push(Arc::clone(&upload));
+        upload
+    }
+
+    /// Forgets an upload that was published or discarded.
+    pub(crate) fn remove_upload(&self, upload: &Upload) {
+        let mut uploads = self.uploads.lock();
+        uploads.retain(|known| !std::ptr::eq(Arc::as_ptr(known), upload));
+    }
+
+    pub(crate) fn all_uploads(&self) -> Vec<Arc<Upload>> {
+        self.uploads.lock().clone()
+    }
+
+    /// Returns the session's unpublished upload at `path`, following symlinks.
+    pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
+        if path.is_root() || self.all_uploads().is_empty() {
+            return Ok(None);
+        }
+        if let Some(upload) = self.find_upload_at(work, path).await? {
+            return Ok(Some(upload));
+        }
+        if self.root.has_objects() {
+            return Ok(None);
+        }
+        match self.root.stat(path.as_bytes(), false, &work.guard).await {
+            Ok(found) if found.kind == FileKind::Symlink => {}
+            _ => return Ok(None),
+        }
+        match self.root.real_path(path.as_bytes(), &work.guard).await {
+            Ok(real) => self.find_upload_at(work, &VPath::from_storage(real)).await,
+            Err(_) => Ok(None),
+        }
+    }
+
+    async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
+        let parent = match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
+            Ok(parent) => parent,
+            Err(flotilla_vfs::VfsError::Stopped(stopped)) => return Err(self.failure(stopped.into())),
+            Err(_) => return Ok(None),
+        };
+        let found = |upload: &Arc<Upload>| {
+            let (folder, name) = upload.target();
+            folder == parent && VPath::from_storage(name).name() == path.name()
+        };
+        Ok(self.all_uploads().into_iter().find(found))
+    }
+
+    /// Authorizes access through `path` to one of the session's unfinished uploads. The user must have the `needed`
+    /// permissions in the parent folder, both before and after symlinks are resolved.
+    ///
+    /// Returns the resolved folder, or `None` if the user's permissions are the same everywhere.
+    pub(crate) async fn authorize_own(
+        &self,
+        work: &Work,
+        path: &VPath,
+        upload: &Upload,
+        needed: &[Permission],
+    ) -> Result<Option<VPath>, FileError> {
+        self.authorize(work, &path.parent(), needed)?;
+        let user = self.user()?;
+        if !rights::differ_by_folder(&user) {
+            return Ok(None);
+        }
+        let (holding, _) = upload.target();
+        // Like `find_upload`, try the name itself first, and then the target of a symlink at the name.
+        for at_the_name in [true, false] {
+            let folder = if at_the_name {
+                self.real_path(work, &path.parent()).await?
+            } else {
+                self.real_path(work, path).await?.parent()
+            };
+            rights::require(&user, &folder, needed)?;
+            let found = self.root.folder_name(folder.as_bytes(), &work.guard).await;
+            if found.map_err(|error| self.failure(error))? == holding {
+                return Ok(Some(folder));
+            }
+        }
+        // The path no longer leads to the upload.
+        Err(FileError::NotFound)
+    }
+
+    pub(super) async fn real_path(&self, work: &Work, path: &VPath) -> Result<VPath, FileError> {
+        let real = self.root.real_path(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
+        Ok(VPath::from_storage(real))
+    }
+
+    /// Frees the quota of the file that an operation removed or replaced, and returns the operation's result. It does
+    /// so even if a later step failed, as when the session is ended during a folder sync.
+    pub(crate) async fn credit_taken(
+        &self,
+        account: Arc<AccountHandle>,
+        measuring: CaptureGuard,
+        taken: VfsResult<Option<Box<dyn CapturedFile>>>,
+    ) -> Result<(), FileError> {
+        let (captured, done) = match taken {
+            Ok(captured) => (captured, Ok(())),
+            Err(VfsError::Taken { caught: captured, after }) => (Some(captured), Err(*after)),
+            Err(error) => (None, Err(error)),
+        };
+        if let Some(captured) = captured {
+            self.credit(account, measuring, captured).await;
+        }
+        done.map_err(|error| self.failure(error))
+    }
+
+    /// Measures a removed file and frees its quota (protocol rule 6.1). If the file is open on this node, the quota is
+    /// freed when it closes.
+    ///
+    /// This runs in the background, unless too many measurements are in flight.
+    pub(crate) async fn credit(
+        &self,
+        account: Arc<AccountHandle>,
+        mut measuring: CaptureGuard,
+        captured: Box<dyn CapturedFile>,
+    ) {
+        if captured.is_foreign() && self.session.state().account(self.account_id).is_some_and(|row| row.is_limited()) {
+            return self.note_uncredited();
+        }
+        if !captured.is_stored() {
+            // An object counts as measured before its removal, because a scan since then may already have missed it
+            // (protocol rule 13.3).
+            return measure(account, captured).await.map_or((), |claim| measuring.credit(claim));
+        }
+        let job = self.session.connection.job();
+        let (services, epoch) = (Arc::clone(&self.session.services), self.session.epoch());
+        let account_id = self.account_id;
+        let capture = services.captures.begin(account_id);
+        let measured = async move {
+            // Dropped last, because the session must not leave its account before the credit.
+            let _job = job;
+            measuring.measure_now();
+            if let Some(claim) = measure(account, captured).await {
+                services.open_inodes.credit(account_id, epoch, measuring, claim);
+            }
+            drop(capture);
+        };
+        match Arc::clone(&self.session.measuring).try_acquire_owned() {
+            Ok(place) => {
+                tokio::spawn(async move {
+                    measured.await;
+                    drop(place);
+                });
+            }
+            Err(_) => measured.await,
+        }
+    }
+}
+
+async fn measure(account: Arc<AccountHandle>, captured: Box<dyn CapturedFile>) -> Option<CreditClaim> {
+    // No guard, because the cleanup must also run after a cut.
+    match captured.measure_and_unlink(&NoGuard::shared()).await {
+        Ok(Some(claim)) => return Some(claim),
+        Ok(None) => account.mark(),
+        Err(error) => {
+            tracing::warn!(sender = "credit", %error, "caught file could not be measured: account marked for a scan");
+            account.mark();
+        }
+    }
+    None
+}

@@ -1,0 +1,213 @@
+//! Handles an OPEN that writes or creates a file.
+//!
+//! It joins the session's own upload, begins a new one, creates the file exclusively or opens it in place.
+
+use std::sync::Arc;
+
+use flotilla_model::Permission;
+use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
+
+use super::open_upload::TargetState;
+use super::stage::NEW_FILE_MODE;
+use super::{open_upload, version};
+use crate::files::path::VPath;
+use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
+use crate::ledger::Charge;
+use crate::rules::rights::{RightsGuard, allows};
+use crate::session::Work;
+use crate::session::file::{InPlaceFile, Transfer};
+use crate::session::mount::{Change, Mount, Resume, settle};
+
+pub(super) async fn run(
+    mount: &Mount,
+    work: &Work,
+    path: VPath,
+    flags: OpenFlags,
+    attributes: SetStat,
+) -> Result<Arc<dyn OpenFile>, FileError> {
+    if path.is_root() {
+        return Err(VfsError::IsDirectory.into());
+    }
+    let change = mount.begin_change(work).await?;
+    while let Some(upload) = mount.find_upload(work, &path).await? {
+        if flags.create && flags.exclusive {
+            return Err(FileError::Exists);
+        }
+        if let Some(joined) = open_upload::join(mount, &change, &path, flags, upload).await? {
+            return Ok(joined);
+        }
+    }
+    if flags.create && flags.exclusive {
+        return exclusive(mount, &change, path, flags, attributes).await;
+    }
+    let existing = existing(mount, work, &path, flags).await?;
+    let replaces = matches!(existing, Some(ExistingKind::File | ExistingKind::Link));
+    let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags, replaces).await? };
+    let is_resumed = !matches!(resume, Resume::No);
+    let start = TargetState { resume, replaces };
+    match existing {
+        None if !flags.create && !is_resumed => Err(FileError::NotFound),
+        None => {
+            let mut wanted = vec![Permission::Upload];
+            // Reading needs `download`, because another session wrote the kept bytes.
+            wanted.extend((is_resumed && flags.read).then_some(Permission::Download));
+            let rights = mount.authorize(work, &path.parent(), &wanted)?;
+            open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
+        }
+        Some(kind) => {
+            let rights = authorize_existing(mount, work, &path, flags, kind)?;
+            if flags.truncate || is_resumed || kind == ExistingKind::DanglingLink {
+                open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
+            } else if mount.root.has_versions() || mount.reviews_uploads() {
+                version::open(mount, &change, &rights, path, flags, None).await
+            } else {
+                in_place(mount, &change, &rights, path, flags).await
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ExistingKind {
+    File,
+    Link,
+    /// A symlink whose target is missing. An upload creates the target.
+    DanglingLink,
+}
+
+/// Returns the kind of file at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal
+/// whether or not it exists.
+async fn existing(
+    mount: &Mount,
+    work: &Work,
+    path: &VPath,
+    flags: OpenFlags,
+) -> Result<Option<ExistingKind>, FileError> {
+    let rights = RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
+    let guard = rights.guard();
+    // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
+    let is_whole = flags.create && flags.truncate && allows(&mount.user()?, &path.parent(), Permission::Upload);
+    if is_whole && mount.is_known_free(path, &guard).await {
+        return Ok(None);
+    }
+    let stat = |follow| mount.root.stat(path.as_bytes(), follow, &guard);
+    let found = match stat(false).await {
+        Ok(found) => found,
+        Err(VfsError::NotFound) => return Ok(None),
+        Err(error) => return Err(mount.failure(error)),
+    };
+    match found.kind {
+        FileKind::File => Ok(Some(ExistingKind::File)),
+        FileKind::Directory => Err(VfsError::IsDirectory.into()),
+        FileKind::Other => Err(VfsError::SpecialFile.into()),
+        FileKind::Symlink => match stat(true).await {
+            Ok(target) if target.kind == FileKind::Directory => Err(VfsError::IsDirectory.into()),
+            Ok(_) => Ok(Some(ExistingKind::Link)),
+            Err(VfsError::NotFound) => Ok(Some(ExistingKind::DanglingLink)),
+            Err(error) => Err(mount.failure(error)),
+        },
+    }
+}
+
+/// Authorizes writing to an existing name. A file needs `overwrite`. A symlink needs `upload` too, in its own folder
+/// and in its target's.
+fn authorize_existing(
+    mount: &Mount,
+    work: &Work,
+    path: &VPath,
+    flags: OpenFlags,
+    existing: ExistingKind,
+) -> Result<Arc<RightsGuard>, FileError> {
+    let mut wanted = vec![];
+    if existing != ExistingKind::DanglingLink {
+        wanted.push(Permission::Overwrite);
+    }
+    if existing != ExistingKind::File {
+        wanted.push(Permission::Upload);
+    }
+    if flags.read {
+        wanted.push(Permission::Download);
+    }
+    let rights = mount.authorize(work, &path.parent(), &wanted)?;
+    if existing == ExistingKind::DanglingLink && !flags.create { Err(FileError::NotFound) } else { Ok(rights) }
+}
+
+/// Handles an OPEN with EXCL. Charges one file to the quota, and then creates it directly under its final name
+/// (protocol rule 8.4).
+async fn exclusive(
+    mount: &Mount,
+    change: &Change<'_>,
+    path: VPath,
+    flags: OpenFlags,
+    attributes: SetStat,
+) -> Result<Arc<dyn OpenFile>, FileError> {
+    let rights = mount.authorize(change, &path.parent(), &[Permission::Upload])?;
+    if mount.root.has_objects() {
+        return version::open(mount, change, &rights, path, flags, None).await;
+    }
+    let handle = mount.session.take_handle()?;
+    mount.end_notes_at(change, &path).await?;
+    let charge = mount.charge_now(change, 0, 1).await?;
+    let how = OpenHow {
+        read: flags.read,
+        write: true,
+        append: flags.append,
+        exclusive: true,
+        mode: attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777,
+    };
+    let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
+    let file = match opened {
+        Ok(file) => file,
+        Err(VfsError::Exists) => {
+            charge.give_back();
+            return Err(FileError::Exists);
+        }
+        Err(error) => {
+            end_uncertain(mount, charge, &error)?;
+            return Err(mount.failure(error));
+        }
+    };
+    settle(Some(charge));
+    let is_written_in_place = flags.write && !mount.root.has_versions() && !mount.reviews_uploads();
+    if !is_written_in_place && mount.config().durability == Durability::Close {
+        // Sync now, because nothing is written to this file and its CLOSE syncs nothing.
+        file.sync(&change.guard).await.map_err(|error| mount.failure(error))?;
+    }
+    if flags.write && !is_written_in_place {
+        let empty = file.stat(&change.guard).await.map_err(|error| mount.failure(error))?;
+        drop(handle);
+        return version::open(mount, change, &rights, path, flags, Some(empty)).await;
+    }
+    let file = mount.note_inode(change, file).await?;
+    let transfer = Transfer::new(path, rights.reached()).creating();
+    Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, flags.write.then_some(flags.append), handle))
+}
+
+/// Releases the quota reserved for a file or link whose creation failed. If it may exist despite the error, the quota
+/// stays charged and the account is flagged for a scan.
+pub(super) fn end_uncertain(mount: &Mount, charge: Charge, error: &VfsError) -> Result<(), FileError> {
+    if matches!(error, VfsError::Io(_) | VfsError::Made(_)) {
+        mount.account()?.mark();
+        settle(Some(charge));
+    } else {
+        charge.give_back();
+    }
+    Ok(())
+}
+
+async fn in_place(
+    mount: &Mount,
+    change: &Change<'_>,
+    rights: &Arc<RightsGuard>,
+    path: VPath,
+    flags: OpenFlags,
+) -> Result<Arc<dyn OpenFile>, FileError> {
+    let handle = mount.session.take_handle()?;
+    let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
+    let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
+    let file = opened.map_err(|error| mount.failure(error))?;
+    let (file, size) = mount.note_inode_and_size(change, file).await?;
+    let target = mount.link_target(change, &path).await;
+    let transfer = Transfer::new(path, rights.reached()).editing(true).of_size(size).leading_to(target);
+    Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
+}

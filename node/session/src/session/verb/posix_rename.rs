@@ -1,0 +1,94 @@
+//! Handles posix-rename, which replaces any file at the target and frees that file's quota (protocol rule 8.3).
+
+use std::sync::Arc;
+
+use flotilla_model::{FileVerb, Permission};
+use flotilla_vfs::{FileKind, GuardRef, VfsError};
+
+use super::move_objects::ObjectRename;
+use super::rename::authorize_upload;
+use super::rename_guard::RenameGuard;
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::rules::rights::RightsGuard;
+use crate::session::file::Upload;
+use crate::session::mount::{Change, Mount};
+use crate::session::{Session, Work};
+
+pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
+    let ((mount, from), (target, to)) = (session.resolve_source(from).await?, session.resolve_target(to).await?);
+    if mount.at != target.at {
+        return Box::pin(super::rename_across::run((mount, from), (target, to), true)).await;
+    }
+    let work = mount.begin().await?;
+    if from.is_root() || to.is_root() {
+        return Err(FileError::Denied);
+    }
+    while let Some(upload) = mount.find_upload(&work, &from).await? {
+        let rights = authorize_upload(&mount, &work, &from, &to)?;
+        mount.authorize_resolved(&work, &from.parent(), &[Permission::RenameFiles]).await?;
+        authorize_replace(&mount, &work, &rights, &to).await?;
+        let replaced = mount.find_upload(&work, &to).await?;
+        // As in rename(2), nothing happens if both names lead to the same file.
+        if replaced.as_ref().is_some_and(|replaced| Arc::ptr_eq(replaced, &upload)) {
+            return Ok(());
+        }
+        if upload.retarget(&mount, &rights, &to).await? {
+            replace_own(&mount, replaced).await;
+            return Ok(());
+        }
+    }
+    let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
+    authorize_replace(&mount, &work, &rights, &to).await?;
+    let rights = super::rename_folder::guard(&mount, &work, &rights, &from).await?;
+    let change = mount.begin_change(&work).await?;
+    let replaced = mount.find_upload(&work, &to).await?;
+    if let Err(failure) = replace(&mount, &change, rights, [&from, &to], replaced).await {
+        return Err(mount.explain(&work, &from, failure).await);
+    }
+    mount.end_notes_at(&work, &to).await?;
+    mount.before_answer(&work).await?;
+    mount.report_command(FileVerb::Rename, &from, Some(&to)).await
+}
+
+async fn replace(
+    mount: &Mount,
+    change: &Change<'_>,
+    rights: GuardRef,
+    [from, to]: [&VPath; 2],
+    replaced: Option<Arc<Upload>>,
+) -> Result<(), FileError> {
+    let (root, durability) = (change.root(), mount.config().durability);
+    if let Some(objects) = root.objects() {
+        ObjectRename { mount, change, objects, replaces: true }.run(from, to, &rights).await?;
+        replace_own(mount, replaced).await;
+        return Ok(());
+    }
+    let (guard, measuring) = (RenameGuard::guard(mount, change, rights), change.account.begin_capture());
+    let renamed = root.rename_over(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
+    drop(guard);
+    if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {
+        replace_own(mount, replaced).await;
+    }
+    mount.credit_taken(Arc::clone(&change.account), measuring, renamed).await
+}
+
+/// Fails the session's own unpublished upload at the target, if there is one.
+async fn replace_own(mount: &Mount, replaced: Option<Arc<Upload>>) {
+    if let Some(replaced) = replaced {
+        replaced.fail(mount, "its own session renamed another file over it before CLOSE").await;
+    }
+}
+
+/// Authorizes replacing the target. A file needs `overwrite`. A symlink needs `upload`, since no content is lost.
+///
+/// This checks the client's path. The guard checks the resolved folder during the replacement.
+async fn authorize_replace(mount: &Mount, work: &Work, rights: &Arc<RightsGuard>, to: &VPath) -> Result<(), FileError> {
+    let right = match mount.root.stat(to.as_bytes(), false, &rights.guard()).await {
+        Ok(found) if found.kind == FileKind::Symlink => Permission::Upload,
+        Ok(_) => Permission::Overwrite,
+        Err(VfsError::NotFound) => return Ok(()),
+        Err(error) => return Err(mount.failure(error)),
+    };
+    mount.authorize(work, &to.parent(), &[right]).map(drop)
+}

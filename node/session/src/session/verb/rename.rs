@@ -1,0 +1,74 @@
+//! Handles RENAME, which fails if the target exists (SFTP draft-02, section 6.5).
+
+use std::sync::Arc;
+
+use flotilla_model::{FileVerb, Permission};
+use flotilla_vfs::VfsError;
+
+use super::move_objects::ObjectRename;
+use super::rename_guard::RenameGuard;
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::rules::rights::RightsGuard;
+use crate::session::mount::Mount;
+use crate::session::{Session, Work};
+
+pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(), FileError> {
+    let ((mount, from), (target, to)) = (session.resolve_source(from).await?, session.resolve_target(to).await?);
+    if mount.at != target.at {
+        return Box::pin(super::rename_across::run((mount, from), (target, to), false)).await;
+    }
+    let work = mount.begin().await?;
+    if from.is_root() || to.is_root() {
+        return Err(FileError::Denied);
+    }
+    while let Some(upload) = mount.find_upload(&work, &from).await? {
+        let rights = authorize_upload(&mount, &work, &from, &to)?;
+        mount.authorize_resolved(&work, &from.parent(), &[Permission::RenameFiles]).await?;
+        let taken = mount.find_upload(&work, &to).await?.is_some() || exists(&mount, &rights, &to).await?;
+        if taken {
+            return Err(FileError::Exists);
+        }
+        if upload.retarget(&mount, &rights, &to).await? {
+            return Ok(());
+        }
+    }
+    let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
+    if mount.find_upload(&work, &to).await?.is_some() {
+        return Err(FileError::Exists);
+    }
+    let rights = super::rename_folder::guard(&mount, &work, &rights, &from).await?;
+    let change = mount.begin_change(&work).await?;
+    let root = change.root();
+    let renamed = if let Some(objects) = root.objects() {
+        ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights).await
+    } else {
+        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights));
+        root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| mount.failure(error))
+    };
+    if let Err(failure) = renamed {
+        return Err(mount.explain(&work, &from, failure).await);
+    }
+    mount.end_notes_at(&work, &to).await?;
+    mount.before_answer(&work).await?;
+    mount.report_command(FileVerb::Rename, &from, Some(&to)).await
+}
+
+async fn exists(mount: &Mount, rights: &Arc<RightsGuard>, path: &VPath) -> Result<bool, FileError> {
+    match mount.root.stat(path.as_bytes(), false, &rights.guard()).await {
+        Ok(_) => Ok(true),
+        Err(VfsError::NotFound) => Ok(false),
+        Err(error) => Err(mount.failure(error)),
+    }
+}
+
+/// Authorizes renaming the session's own upload. An upload is always a file, so both folders must grant `rename_files`.
+pub(super) fn authorize_upload(
+    mount: &Mount,
+    work: &Work,
+    from: &VPath,
+    to: &VPath,
+) -> Result<Arc<RightsGuard>, FileError> {
+    mount.authorize(work, &from.parent(), &[Permission::RenameFiles])?;
+    mount.authorize(work, &to.parent(), &[Permission::RenameFiles])
+}

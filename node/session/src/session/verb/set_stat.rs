@@ -1,0 +1,81 @@
+//! Handles SETSTAT by path. A size is changed through an open file, so that growth is charged like a write.
+
+use flotilla_model::Permission;
+use flotilla_vfs::{OpenHow, SetStat};
+
+use super::{attributes, version};
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::session::file::{release_inode, resize};
+use crate::session::mount::Mount;
+use crate::session::{Session, Work};
+
+pub(super) async fn run(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
+    if is_ignored(session, path, &wanted)? {
+        return session.check();
+    }
+    let (mount, path) = session.resolve_source(path).await?;
+    let wanted = session.effective_attributes(wanted);
+    change(&mount, &path, wanted).await.inspect(|()| mount.log_attributes(&path, wanted))
+}
+
+/// Mount points have fixed attributes. A change is ignored, because an error would fail a recursive upload.
+fn is_ignored(session: &Session, path: &[u8], wanted: &SetStat) -> Result<bool, FileError> {
+    Ok(wanted.size.is_none() && session.leads_to_mount(&session.parse(path)?))
+}
+
+async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), FileError> {
+    let work = mount.begin().await?;
+    let rights = mount.authorize(&work, &path.parent(), &attributes::needed(&wanted))?;
+    if let Some(upload) = mount.find_upload(&work, path).await? {
+        mount.authorize_resolved(&work, &path.parent(), &attributes::needed(&wanted)).await?;
+        return upload.set_stat(mount, &work, wanted).await;
+    }
+    let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
+    if mount.root.has_objects() {
+        version::set_stat(mount, &work, &rights, path, wanted).await?;
+    } else if let Some(size) = wanted.size {
+        change_size(mount, &work, path, size).await?;
+    }
+    if let Some(size) = wanted.size.filter(|size| old_size != Some(*size)) {
+        mount.report_truncation(path, mount.link_target(&work, path).await, size).await?;
+    }
+    let others = SetStat { size: None, ..wanted };
+    if mount.root.has_objects() || others == SetStat::default() {
+        return Ok(());
+    }
+    let change = mount.begin_change(&work).await?;
+    let done = change.root().set_stat(path.as_bytes(), others, &rights.guard()).await;
+    done.map_err(|error| mount.failure(error))
+}
+
+pub(super) async fn of_link(session: &Session, path: &[u8], wanted: SetStat) -> Result<(), FileError> {
+    if is_ignored(session, path, &wanted)? {
+        return session.check();
+    }
+    let (mount, path) = session.resolve_source(path).await?;
+    let wanted = session.effective_attributes(wanted);
+    let work = mount.begin().await?;
+    let rights = mount.authorize(&work, &path.parent(), &attributes::needed(&wanted))?;
+    if wanted == SetStat::default() {
+        return Ok(());
+    }
+    let change = mount.begin_change(&work).await?;
+    let done = change.root().set_link_stat(path.as_bytes(), wanted, &rights.guard()).await;
+    done.map_err(|error| mount.failure(error)).inspect(|()| mount.log_attributes(&path, wanted))
+}
+
+async fn change_size(mount: &Mount, work: &Work, path: &VPath, size: u64) -> Result<(), FileError> {
+    let rights = mount.authorize(work, &path.parent(), &[Permission::Overwrite])?;
+    mount.check_size(size)?;
+    if mount.root.has_versions() {
+        return version::set_stat(mount, work, &rights, path, SetStat { size: Some(size), ..SetStat::default() }).await;
+    }
+    let change = mount.begin_change(work).await?;
+    let how = OpenHow { write: true, ..OpenHow::default() };
+    let file = change.root().open(path.as_bytes(), how, &rights.guard()).await.map_err(|error| mount.failure(error))?;
+    let (file, inode_handle) = mount.note_inode(work, file).await?;
+    let resized = resize(mount, &change, file.writable(&change), inode_handle.inode(), size).await;
+    release_inode(mount, &file, inode_handle, true).await;
+    resized
+}

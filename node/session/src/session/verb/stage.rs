@@ -1,0 +1,51 @@
+//! Creates the staged file of an upload.
+
+use std::sync::Arc;
+
+use flotilla_vfs::{SetStat, UploadStart};
+
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::rules::rights::RightsGuard;
+use crate::session::file::{PublishTarget, Upload, UploadQuota};
+use crate::session::mount::{Change, Mount, ReadOnly};
+
+/// The default mode of a new file. The backend's umask applies.
+pub(super) const NEW_FILE_MODE: u32 = 0o666;
+
+/// Reserves quota for a new upload, and then creates its staging file.
+pub(super) async fn stage(
+    mount: &Mount,
+    change: &Change<'_>,
+    rights: &Arc<RightsGuard>,
+    path: &VPath,
+    attributes: SetStat,
+    begin: Option<UploadStart<'_>>,
+) -> Result<Arc<Upload>, FileError> {
+    // A client may announce the size at OPEN, so that a lack of quota shows at once.
+    let announced = attributes.size.unwrap_or(0);
+    mount.check_size(announced)?;
+    let room = UploadQuota::new(change.account.charge(), None);
+    let staged = async {
+        room.raise_to(mount, change, announced, PublishTarget::Path(path)).await?;
+        let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
+        let (root, guard) = (change.root(), &rights.guard());
+        let staged = match begin {
+            Some(begin) => root.stage_as(path.as_bytes(), begin, mount.session.epoch(), guard).await,
+            None => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
+        };
+        let staged = ReadOnly::new(staged.map_err(|error| mount.failure(error))?);
+        if room.fits(mount, change, PublishTarget::Staged(&staged)).await {
+            return Ok(staged);
+        }
+        staged.discard().await.inspect_err(|_| room.write_off(mount))?;
+        Err(FileError::QuotaExceeded("quota exceeded: the file that this upload replaces has just changed".into()))
+    };
+    match staged.await {
+        Ok(staged) => Ok(mount.add_upload(Upload::new(staged, room, announced))),
+        Err(failure) => {
+            room.give_back(mount).await;
+            Err(failure)
+        }
+    }
+}

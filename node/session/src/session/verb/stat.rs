@@ -1,0 +1,74 @@
+//! Handles STAT and LSTAT. Both also see the session's unfinished uploads, and the user's interrupted uploads that can
+//! be resumed.
+
+use flotilla_model::Permission;
+
+use crate::files::{FileError, ShownStat, StatView};
+use crate::rules::patterns::NameAccess;
+use crate::session::Session;
+use crate::session::mount::mount_point_stat;
+
+pub(super) async fn run(session: &Session, path: &[u8], follow: bool, view: StatView) -> Result<ShownStat, FileError> {
+    with_permission(session, path, follow, view, Permission::List).await
+}
+
+async fn with_permission(
+    session: &Session,
+    path: &[u8],
+    follow: bool,
+    view: StatView,
+    needed: Permission,
+) -> Result<ShownStat, FileError> {
+    let sent = session.parse(path)?;
+    if session.leads_to_mount(&sent) {
+        let home = session.home();
+        home.user()?.check_path(&sent, NameAccess::Look)?;
+        return home.authorize(&home.begin().await?, &sent.parent(), &[needed]).map(|_| mount_point_stat(&sent).into());
+    }
+    let (mount, path) = session.resolve(path).await?;
+    let work = mount.begin().await?;
+    let rights = mount.authorize(&work, &path.parent(), &[needed])?;
+    mount.user()?.check_path(&path, NameAccess::Look)?;
+    if let Some(upload) = mount.find_upload(&work, &path).await? {
+        mount.authorize_own(&work, &path, &upload, &[needed]).await?;
+        return upload.stat(&mount, &work).await.map(ShownStat::from);
+    }
+    let found =
+        async { mount.root.stat(path.as_bytes(), follow, &rights.guard()).await.map_err(|error| mount.failure(error)) };
+    mount.show(&work, &path, view, found).await
+}
+
+impl Session {
+    /// Returns the attributes of `path` to a user who may list or download it.
+    pub async fn stat_for_download(&self, path: &[u8], view: StatView) -> Result<ShownStat, FileError> {
+        match run(self, path, true, view).await {
+            Err(FileError::NotAllowed(_)) => with_permission(self, path, true, view, Permission::Download).await,
+            found => found,
+        }
+    }
+
+    /// Returns whether `path` is a folder that the user may write to or list. Unlike a stat, it does not require
+    /// `list`.
+    pub async fn takes_files(&self, path: &[u8]) -> bool {
+        self.is_folder(path).await.unwrap_or(false)
+    }
+
+    /// Returns whether `path` is a folder. Fails with `NotAllowed` unless the user may write to it or list it.
+    pub async fn is_folder(&self, path: &[u8]) -> Result<bool, FileError> {
+        use Permission::*;
+        let (mount, path) = self.resolve(path).await?;
+        let (work, user) = (mount.begin().await?, mount.user()?);
+        if ![Upload, Overwrite, CreateDirs, List]
+            .into_iter()
+            .any(|right| crate::rules::rights::allows(&user, &path, right))
+        {
+            return Err(FileError::NotAllowed("list"));
+        }
+        user.check_path(&path, NameAccess::Look)?;
+        if self.leads_to_mount(&mount.client_path(&path)) {
+            return Ok(true);
+        }
+        let found = mount.stored_at(&work, &path, true).await?.ok_or(FileError::NotFound)?;
+        Ok(found.kind == flotilla_vfs::FileKind::Directory)
+    }
+}
