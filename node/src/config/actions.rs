@@ -24,6 +24,10 @@ pub struct ActionsSection {
     pub hook: String,
     /// File with extra HTTP headers for a URL hook, one `Name: value` per line.
     pub headers_file: Option<PathBuf>,
+    /// The certificates to trust instead of the system's.
+    pub ca_file: Option<PathBuf>,
+    /// Calls an HTTPS URL through the proxy in `HTTPS_PROXY`.
+    pub use_proxy: bool,
     /// Runs a synchronous `upload` hook after the file gets its final name. A refusal then also loses the replaced
     /// file.
     pub publish_first: bool,
@@ -43,6 +47,8 @@ impl Default for ActionsSection {
             execute_sync,
             hook,
             headers_file: None,
+            ca_file: None,
+            use_proxy: false,
             publish_first: false,
             retry_seconds: 24 * 3_600,
             secret_file,

@@ -27,6 +27,9 @@ pub struct DirectorySection {
     pub headers_file: Option<PathBuf>,
     /// The certificates to trust instead of the system's.
     pub ca_file: Option<PathBuf>,
+    /// Calls an HTTPS URL through the proxy in `HTTPS_PROXY`.
+    #[serde(default)]
+    pub use_proxy: bool,
     /// The only kind of credential that an `external-auth` hook is asked about. The stored user decides the other.
     pub scope: Option<Scope>,
     /// Counts a hook's exit code or HTTP error as a wrong credential, for hooks that have no other way to say no.

@@ -3,6 +3,7 @@
 use std::process::Stdio;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use flotilla_auth::secret_file;
 use flotilla_stores::Http;
 use flotilla_vfs::VfsError;
 use http::{HeaderMap, Request, StatusCode, Uri, header};
@@ -13,7 +14,6 @@ use super::source::{MAX_ANSWER_BYTES, Outage};
 use super::stderr;
 use crate::config::directory::{DirectoryKind, DirectorySection};
 use crate::hook::program::{ProcessGroup, isolated};
-use flotilla_auth::secret_file;
 
 /// The body of a successful call, or `None` if the call's status means a refusal.
 pub type Output = Option<Vec<u8>>;
@@ -92,7 +92,7 @@ impl Endpoint {
     pub fn new(section: &DirectorySection) -> Result<Endpoint> {
         let url = section.url().context("hook: not a URL")?;
         Ok(Endpoint {
-            http: Http::new(|_| true)?.trusting(section.ca_file.as_deref()).map_err(anyhow::Error::msg)?,
+            http: Http::for_hook(section.ca_file.as_deref(), section.use_proxy).map_err(anyhow::Error::msg)?,
             headers: crate::hook::url::headers(&url, "headers_file", section.headers_file.as_deref())?,
             url,
             takes_no_content: section.kind == DirectoryKind::PreLogin,
@@ -108,7 +108,7 @@ impl Endpoint {
         request.headers_mut().extend(self.headers.clone());
         let response = self.http.send(request, MAX_ANSWER_BYTES).await;
         let response = response.map_err(|error| {
-            let text = anyhow!(error.to_string().replace("the store", "the server"));
+            let text = crate::hook::url::described(&error);
             if matches!(error, VfsError::StorageRefused(_)) { text.context(Outage) } else { text }
         })?;
         match response.status() {

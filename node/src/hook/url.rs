@@ -6,37 +6,38 @@ use anyhow::{Context, Result, anyhow, bail};
 use aws_lc_rs::hmac;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use flotilla_auth::secret_file;
+use flotilla_stores::Http;
+use flotilla_vfs::VfsError;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri, header};
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy::{Client, connect::HttpConnector};
-use hyper_util::rt::TokioExecutor;
 use percent_encoding::percent_decode_str;
 
 use super::{DeliveryFailure, HookPayload};
 use crate::config::ActionsSection;
 
-#[derive(Debug)]
 pub(super) struct Endpoint {
     url: Uri,
-    client: Client<HttpsConnector<HttpConnector>, String>,
+    http: Http,
     key: Option<hmac::Key>,
     headers: HeaderMap,
 }
 
+impl std::fmt::Debug for Endpoint {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Endpoint").finish_non_exhaustive()
+    }
+}
+
 impl Endpoint {
     pub fn new(url: Uri, section: &ActionsSection) -> Result<Self> {
-        let tls =
-            HttpsConnectorBuilder::new().with_provider_and_native_roots(rustls::crypto::aws_lc_rs::default_provider());
-        let connector = tls.context("actions.hook needs the system's CA certificates")?.https_or_http().enable_http1();
-        // No pooling: after an error on a reused connection, it is unknown whether the hook acted.
-        let client = Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector.build());
+        let http = Http::for_hook(section.ca_file.as_deref(), section.use_proxy).map_err(anyhow::Error::msg);
+        let http = http.context("actions.hook needs CA certificates")?;
         let secret =
             section.secret_file.as_deref().map(|file| secret_file::read("actions.secret_file", file)).transpose()?;
         let key = secret.map(|secret| hmac::Key::new(hmac::HMAC_SHA256, secret.trim().as_bytes()));
         Ok(Endpoint {
             headers: headers(&url, "actions.headers_file", section.headers_file.as_deref())?,
             url,
-            client,
+            http,
             key,
         })
     }
@@ -46,11 +47,13 @@ impl Endpoint {
         let (body, mut request) =
             (facts.json(), Request::post(&self.url).header(header::CONTENT_TYPE, "application/json"));
         request.headers_mut().into_iter().for_each(|all| all.extend(self.headers.clone()));
+        // After an error on a reused connection, it would be unknown whether the hook has acted.
+        request = request.header(header::CONNECTION, "close");
         if let Some(key) = &self.key {
             request = request
                 .header("flotilla-signature", format!("sha256={}", hex::encode(hmac::sign(key, body.as_bytes()))));
         }
-        match self.client.request(request.body(body)?).await.map(|answer| answer.status()) {
+        match self.http.status(request.body(body.into())?).await {
             Ok(status) if status.is_success() => Ok(()),
             Ok(busy)
                 if busy.is_server_error()
@@ -59,9 +62,14 @@ impl Endpoint {
                 Err(anyhow!(busy).context(DeliveryFailure))
             }
             Ok(status) => bail!("the hook answered {status}"),
-            Err(error) => Err(error).context(DeliveryFailure),
+            Err(error) => Err(described(&error).context(DeliveryFailure)),
         }
     }
+}
+
+/// Words an error of the HTTP client for a server that is no store.
+pub fn described(error: &VfsError) -> anyhow::Error {
+    anyhow!(error.to_string().replace("the store", "the server").replace("; S3 may need force_path_style", ""))
 }
 
 /// Builds the hook's HTTP headers: Basic authorization from any credentials in `url`, plus the headers listed in

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_vfs::{Buffer, VfsError, VfsResult};
-use http::{Request, Response, Uri};
+use http::{Request, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body as _, Incoming};
@@ -44,16 +44,20 @@ impl Http {
     /// Creates a client that trusts the system's CA certificates. `may_reach` decides which IP addresses the client may
     /// connect to.
     pub fn new(may_reach: impl Fn(IpAddr) -> bool + Send + Sync + 'static) -> io::Result<Self> {
-        let tls = ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
-        let tls = tls.with_safe_default_protocol_versions().map_err(io::Error::other)?;
-        Ok(Http::with(Connector::new(may_reach), tls.with_native_roots()?.with_no_client_auth()))
+        Ok(Http::with(Connector::new(may_reach), system_trust()?))
+    }
+
+    /// Creates a client for a hook, whose address the operator has chosen. It follows `HTTPS_PROXY` only on request.
+    pub fn for_hook(ca_file: Option<&Path>, uses_proxy: bool) -> Result<Self, String> {
+        let tls = ca_file.map_or_else(|| system_trust().map_err(|error| error.to_string()), file_trust)?;
+        let connector = Connector::new(|_| true);
+        Ok(Http::with(if uses_proxy { connector } else { connector.without_proxy() }, tls))
     }
 
     /// Returns a client that trusts only the certificates in `ca_file`, if one is given.
     pub fn trusting(&self, ca_file: Option<&Path>) -> Result<Self, String> {
         let Some(file) = ca_file else { return Ok(self.clone()) };
-        let tls = trust::config(file).map_err(|error| format!("ca_file: {}: {error}", file.display()))?;
-        Ok(Http::with(self.connector.clone(), tls))
+        Ok(Http::with(self.connector.clone(), file_trust(file)?))
     }
 
     fn with(connector: Connector, tls: ClientConfig) -> Self {
@@ -74,12 +78,26 @@ impl Http {
         .await
     }
 
+    /// Sends a request, and ignores the body of the response. The caller must apply a timeout.
+    pub async fn status(&self, request: Request<Bytes>) -> VfsResult<StatusCode> {
+        Ok(self.begin(request.map(full_body)).await?.status())
+    }
+
     /// Sends a request and waits for the response headers. The caller must apply a timeout.
     pub(crate) async fn begin(&self, request: Request<Body>) -> VfsResult<Response<Incoming>> {
         let unreached = |why| VfsError::StorageRefused(format!("the store cannot be reached: {why}"));
         let response = self.client.request(request).await;
         response.map_err(|error| if error.is_connect() { unreached(cause(&error)) } else { incomplete_response(error) })
     }
+}
+
+fn system_trust() -> io::Result<ClientConfig> {
+    let tls = ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into());
+    Ok(tls.with_safe_default_protocol_versions().map_err(io::Error::other)?.with_native_roots()?.with_no_client_auth())
+}
+
+fn file_trust(file: &Path) -> Result<ClientConfig, String> {
+    trust::config(file).map_err(|error| format!("ca_file: {}: {error}", file.display()))
 }
 
 pub fn full_body(data: Bytes) -> Body {

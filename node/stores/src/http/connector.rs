@@ -28,6 +28,11 @@ impl Connector {
         Connector { may_reach: Arc::new(may_reach), proxies: Arc::new(Matcher::from_env()) }
     }
 
+    /// Returns a connector that ignores `HTTPS_PROXY`.
+    pub fn without_proxy(self) -> Self {
+        Connector { proxies: Arc::new(Matcher::builder().build()), ..self }
+    }
+
     async fn connect(self, url: Uri) -> Result<TokioIo<TcpStream>, BoxError> {
         let host = url.host().unwrap_or_default().trim_matches(['[', ']']);
         let proxy = self.proxies.intercept(&url).filter(|_| url.scheme_str() == Some("https"));
