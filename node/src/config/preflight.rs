@@ -145,6 +145,10 @@ fn hook(Config { actions, .. }: &Config, found: &mut ProblemCollector<'_>) {
         let what = format!("{} is not a program that can be run", program.display());
         found.note("actions.hook", what, "put it there, and let the service's user execute it");
     }
+    let url = actions.url().filter(|_| !actions.execute_on.is_empty());
+    if let Some(Err(error)) = url.map(|url| crate::hook::url::Endpoint::new(url, actions)) {
+        found.note("actions", format!("{error:#}"), "see docs/actions.md");
+    }
 }
 
 /// Returns the reason why the storage folder at `path` is not writable, if any. The check runs on its own thread, which

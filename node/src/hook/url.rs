@@ -14,7 +14,7 @@ use percent_encoding::percent_decode_str;
 use super::{DeliveryFailure, HookPayload};
 use crate::config::ActionsSection;
 
-pub(super) struct Endpoint {
+pub struct Endpoint {
     url: Uri,
     http: Http,
     key: Option<hmac::Key>,
@@ -43,7 +43,7 @@ impl Endpoint {
     }
 
     /// Posts `facts` as JSON to the hook's URL. Ignores the response body and does not follow redirects.
-    pub async fn post(&self, facts: &HookPayload) -> Result<()> {
+    pub(super) async fn post(&self, facts: &HookPayload) -> Result<()> {
         let (body, mut request) =
             (facts.json(), Request::post(&self.url).header(header::CONTENT_TYPE, "application/json"));
         request.headers_mut().into_iter().for_each(|all| all.extend(self.headers.clone()));
