@@ -1,7 +1,6 @@
 //! The gRPC adapter: `flotilla.admin.v1`, health and reflection. It shares its listener with REST.
 
 mod actions;
-mod activity;
 mod backups;
 mod cluster;
 mod credentials;

@@ -7,9 +7,9 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::cluster_server::Cluster;
 use tonic::{Request, Response, Status};
 
+use super::GrpcAdapter;
 use super::progress::ProgressStream;
 use super::reply::{answer, caller};
-use super::{GrpcAdapter, activity};
 use crate::error::ApiError;
 use crate::service::cluster::NodeView;
 use crate::service::progress::Goal;
@@ -36,9 +36,7 @@ impl Cluster for GrpcAdapter {
         request: Request<v1::GetActivityRequest>,
     ) -> Result<Response<v1::ClusterActivity>, Status> {
         let found = self.service.cluster_activity(&caller(&request)?).await?;
-        let traffic = found.points_of(&request.get_ref().traffic)?.iter().map(activity::point).collect();
-        let nodes = found.nodes.into_iter().map(activity::node).collect();
-        Ok(answer(found.log_index, v1::ClusterActivity { nodes, traffic }))
+        Ok(answer(found.log_index, found.into_message(&request.get_ref().traffic)?))
     }
 
     type WatchNodeStream = ProgressStream;

@@ -8,7 +8,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_size, request_id, result};
 use crate::service::bans::parse_range;
-use crate::service::logins::{LoginFilter, numbers};
+use crate::service::logins::LoginFilter;
 
 #[flotilla_macros::async_impl]
 impl Logins for GrpcAdapter {
@@ -21,24 +21,7 @@ impl Logins for GrpcAdapter {
             request.into_inner();
         let (size, stale) = (page_size(size)?, is_stale(consistency)?);
         let report = self.service.refused_logins(&caller, &LoginFilter { username, address, since }, stale).await?;
-        let total = report.rows.len() as u64;
-        let logins = report.rows.into_iter().take(size).map(|(node, login)| v1::RefusedLogin {
-            refused_at: login.at,
-            protocol: login.protocol().into(),
-            times: login.times,
-            node: node.0,
-            username: login.username,
-            address: login.address.to_string(),
-            method: login.method,
-            client: login.client,
-            cause: login.cause,
-            reason: login.reason,
-        });
-        let message = v1::ListRefusedLoginsResponse {
-            logins: logins.collect(),
-            total,
-            unanswered_nodes: numbers(&report.unanswered),
-        };
+        let message = report.into_message(size);
         Ok(answer(self.service.applied_index(), message))
     }
 
@@ -48,17 +31,7 @@ impl Logins for GrpcAdapter {
     ) -> Result<Response<v1::ListHeldAddressesResponse>, Status> {
         let stale = is_stale(request.get_ref().consistency)?;
         let report = self.service.banned_addresses(&caller(&request)?, stale).await?;
-        let addresses = report.rows.into_iter().map(|(node, held)| v1::HeldAddress {
-            address: held.source,
-            node: node.0,
-            door: held.door,
-            ends_at: held.until,
-            reason: held.reason,
-        });
-        let message = v1::ListHeldAddressesResponse {
-            addresses: addresses.collect(),
-            unanswered_nodes: numbers(&report.unanswered),
-        };
+        let message = report.into_message();
         Ok(answer(self.service.applied_index(), message))
     }
 

@@ -64,7 +64,7 @@ impl Membership for GrpcAdapter {
         request: Request<v1::ListHostKeysRequest>,
     ) -> Result<Response<v1::ListHostKeysResponse>, Status> {
         let (log_index, keys) = self.service.list_host_keys(&caller(&request)?).await?;
-        let host_keys = keys.into_iter().map(host_key).collect();
+        let host_keys = keys.into_iter().map(Into::into).collect();
         Ok(answer(log_index, v1::ListHostKeysResponse { host_keys, log_index }))
     }
 
@@ -108,15 +108,6 @@ impl Membership for GrpcAdapter {
 }
 
 fn replaced((changed, keys): (AppliedChange, Vec<HostKeyView>)) -> Response<v1::RotateHostKeysResponse> {
-    let host_keys = keys.into_iter().map(host_key).collect();
+    let host_keys = keys.into_iter().map(Into::into).collect();
     answer(changed.index, v1::RotateHostKeysResponse { result: Some(result(&changed)), host_keys })
-}
-
-fn host_key(key: HostKeyView) -> v1::HostKey {
-    v1::HostKey {
-        algorithm: key.algorithm,
-        fingerprint: key.fingerprint,
-        public_key: key.public_key,
-        next: key.is_next,
-    }
 }

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use flotilla_cluster::ActiveTransfer;
-use flotilla_model::{Learnt, Session, SessionId};
+use flotilla_model::{Session, SessionId};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::sessions_server::Sessions;
 use flotilla_proto::convert;
@@ -16,7 +16,7 @@ use super::reply::{answer, caller, is_stale, page_after, page_size, page_token, 
 use crate::error::ApiError;
 use crate::service::connections::SessionActivity;
 use crate::service::sessions::SessionUpdate;
-use crate::service::ssh_clients::{ClientSearch, ClientView};
+use crate::service::ssh_clients::ClientSearch;
 
 /// The prefix that ties a page token to the list of sessions.
 const LIST: &str = "sessions";
@@ -61,16 +61,9 @@ impl Sessions for GrpcAdapter {
         let v1::ListSshClientsRequest { page_size: size, page_token: token, username, uses } = request.into_inner();
         let (after, limit) = (page_after(CLIENTS, &token, flotilla_auth::name::username)?, page_size(size)?);
         let page = self.service.list_ssh_clients(&caller, ClientSearch { username, uses, after, limit }).await?;
-        let shown = |ClientView { username, client, has_next_key }| v1::SshClient {
-            username: username.to_string(),
-            address: client.address,
-            last_login_at: client.last_login,
-            ssh: Some(convert::handshake(&client.handshake)),
-            has_next_key: has_next_key.map_or("", Learnt::name).into(),
-        };
         let log_index = page.state.applied_index();
         let next_page_token = page.next.map(|last| page_token(&page.state, CLIENTS, last)).unwrap_or_default();
-        let clients = page.clients.into_iter().map(shown).collect();
+        let clients = page.clients;
         Ok(answer(
             log_index,
             v1::ListSshClientsResponse { clients, next_page_token, log_index, unrecorded_users: page.unrecorded },

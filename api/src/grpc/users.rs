@@ -130,15 +130,7 @@ impl Users for GrpcAdapter {
         let (caller, expected) = (caller(&request)?, request.get_ref().expected_revision);
         let (username, patch) = self.patch_of(request.into_inner()).await?;
         let preview = self.service.preview_update(&caller, username, expected, patch).await?;
-        let message = v1::UpdatePreview {
-            open_sessions: preview.open_sessions as u64,
-            ending_sessions: preview.ending_sessions as u64,
-            session_ids: preview.session_ids.iter().map(ToString::to_string).collect(),
-            log_index: preview.log_index,
-            retention: preview.retention,
-            warnings: preview.warnings,
-        };
-        Ok(answer(preview.log_index, message))
+        Ok(answer(preview.log_index, preview.into()))
     }
 
     async fn check_access(

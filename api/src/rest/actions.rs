@@ -17,34 +17,11 @@ use crate::service::actions::{ActionChange, ActionSelection};
 use crate::service::users::MAX_PAGE;
 use crate::service::{Caller, Service};
 
-/// A hook call. Only `id` and `state` are filled if no reachable node has its event.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Action")]
-struct ActionShown {
-    /// The number of the file event. The hook gets the same id.
-    id: u64,
-    #[schemars(extend("enum" = ["pending", "backlog", "given_up"]))]
-    state: String,
-    /// The file operation, such as `upload`.
-    action: String,
-    username: String,
-    /// The path as the user sees it, escaped as in events.
-    path: String,
-    /// When the operation ended, in milliseconds since 1970.
-    timestamp: u64,
-}
-
-impl From<v1::Action> for ActionShown {
-    fn from(v1::Action { id, state, action, username, path, timestamp }: v1::Action) -> Self {
-        ActionShown { id, state, action, username, path, timestamp }
-    }
-}
-
 /// A page of hook calls, oldest first. It may be short although more follow.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ActionPage")]
 pub(super) struct PageShown {
-    actions: Vec<ActionShown>,
+    actions: Vec<v1::Action>,
     /// The `after` of the next page, or 0 on the last page.
     next_after: u64,
 }
@@ -83,8 +60,7 @@ pub(super) async fn list(
     QueryParams(ListQuery { given_up, after, limit }): QueryParams<ListQuery>,
 ) -> Result<JsonResponse<PageShown>, ErrorResponse> {
     let page = service.actions(&caller, given_up, after, limit.unwrap_or(100).clamp(1, MAX_PAGE)).await?;
-    let actions = page.actions.into_iter().map(ActionShown::from).collect();
-    Ok(JsonResponse::at(page.log_index, PageShown { actions, next_after: page.next_after.unwrap_or(0) }))
+    Ok(JsonResponse::at(page.log_index, PageShown { actions: page.actions, next_after: page.next_after.unwrap_or(0) }))
 }
 
 pub(super) async fn resend(

@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_proto::admin::v1;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::extract::{FromJsonBody, JsonBody, deserialize_body};
@@ -14,16 +14,6 @@ use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::service::{Caller, Service};
-
-/// An authority whose certificates log in the users who allow certificates.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct Authority {
-    name: String,
-    public_key: String,
-    fingerprint: String,
-    /// Serial numbers, and fingerprints of certified keys.
-    revoked: Vec<String>,
-}
 
 /// An authority to trust.
 #[derive(Deserialize, JsonSchema)]
@@ -57,11 +47,9 @@ impl FromJsonBody for Revocations {
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<JsonResponse<Vec<Authority>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::Authority>>, ErrorResponse> {
     let (index, rows) = service.authorities(&caller).await?;
-    let shown =
-        |v1::Authority { name, public_key, fingerprint, revoked }| Authority { name, public_key, fingerprint, revoked };
-    Ok(JsonResponse::at(index, rows.into_iter().map(shown).collect()))
+    Ok(JsonResponse::at(index, rows))
 }
 
 pub(super) async fn add(

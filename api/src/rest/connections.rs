@@ -6,11 +6,11 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::SessionId;
+use flotilla_proto::admin::v1;
 use schemars::JsonSchema;
 use serde::Serialize;
 
 use super::reply::{JsonResponse, Message, done};
-use super::ssh_clients::SshHandshake;
 use super::{ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
 use crate::service::connections::SessionActivity;
@@ -37,7 +37,7 @@ pub(super) struct ConnectionShown {
     tls: Option<bool>,
     /// Omitted for other protocols, and below feature level 12.
     #[serde(skip_serializing_if = "Option::is_none")]
-    ssh: Option<SshHandshake>,
+    ssh: Option<v1::SshHandshake>,
     login_method: String,
     /// How much of the user's `max_sessions` this session uses. Additional concurrent transfer channels count too.
     slots: u32,
@@ -100,7 +100,7 @@ pub(super) async fn list(
             current_time: now,
             protocol: session.protocol().name.into(),
             tls: session.protocol().tls,
-            ssh: session.handshake.as_deref().map(SshHandshake::of),
+            ssh: session.handshake.as_deref().map(flotilla_proto::convert::handshake),
             login_method: session.login_method().into(),
             slots: session.slots,
             node: session.id.node.to_string(),

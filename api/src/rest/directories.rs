@@ -56,69 +56,13 @@ pub(super) async fn reset(
     Ok(done(&service.reset_directory_user(&caller, id_header.request_id, &username).await?, "User handed back"))
 }
 
-/// What a directory says about a name, and the user that a login would store.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "DirectoryFinding")]
-pub(super) struct FindingShown {
-    directory: String,
-    /// `found`, `refused`, `unavailable` or `not_asked`.
-    result: String,
-    reason: String,
-    /// The stable id of the LDAP entry.
-    entry: String,
-    /// The name of the record.
-    username: String,
-    /// Whether the record does not exist yet.
-    is_new: bool,
-    is_enabled: bool,
-    home_dir: String,
-    primary_group: String,
-    groups: Vec<String>,
-    /// The fingerprints of the keys.
-    keys: Vec<String>,
-    notes: Vec<String>,
-}
-
-impl From<v1::DirectoryFinding> for FindingShown {
-    fn from(row: v1::DirectoryFinding) -> Self {
-        let v1::DirectoryFinding {
-            directory,
-            result,
-            reason,
-            entry,
-            username,
-            is_new,
-            is_enabled,
-            home_dir,
-            primary_group,
-            groups,
-            keys,
-            notes,
-        } = row;
-        FindingShown {
-            directory,
-            result,
-            reason,
-            entry,
-            username,
-            is_new,
-            is_enabled,
-            home_dir,
-            primary_group,
-            groups,
-            keys,
-            notes,
-        }
-    }
-}
-
 pub(super) async fn check(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
-) -> Result<JsonResponse<Vec<FindingShown>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::DirectoryFinding>>, ErrorResponse> {
     let findings = service.check_directories(&caller, &username).await?;
-    Ok(JsonResponse::at(service.applied_index(), findings.into_iter().map(FindingShown::from).collect()))
+    Ok(JsonResponse::at(service.applied_index(), findings))
 }
 
 #[derive(Deserialize, JsonSchema)]

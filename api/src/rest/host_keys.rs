@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::State;
+use flotilla_proto::admin::v1;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::extract::{FromJsonBody, JsonBody, deserialize_body};
@@ -15,32 +16,14 @@ use crate::error::ApiError;
 use crate::service::vault::{HostKeyView, ImportedHostKeys};
 use crate::service::{Caller, Service};
 
-/// A public SSH host key.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct HostKey {
-    algorithm: String,
-    /// The SHA-256 fingerprint, as OpenSSH shows it.
-    fingerprint: String,
-    /// A line for known_hosts, without the host.
-    public_key: String,
-    /// Whether the key is only announced, until the present key of its type is retired.
-    next: bool,
-}
-
-fn shown(keys: Vec<HostKeyView>) -> Vec<HostKey> {
-    let one = |HostKeyView { algorithm, fingerprint, public_key, is_next }| HostKey {
-        algorithm,
-        fingerprint,
-        public_key,
-        next: is_next,
-    };
-    keys.into_iter().map(one).collect()
+fn shown(keys: Vec<HostKeyView>) -> Vec<v1::HostKey> {
+    keys.into_iter().map(Into::into).collect()
 }
 
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::HostKey>>, ErrorResponse> {
     let (index, keys) = service.list_host_keys(&caller).await?;
     Ok(JsonResponse::at(index, shown(keys)))
 }
@@ -49,7 +32,7 @@ pub(super) async fn rotate(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
-) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::HostKey>>, ErrorResponse> {
     let (changed, keys) = service.replace_host_keys(&caller, id_header.request_id, None).await?;
     Ok(JsonResponse::of(&changed, shown(keys)))
 }
@@ -81,7 +64,7 @@ pub(super) async fn import(
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
     JsonBody(body): JsonBody<HostKeysInput>,
-) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::HostKey>>, ErrorResponse> {
     let imported = ImportedHostKeys {
         private_keys: body.private_keys.into_iter().map(Into::into).collect(),
         only: body.only.unwrap_or_default(),
@@ -110,7 +93,7 @@ pub(super) async fn add(
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
     JsonBody(body): JsonBody<AddHostKeysInput>,
-) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::HostKey>>, ErrorResponse> {
     let (changed, keys) = service.add_host_keys(&caller, id_header.request_id, body.types).await?;
     Ok(JsonResponse::of(&changed, shown(keys)))
 }
@@ -136,7 +119,7 @@ pub(super) async fn retire(
     Extension(caller): Extension<Caller>,
     id_header: RequestIdHeader,
     JsonBody(RetireHostKeysInput { fingerprints, force }): JsonBody<RetireHostKeysInput>,
-) -> Result<JsonResponse<Vec<HostKey>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::HostKey>>, ErrorResponse> {
     let (changed, keys) = service.retire_host_keys(&caller, id_header.request_id, fingerprints, force).await?;
     Ok(JsonResponse::of(&changed, shown(keys)))
 }

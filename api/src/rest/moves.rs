@@ -6,7 +6,7 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_proto::admin::v1;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::extract::{FromJsonBody, JsonBody, QueryParams, deserialize_body};
@@ -44,74 +44,21 @@ impl FromJsonBody for MoveBody {
     }
 }
 
-/// The move of a user's files to another home.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Move")]
-pub(super) struct MoveShown {
-    username: String,
-    from: String,
-    to: String,
-    #[schemars(extend("enum" = ["checking", "copying", "switching", "removing", "undoing", "done", "cancelled"]))]
-    stage: String,
-    /// Whether the move is paused, by an administrator or automatically after `error`.
-    paused: bool,
-    /// The error of the last attempt. Empty if it did not fail.
-    error: String,
-    /// The condition that the move is waiting for, if any.
-    waits_for: String,
-    /// The node that runs the move, or 0 for none.
-    node: u64,
-    copied_size: u64,
-    copied_files: u64,
-    total_size: u64,
-    total_files: u64,
-    /// The bandwidth limit in KiB/s. 0 means unlimited.
-    bandwidth: u64,
-    grace_seconds: u32,
-    /// Whether files are kept in the home that is given up: the old one, or the new one if the move is cancelled.
-    keep_files: bool,
-    /// When the move started, in milliseconds since 1970.
-    started_at: u64,
-}
-
-impl From<v1::Move> for MoveShown {
-    fn from(row: v1::Move) -> Self {
-        MoveShown {
-            username: row.username,
-            from: row.from,
-            to: row.to,
-            stage: row.stage,
-            paused: row.paused,
-            error: row.error,
-            waits_for: row.waits_for,
-            node: row.node,
-            copied_size: row.copied_size,
-            copied_files: row.copied_files,
-            total_size: row.total_size,
-            total_files: row.total_files,
-            bandwidth: row.bandwidth,
-            grace_seconds: row.grace_seconds,
-            keep_files: row.keep_files,
-            started_at: row.started_at,
-        }
-    }
-}
-
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<JsonResponse<Vec<MoveShown>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::Move>>, ErrorResponse> {
     let (state, moves) = service.moves(&caller).await?;
-    Ok(JsonResponse::at(state.applied_index(), moves.into_iter().map(MoveShown::from).collect()))
+    Ok(JsonResponse::at(state.applied_index(), moves))
 }
 
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
-) -> Result<JsonResponse<MoveShown>, ErrorResponse> {
+) -> Result<JsonResponse<v1::Move>, ErrorResponse> {
     let (state, shown) = service.move_of(&caller, &username).await?;
-    Ok(JsonResponse::at(state.applied_index(), shown.into()))
+    Ok(JsonResponse::at(state.applied_index(), shown))
 }
 
 pub(super) async fn start(

@@ -19,36 +19,12 @@ use crate::error::ApiError;
 use crate::service::tokens::new_secret;
 use crate::service::{Caller, Service};
 
-/// A token, without its secret.
-#[derive(Serialize, JsonSchema)]
-pub(super) struct NamedToken {
-    name: String,
-    #[schemars(extend("enum" = ["standing", "login", "api_key"]))]
-    kind: String,
-    permissions: Vec<String>,
-    /// The admin whose permissions a login token or API key carries.
-    admin: String,
-    /// When the token was created, in milliseconds since 1970.
-    created_at: u64,
-    /// When the token expires, in milliseconds since 1970. 0 means never.
-    expires_at: u64,
-    /// The log index of the last change, for If-Match.
-    revision: u64,
-}
-
-impl From<v1::Token> for NamedToken {
-    fn from(token: v1::Token) -> Self {
-        let v1::Token { name, kind, permissions, admin, created_at, expires_at, revision } = token;
-        NamedToken { name, kind, permissions, admin, created_at, expires_at, revision }
-    }
-}
-
 pub(super) async fn list(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
-) -> Result<JsonResponse<Vec<NamedToken>>, ErrorResponse> {
+) -> Result<JsonResponse<Vec<v1::Token>>, ErrorResponse> {
     let (state, tokens) = service.list_tokens(&caller).await?;
-    Ok(JsonResponse::at(state.applied_index(), tokens.iter().map(|token| convert::token(token).into()).collect()))
+    Ok(JsonResponse::at(state.applied_index(), tokens.iter().map(|token| convert::token(token)).collect()))
 }
 
 /// A request to create a token.

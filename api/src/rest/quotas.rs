@@ -116,66 +116,12 @@ pub(super) async fn folder_scans(
     Ok(JsonResponse::at(log_index, scans.into_iter().map(row).collect()))
 }
 
-/// A user's limits and usage. Sizes are in bytes, and a limit of 0 means unlimited.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Quota")]
-pub(super) struct QuotaShown {
-    username: String,
-    /// The counted folder. Users with the same folder share its usage.
-    home_dir: String,
-    quota_size: u64,
-    quota_files: u64,
-    used_size: u64,
-    used_files: u64,
-    /// The bytes reserved for nodes and not yet settled. They cover writes in progress and nodes that stopped.
-    granted_size: u64,
-    granted_files: u64,
-    /// Whether the actual usage is unknown. No quota is granted until a scan completes.
-    uncertain: bool,
-    /// Whether a scan is pending, because the counted usage may be wrong.
-    scan_wanted: bool,
-    scanning: bool,
-    /// When the pending scan was first requested, in milliseconds since 1970. 0 if there is none.
-    scan_wanted_at: u64,
-    /// When the running scan started, in milliseconds since 1970. 0 if there is none.
-    scan_started_at: u64,
-    /// The condition that the pending scan is waiting for, if any.
-    scan_waits_for: String,
-    /// Whether the pending scan skips waiting for processes of stopped nodes.
-    scan_forced: bool,
-    /// The log index of the last scan's result. 0 if the folder was never scanned.
-    last_scan_index: u64,
-}
-
-impl From<v1::Quota> for QuotaShown {
-    fn from(row: v1::Quota) -> Self {
-        QuotaShown {
-            username: row.username,
-            home_dir: row.home_dir,
-            quota_size: row.quota_size,
-            quota_files: row.quota_files,
-            used_size: row.used_size,
-            used_files: row.used_files,
-            granted_size: row.granted_size,
-            granted_files: row.granted_files,
-            uncertain: row.uncertain,
-            scan_wanted: row.scan_wanted,
-            scanning: row.scanning,
-            scan_wanted_at: row.scan_wanted_at,
-            scan_started_at: row.scan_started_at,
-            scan_waits_for: row.scan_waits_for,
-            scan_forced: row.scan_forced,
-            last_scan_index: row.last_scan_index,
-        }
-    }
-}
-
 pub(super) async fn get(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     read_options: ReadOptions,
     Path(username): Path<String>,
-) -> Result<JsonResponse<QuotaShown>, ErrorResponse> {
+) -> Result<JsonResponse<v1::Quota>, ErrorResponse> {
     let (state, user, _) = service.quota(&caller, &username, read_options.stale).await?;
-    Ok(JsonResponse::at(state.applied_index(), service.quota_message(&state, &user).into()))
+    Ok(JsonResponse::at(state.applied_index(), service.quota_message(&state, &user)))
 }

@@ -33,6 +33,19 @@ pub struct UpdatePreview {
     pub warnings: Vec<String>,
 }
 
+impl From<UpdatePreview> for v1::UpdatePreview {
+    fn from(preview: UpdatePreview) -> Self {
+        v1::UpdatePreview {
+            open_sessions: preview.open_sessions as u64,
+            ending_sessions: preview.ending_sessions as u64,
+            session_ids: preview.session_ids.iter().map(ToString::to_string).collect(),
+            log_index: preview.log_index,
+            retention: preview.retention,
+            warnings: preview.warnings,
+        }
+    }
+}
+
 impl Service {
     /// Returns what [`Service::update_user`] would do now, or its refusal. Nothing is changed, and a new
     /// store is not contacted.

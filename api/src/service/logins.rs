@@ -10,6 +10,7 @@ use flotilla_cluster::login_monitor::{BannedAddress, LoginQuery, LoginReport, Re
 use flotilla_model::command::Note;
 use flotilla_model::level::NOTES_RELEASES;
 use flotilla_model::{BanSpec, Command, NodeId, RequestId, State};
+use flotilla_proto::admin::v1;
 use futures::future::join_all;
 
 use super::{AppliedChange, Caller, Service, request_context};
@@ -31,6 +32,39 @@ pub struct NodeRows<T> {
     pub rows: Vec<(NodeId, T)>,
     /// Nodes that did not answer in time.
     pub unanswered: Vec<NodeId>,
+}
+
+impl NodeRows<RefusedLogin> {
+    /// Returns the message with the first `size` rows.
+    pub(crate) fn into_message(self, size: usize) -> v1::ListRefusedLoginsResponse {
+        let total = self.rows.len() as u64;
+        let logins = self.rows.into_iter().take(size).map(|(node, login)| v1::RefusedLogin {
+            refused_at: login.at,
+            protocol: login.protocol().into(),
+            times: login.times,
+            node: node.0,
+            username: login.username,
+            address: login.address.to_string(),
+            method: login.method,
+            client: login.client,
+            cause: login.cause,
+            reason: login.reason,
+        });
+        v1::ListRefusedLoginsResponse { logins: logins.collect(), total, unanswered_nodes: numbers(&self.unanswered) }
+    }
+}
+
+impl NodeRows<BannedAddress> {
+    pub(crate) fn into_message(self) -> v1::ListHeldAddressesResponse {
+        let addresses = self.rows.into_iter().map(|(node, held)| v1::HeldAddress {
+            address: held.source,
+            node: node.0,
+            door: held.door,
+            ends_at: held.until,
+            reason: held.reason,
+        });
+        v1::ListHeldAddressesResponse { addresses: addresses.collect(), unanswered_nodes: numbers(&self.unanswered) }
+    }
 }
 
 /// A filter for refused logins.

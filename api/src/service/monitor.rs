@@ -1,6 +1,7 @@
 //! The cluster's live figures: each node's health and rates, and the traffic of the last day.
 
 mod attention;
+mod messages;
 mod reports;
 mod sessions;
 

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::level::SSH_CLIENTS;
-use flotilla_model::{Learnt, SshClient, State, Username};
+use flotilla_model::{Learnt, State, Username};
+use flotilla_proto::admin::v1;
+use flotilla_proto::convert;
 
 use super::host_keys::has_next_key;
 use super::{Caller, Service};
@@ -25,15 +27,9 @@ pub(crate) struct ClientSearch {
     pub limit: usize,
 }
 
-pub(crate) struct ClientView {
-    pub username: Username,
-    pub client: SshClient,
-    pub has_next_key: Option<Learnt>,
-}
-
 pub(crate) struct ClientPage {
     pub state: Arc<State>,
-    pub clients: Vec<ClientView>,
+    pub clients: Vec<v1::SshClient>,
     /// The user after whom the next page begins.
     pub next: Option<Username>,
     /// The first users whose clients are not known, although they have logged in.
@@ -60,10 +56,12 @@ impl Service {
         while let Some((_, row)) = rows.next_if(|(at, _)| *at < MAX_EXAMINED && clients.len() < search.limit) {
             let wanted =
                 row.clients.iter().rev().filter(|one| search.uses.is_empty() || one.handshake.uses(&search.uses));
-            clients.extend(wanted.map(|client| ClientView {
-                username: row.username.clone(),
-                has_next_key: has_next_key(&keys, client),
-                client: client.clone(),
+            clients.extend(wanted.map(|client| v1::SshClient {
+                username: row.username.to_string(),
+                address: client.address.clone(),
+                last_login_at: client.last_login,
+                ssh: Some(convert::handshake(&client.handshake)),
+                has_next_key: has_next_key(&keys, client).map_or("", Learnt::name).into(),
             }));
             last = Some(&row.username);
         }

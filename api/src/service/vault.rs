@@ -19,6 +19,12 @@ pub struct HostKeyView {
     pub is_next: bool,
 }
 
+impl From<HostKeyView> for flotilla_proto::admin::v1::HostKey {
+    fn from(HostKeyView { algorithm, fingerprint, public_key, is_next }: HostKeyView) -> Self {
+        Self { algorithm, fingerprint, public_key, next: is_next }
+    }
+}
+
 /// A change of the cluster's host keys.
 pub enum HostKeyChange {
     /// Replaces all keys by new ones.

@@ -14,6 +14,7 @@ mod document;
 mod dry_runs;
 mod errors;
 mod events;
+mod every_rule;
 mod fixture;
 mod http;
 mod left_out;

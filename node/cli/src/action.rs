@@ -66,15 +66,9 @@ async fn list(client: &Client, given_up: bool, limit: u32) -> Result<Output, Cli
     Ok(Output::many(COLUMNS, rows).with_note("more calls follow: raise --limit to see them"))
 }
 
-fn row(v1::Action { id, state, action, username, path, timestamp }: v1::Action) -> Value {
-    let time = (timestamp > 0).then(|| Timestamp { seconds: (timestamp / 1_000) as i64, nanos: 0 }.to_string());
-    json!({
-        "id": id,
-        "state": state,
-        "action": action,
-        "username": username,
-        "path": path,
-        "time": time,
-        "timestamp": timestamp,
-    })
+fn row(action: v1::Action) -> Value {
+    let mut row = json!(action);
+    let seconds = (action.timestamp / 1_000) as i64;
+    row["time"] = (action.timestamp > 0).then(|| Timestamp { seconds, nanos: 0 }.to_string()).into();
+    row
 }

@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 use flotilla_proto::admin::v1;
-use serde_json::{Value, json};
 
 use super::connect::Client;
 use super::failure::CliError;
-use super::output::Output;
+use super::output::{Output, to_json};
 use super::secret;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -40,7 +39,7 @@ pub(super) async fn run(client: &Client, command: AuthorityCommand) -> Result<Ou
     let (what, result) = match command {
         AuthorityCommand::List => {
             let rows = service.list_authorities(v1::ListAuthoritiesRequest {}).await?.into_inner().authorities;
-            return Ok(Output::many(&["name", "fingerprint", "revoked"], rows.into_iter().map(row).collect()));
+            return Ok(Output::many(&["name", "fingerprint", "revoked"], rows.into_iter().map(to_json).collect()));
         }
         AuthorityCommand::Add { name, key_file } => {
             let request = v1::AddAuthorityRequest { name, public_key: public_key(&key_file)?, request_id };
@@ -63,8 +62,4 @@ fn public_key(file: &Path) -> Result<String, CliError> {
     let line = secret::read_file("--key-file", file)?;
     let parsed = flotilla_auth::PublicKey::parse_line(&line);
     parsed.map(|_| line).map_err(|error| CliError::usage(format!("--key-file needs a public key: {error}")))
-}
-
-fn row(v1::Authority { name, public_key, fingerprint, revoked }: v1::Authority) -> Value {
-    json!({"name": name, "public_key": public_key, "fingerprint": fingerprint, "revoked": revoked})
 }

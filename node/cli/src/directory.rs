@@ -69,21 +69,10 @@ pub(super) async fn run(client: &Client, command: DirectoryCommand) -> Result<Ou
 
 /// Leaves out the empty fields, and those of a user who was not found.
 fn finding(row: &v1::DirectoryFinding) -> Value {
-    let of_user = |fact: bool| (!row.username.is_empty()).then_some(fact);
-    let mut all = json!({
-        "directory": row.directory,
-        "result": row.result,
-        "reason": row.reason,
-        "entry": row.entry,
-        "username": row.username,
-        "is_new": of_user(row.is_new),
-        "is_enabled": of_user(row.is_enabled),
-        "home_dir": row.home_dir,
-        "primary_group": row.primary_group,
-        "groups": row.groups,
-        "keys": row.keys,
-        "notes": row.notes,
-    });
+    let mut all = json!(row);
+    if row.username.is_empty() {
+        (all["is_new"], all["is_enabled"]) = (Value::Null, Value::Null);
+    }
     if let Some(fields) = all.as_object_mut() {
         fields.retain(|_, value| ![Value::Null, json!(""), json!([])].contains(value));
     }

@@ -123,31 +123,19 @@ fn note_unanswered(output: Output, nodes: &[u64], so: &str) -> Output {
 }
 
 fn refusal_json(login: &v1::RefusedLogin, names: &BTreeMap<u64, String>) -> Value {
-    json!({
-        "refused_at": login.refused_at,
-        "times": login.times,
-        "node": login.node,
-        "node_name": names.get(&login.node),
-        "username": login.username,
-        "address": login.address,
-        "method": login.method,
-        // A node that names no protocol serves only SFTP.
-        "protocol": if login.protocol.is_empty() { "SFTP" } else { &login.protocol },
-        "client": login.client,
-        "cause": login.cause,
-        "reason": login.reason,
-    })
+    let mut row = json!(login);
+    row["node_name"] = json!(names.get(&login.node));
+    // A node that names no protocol serves only SFTP.
+    if login.protocol.is_empty() {
+        row["protocol"] = "SFTP".into();
+    }
+    row
 }
 
 fn ban_json(held: &v1::HeldAddress, names: &BTreeMap<u64, String>) -> Value {
-    json!({
-        "address": held.address,
-        "node": held.node,
-        "node_name": names.get(&held.node),
-        "door": held.door,
-        "ends_at": held.ends_at,
-        "reason": held.reason,
-    })
+    let mut row = json!(held);
+    row["node_name"] = json!(names.get(&held.node));
+    row
 }
 
 /// Parses an age such as `2h`, or a date, into milliseconds since 1970. A bare date means the start of that day.

@@ -6,11 +6,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use flotilla_api::human::{size, value};
 use flotilla_proto::admin::v1;
-use serde_json::{Value, json};
 
 use super::connect::Client;
 use super::failure::CliError;
-use super::output::{Data, Output};
+use super::output::{Data, Output, to_json};
 use super::progress::{self, FollowOutcome};
 use super::user_fields::read_text;
 
@@ -164,25 +163,4 @@ impl WaitArgs {
         };
         Err(CliError::other(format!("{what} {why}")))
     }
-}
-
-fn to_json(row: &v1::Move) -> Value {
-    json!({
-        "username": row.username,
-        "from": row.from,
-        "to": row.to,
-        "stage": row.stage,
-        "paused": row.paused,
-        "error": row.error,
-        "waits_for": row.waits_for,
-        "node": row.node,
-        "copied_size": row.copied_size,
-        "copied_files": row.copied_files,
-        "total_size": row.total_size,
-        "total_files": row.total_files,
-        "bandwidth": row.bandwidth,
-        "grace_seconds": row.grace_seconds,
-        "keep_files": row.keep_files,
-        "started_at": row.started_at,
-    })
 }

@@ -153,6 +153,11 @@ fn pad(text: &str, width: usize) -> String {
     text.to_owned() + &" ".repeat(width - text.width())
 }
 
+/// Returns a message as REST serves it.
+pub(crate) fn to_json(message: impl serde::Serialize) -> Value {
+    serde_json::json!(message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,11 +5,10 @@ use std::time::Duration;
 use clap::Subcommand;
 use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
-use serde_json::{Value, json};
 
 use super::connect::Client;
 use super::failure::CliError;
-use super::output::{Data, Output};
+use super::output::{Data, Output, to_json};
 use super::progress::{self, FollowOutcome};
 use super::user;
 
@@ -128,25 +127,4 @@ async fn set(client: &Client, username: String, size: Option<u64>, files: Option
         change.mask.push("quota_files".to_owned());
     }
     user::update(client, change, &format!("quota of {username} is set")).await
-}
-
-fn to_json(quota: &v1::Quota) -> Value {
-    json!({
-        "username": quota.username,
-        "home_dir": quota.home_dir,
-        "quota_size": quota.quota_size,
-        "quota_files": quota.quota_files,
-        "used_size": quota.used_size,
-        "used_files": quota.used_files,
-        "granted_size": quota.granted_size,
-        "granted_files": quota.granted_files,
-        "scan_wanted": quota.scan_wanted,
-        "uncertain": quota.uncertain,
-        "scanning": quota.scanning,
-        "scan_wanted_at": quota.scan_wanted_at,
-        "scan_started_at": quota.scan_started_at,
-        "scan_waits_for": quota.scan_waits_for,
-        "scan_forced": quota.scan_forced,
-        "last_scan_index": quota.last_scan_index,
-    })
 }

@@ -87,7 +87,7 @@ fn to_json(session: &v1::Session, names: &BTreeMap<u64, String>) -> Value {
         "remote_address": session.remote_address,
         "protocol": session.protocol,
         "tls": session.tls,
-        "ssh": session.ssh.as_ref().map(super::ssh_clients::handshake_json),
+        "ssh": session.ssh,
         "algorithms": session.ssh.as_ref().map(algorithms),
         "login_method": session.login_method,
         "opened_at": session.opened_at,

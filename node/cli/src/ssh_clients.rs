@@ -39,23 +39,10 @@ pub(super) async fn list(client: &Client, username: String, uses: String) -> Res
 }
 
 fn to_json(v1::SshClient { username, address, last_login_at, ssh, has_next_key }: v1::SshClient) -> Value {
-    let mut row = handshake_json(&ssh.unwrap_or_default());
+    let mut row = json!(ssh.unwrap_or_default());
     row["username"] = username.into();
     row["address"] = address.into();
     row["last_login_at"] = last_login_at.into();
     row["has_next_key"] = has_next_key.into();
     row
-}
-
-pub(super) fn handshake_json(ssh: &v1::SshHandshake) -> Value {
-    json!({
-        "software": ssh.software,
-        "kex": ssh.kex,
-        "host_key_algorithm": ssh.host_key_algorithm,
-        "host_key": ssh.host_key,
-        "cipher": ssh.cipher,
-        "mac": ssh.mac,
-        "compression": ssh.compression,
-        "signature": ssh.signature,
-    })
 }

@@ -2,11 +2,10 @@
 
 use clap::Subcommand;
 use flotilla_proto::admin::v1;
-use serde_json::{Value, json};
 
 use super::connect::Client;
 use super::failure::CliError;
-use super::output::Output;
+use super::output::{Output, to_json};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum UploadCommand {
@@ -44,21 +43,10 @@ async fn list(client: &Client, username: Option<String>) -> Result<Output, CliEr
     loop {
         let request = v1::ListUploadsRequest { page_size: 1000, page_token, username: username.clone() };
         let page = client.uploads().list_uploads(request).await?.into_inner();
-        rows.extend(page.uploads.into_iter().map(row));
+        rows.extend(page.uploads.into_iter().map(to_json));
         if page.next_page_token.is_empty() {
             return Ok(Output::many(COLUMNS, rows));
         }
         page_token = page.next_page_token;
     }
-}
-
-fn row(v1::Upload { username, id, name, kept_size, in_use, modified_at }: v1::Upload) -> Value {
-    json!({
-        "username": username,
-        "id": id,
-        "name": name,
-        "kept_size": kept_size,
-        "in_use": in_use,
-        "modified_at": modified_at,
-    })
 }

@@ -85,6 +85,8 @@ impl Consistency {
     }
 }
 /// A hook call. Only id and state are set if no reachable node has its event.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Action")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Action {
     /// The number of the file event. The hook gets the same id.
@@ -92,6 +94,7 @@ pub struct Action {
     pub id: u64,
     /// pending, backlog or given_up.
     #[prost(string, tag = "2")]
+    #[schemars(extend("enum" = ["pending", "backlog", "given_up"]))]
     pub state: ::prost::alloc::string::String,
     /// The file operation, such as upload.
     #[prost(string, tag = "3")]
@@ -651,10 +654,13 @@ pub struct GetRetentionRunRequest {
     #[prost(string, tag = "1")]
     pub username: ::prost::alloc::string::String,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "RetentionRun")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetRetentionRunResponse {
     /// "none", "waiting", "running", "finished" or "failed".
     #[prost(string, tag = "1")]
+    #[schemars(extend("enum" = ["none", "waiting", "running", "finished", "failed"]))]
     pub state: ::prost::alloc::string::String,
     /// The node that last worked on the run, or 0.
     #[prost(uint64, tag = "2")]
@@ -675,6 +681,7 @@ pub struct GetRetentionRunResponse {
     #[prost(string, tag = "8")]
     pub error: ::prost::alloc::string::String,
     #[prost(uint64, tag = "9")]
+    #[serde(skip)]
     pub log_index: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -703,6 +710,8 @@ pub struct PreviewRetentionRunRequest {
     #[prost(bool, tag = "4")]
     pub delete_empty_dirs: bool,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "ExpiredFile")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExpiredFile {
     /// The path as the user sees it. Bytes that are not UTF-8 appear as \xNN.
@@ -714,6 +723,8 @@ pub struct ExpiredFile {
     #[prost(uint64, tag = "3")]
     pub changed_at: u64,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "RetentionPreview")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreviewRetentionRunResponse {
     /// The first 1000 files.
@@ -733,6 +744,7 @@ pub struct PreviewRetentionRunResponse {
     #[prost(string, tag = "6")]
     pub error: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
+    #[serde(skip)]
     pub log_index: u64,
 }
 /// Generated client implementations.
@@ -2041,6 +2053,8 @@ pub struct MakeFoldersResponse {
     #[prost(string, repeated, tag = "1")]
     pub made: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "UpdatePreview")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdatePreview {
     #[prost(uint64, tag = "1")]
@@ -2052,12 +2066,15 @@ pub struct UpdatePreview {
     #[prost(string, repeated, tag = "3")]
     pub session_ids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "4")]
+    #[serde(skip)]
     pub log_index: u64,
     /// What a retention run would remove afterwards. It is absent if the change does not concern that.
     #[prost(message, optional, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: ::core::option::Option<PreviewRetentionRunResponse>,
     /// Warnings about the change, such as a dropped exemption from retention.
     #[prost(string, repeated, tag = "6")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4391,6 +4408,8 @@ pub struct GetActivityRequest {
     pub traffic: ::prost::alloc::string::String,
 }
 /// What the nodes report. Sizes are in bytes, rates in bytes per second, and times in milliseconds since 1970-01-01 UTC.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "ClusterActivity")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterActivity {
     #[prost(message, repeated, tag = "1")]
@@ -4400,6 +4419,8 @@ pub struct ClusterActivity {
     pub traffic: ::prost::alloc::vec::Vec<TrafficPoint>,
 }
 /// A node's figures. For an admin with a role, sessions and rates cover only that role's users.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "NodeActivity")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeActivity {
     #[prost(uint64, tag = "1")]
@@ -4413,8 +4434,11 @@ pub struct NodeActivity {
     pub sessions: u64,
     /// Not set if the node is silent or runs an older version.
     #[prost(message, optional, tag = "5")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub report: ::core::option::Option<NodeReport>,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "NodeReport")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeReport {
     /// The reasons that /readyz gives. Empty on a ready node.
@@ -4443,6 +4467,8 @@ pub struct NodeReport {
     pub hook_failed_at: u64,
 }
 /// A configured storage, as one node finds it. Only a usable folder has sizes.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "NodeStorage")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeStorage {
     #[prost(string, tag = "1")]
@@ -4460,6 +4486,8 @@ pub struct NodeStorage {
     #[prost(uint64, optional, tag = "6")]
     pub total_size: ::core::option::Option<u64>,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "NodeCertificate")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeCertificate {
     /// peer, admin or ftp.
@@ -4469,6 +4497,8 @@ pub struct NodeCertificate {
     pub expires_at: u64,
 }
 /// The sum of the nodes' traffic in one interval.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "TrafficPoint")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TrafficPoint {
     #[prost(uint64, tag = "1")]
@@ -5187,6 +5217,8 @@ pub struct SetOwnTotpResponse {
     #[prost(message, optional, tag = "1")]
     pub result: ::core::option::Option<ChangeResult>,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Authority")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Authority {
     #[prost(string, tag = "1")]
@@ -6098,6 +6130,8 @@ pub struct CheckDirectoriesResponse {
     pub findings: ::prost::alloc::vec::Vec<DirectoryFinding>,
 }
 /// What a directory says about a name, and the user that a login would store.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "DirectoryFinding")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DirectoryFinding {
     #[prost(string, tag = "1")]
@@ -10690,6 +10724,8 @@ pub mod imports_server {
     }
 }
 /// Refused login attempts with the same address, user name, protocol, method, cause and node.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "RefusedLogin")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RefusedLogin {
     /// The time of the last attempt, in milliseconds since 1970-01-01 UTC.
@@ -10740,6 +10776,8 @@ pub struct ListRefusedLoginsRequest {
     #[prost(enumeration = "Consistency", tag = "5")]
     pub consistency: i32,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "RefusedLogins")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListRefusedLoginsResponse {
     #[prost(message, repeated, tag = "1")]
@@ -10751,6 +10789,8 @@ pub struct ListRefusedLoginsResponse {
     #[prost(uint64, repeated, tag = "3")]
     pub unanswered_nodes: ::prost::alloc::vec::Vec<u64>,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "HeldAddress")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeldAddress {
     /// An address, or the network of an IPv6 address (/64).
@@ -10773,6 +10813,8 @@ pub struct ListHeldAddressesRequest {
     #[prost(enumeration = "Consistency", tag = "1")]
     pub consistency: i32,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "HeldAddresses")]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListHeldAddressesResponse {
     #[prost(message, repeated, tag = "1")]
@@ -11607,6 +11649,8 @@ pub struct RemoveNodeResponse {
     #[prost(string, repeated, tag = "3")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "HostKey")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HostKey {
     #[prost(string, tag = "1")]
@@ -12619,6 +12663,8 @@ pub mod membership_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Move")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Move {
     #[prost(string, tag = "1")]
@@ -12630,6 +12676,17 @@ pub struct Move {
     pub to: ::prost::alloc::string::String,
     /// checking, copying, switching, removing, undoing, done or cancelled.
     #[prost(string, tag = "4")]
+    #[schemars(
+        extend(
+            "enum" = ["checking",
+            "copying",
+            "switching",
+            "removing",
+            "undoing",
+            "done",
+            "cancelled"]
+        )
+    )]
     pub stage: ::prost::alloc::string::String,
     /// Whether the move is paused, by an administrator or automatically after `error`.
     #[prost(bool, tag = "5")]
@@ -13469,6 +13526,8 @@ pub mod moves_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Quota")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
     #[prost(string, tag = "1")]
@@ -14937,6 +14996,8 @@ pub struct Session {
     pub ssh: ::core::option::Option<SshHandshake>,
 }
 /// What an SSH client has negotiated. If the two directions differ, a field has both names with a comma between them.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "SshHandshake")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SshHandshake {
     /// The client's version string, without "SSH-2.0-".
@@ -15046,6 +15107,8 @@ pub struct WatchSessionsResponse {
     pub complete: bool,
 }
 /// One program at one address, as it was at its last login.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "SshClient")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SshClient {
     #[prost(string, tag = "1")]
@@ -15632,6 +15695,8 @@ pub mod sessions_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "NamedToken")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Token {
     #[prost(string, tag = "1")]
@@ -15646,6 +15711,7 @@ pub struct Token {
     pub revision: u64,
     /// standing, login or api_key.
     #[prost(string, tag = "5")]
+    #[schemars(extend("enum" = ["standing", "login", "api_key"]))]
     pub kind: ::prost::alloc::string::String,
     /// The admin whose permissions a login token or API key carries.
     #[prost(string, tag = "6")]
@@ -16878,6 +16944,8 @@ pub mod tokens_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Upload")]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Upload {
     #[prost(string, tag = "1")]

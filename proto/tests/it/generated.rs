@@ -8,13 +8,52 @@ use prost::Message;
 const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 const PACKAGE: &str = "flotilla.admin.v1";
 
+/// The messages that are also answers of REST and of the command line. A name after a colon is that of the schema.
+const ANSWERS: &str = "Action Authority ClusterActivity DirectoryFinding ExpiredFile GetRetentionRunResponse:RetentionRun \
+    HeldAddress HostKey ListHeldAddressesResponse:HeldAddresses ListRefusedLoginsResponse:RefusedLogins Move \
+    NodeActivity NodeCertificate NodeReport NodeStorage PreviewRetentionRunResponse:RetentionPreview Quota \
+    RefusedLogin SshClient SshHandshake Token:NamedToken TrafficPoint UpdatePreview Upload";
+
+/// REST has the log index in a header.
+const IN_HEADER: &str = "#[serde(skip)]";
+const IF_SET: &str = r#"#[serde(skip_serializing_if = "Option::is_none")]"#;
+
+/// The fields that differ in JSON, or whose schema lists their values.
+const FIELDS: [(&str, &str); 10] = [
+    ("Action.state", r#"#[schemars(extend("enum" = ["pending", "backlog", "given_up"]))]"#),
+    ("GetRetentionRunResponse.log_index", IN_HEADER),
+    (
+        "GetRetentionRunResponse.state",
+        r#"#[schemars(extend("enum" = ["none", "waiting", "running", "finished", "failed"]))]"#,
+    ),
+    (
+        "Move.stage",
+        r#"#[schemars(extend("enum" = ["checking", "copying", "switching", "removing", "undoing", "done", "cancelled"]))]"#,
+    ),
+    ("NodeActivity.report", IF_SET),
+    ("PreviewRetentionRunResponse.log_index", IN_HEADER),
+    ("Token.kind", r#"#[schemars(extend("enum" = ["standing", "login", "api_key"]))]"#),
+    ("UpdatePreview.log_index", IN_HEADER),
+    ("UpdatePreview.retention", IF_SET),
+    ("UpdatePreview.warnings", r#"#[serde(skip_serializing_if = "Vec::is_empty")]"#),
+];
+
 #[test]
 fn the_generated_admin_services_are_current() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let descriptors = protox::compile(sources(root), [root.join("proto")]).expect("the .proto files");
     let bytes = descriptors.encode_to_vec();
     let made = tempfile::tempdir().expect("a temporary folder");
-    tonic_prost_build::configure()
+    let mut generator = tonic_prost_build::configure();
+    for answer in ANSWERS.split_whitespace() {
+        let (message, schema) = answer.split_once(':').unwrap_or((answer, answer));
+        let derive = format!("#[derive(serde::Serialize, schemars::JsonSchema)] #[schemars(rename = {schema:?})]");
+        generator = generator.message_attribute(format!(".{PACKAGE}.{message}"), derive);
+    }
+    for (field, attribute) in FIELDS {
+        generator = generator.field_attribute(format!(".{PACKAGE}.{field}"), attribute);
+    }
+    generator
         .emit_rerun_if_changed(false)
         .btree_map(".")
         .out_dir(made.path())

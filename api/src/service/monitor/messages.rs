@@ -1,10 +1,19 @@
-//! Converts the nodes' live figures to gRPC messages.
+//! Converts the nodes' live figures to the messages of gRPC and REST.
 
 use flotilla_proto::admin::v1;
 
-use crate::service::monitor::{Certificate, NodeActivity, NodeHealth, Rates, StorageHealth, TrafficPoint};
+use super::{Certificate, ClusterActivity, NodeActivity, NodeHealth, Rates, StorageHealth, TrafficPoint};
+use crate::error::ApiError;
 
-pub(super) fn node(node: NodeActivity) -> v1::NodeActivity {
+impl ClusterActivity {
+    /// Returns the message, with the traffic of the named period.
+    pub(crate) fn into_message(self, period: &str) -> Result<v1::ClusterActivity, ApiError> {
+        let traffic = self.points_of(period)?.iter().map(point).collect();
+        Ok(v1::ClusterActivity { nodes: self.nodes.into_iter().map(node).collect(), traffic })
+    }
+}
+
+fn node(node: NodeActivity) -> v1::NodeActivity {
     let NodeActivity { id, name, answers, sessions, health, rates } = node;
     v1::NodeActivity { id: id.0, name, answers, sessions, report: health.zip(rates).map(report) }
 }
@@ -32,7 +41,7 @@ fn storage(StorageHealth { name, kind, encrypted, problem, space }: StorageHealt
     v1::NodeStorage { name, kind, encrypted, problem: problem.unwrap_or_default(), free_size, total_size }
 }
 
-pub(super) fn point(&TrafficPoint { ended_at, sum, is_partial }: &TrafficPoint) -> v1::TrafficPoint {
+fn point(&TrafficPoint { ended_at, sum, is_partial }: &TrafficPoint) -> v1::TrafficPoint {
     v1::TrafficPoint {
         ended_at,
         upload_rate: sum.rates.upload,
