@@ -45,8 +45,8 @@ pub struct Core {
 }
 
 impl Core {
-    /// Creates the core, registers its callbacks with the cluster and starts its own tasks. Needs a tokio
-    /// runtime. The caller runs the [jobs](crate::jobs::run).
+    /// Creates the core, registers its callbacks with the cluster and starts its own tasks. Needs a tokio runtime.
+    /// The caller runs the [jobs](crate::jobs::run).
     pub fn new(config: CoreConfig, cluster: Arc<dyn Cluster>, storages: Vec<Arc<dyn Storage>>) -> Arc<Self> {
         let registry = Arc::new(Registry::default());
         let storages = Storages::new(Arc::clone(&cluster), storages, config.user_storage_factory.clone());

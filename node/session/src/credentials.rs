@@ -15,8 +15,20 @@ pub enum Credential {
     /// A key whose signature the front end has verified.
     PublicKey(PublicKey),
     Certificate(Box<Certificate>),
-    /// The answer to a keyboard-interactive [`Prompt`].
+    /// The answer to a keyboard-interactive prompt.
     Answer(Secret),
     /// The kernel reports that the peer of a local socket runs as this user.
     System,
+}
+
+impl Credential {
+    /// Returns the login method's name, as used in records and filters.
+    pub fn method(&self) -> &'static str {
+        match self {
+            Credential::Password(_) => "password",
+            Credential::PublicKeyOffer(_) | Credential::PublicKey(_) | Credential::Certificate(_) => "publickey",
+            Credential::Answer(_) => "keyboard-interactive",
+            Credential::System => "system",
+        }
+    }
 }

@@ -18,22 +18,9 @@ pub use flotilla_auth::certificate::Certificate;
 pub use flotilla_auth::{PublicKey, Secret};
 
 pub use crate::connection::login_progress::{LoginProgress, NextStep, Prompt};
-pub use crate::credentials::codes::{CodeError, Codes, Sealer};
-
 pub use crate::credentials::Credential;
+pub use crate::credentials::codes::{CodeError, Codes, Sealer};
 use crate::session::Session;
-
-impl Credential {
-    /// Returns the login method's name, as used in records and filters.
-    pub fn method(&self) -> &'static str {
-        match self {
-            Credential::Password(_) => "password",
-            Credential::PublicKeyOffer(_) | Credential::PublicKey(_) | Credential::Certificate(_) => "publickey",
-            Credential::Answer(_) => "keyboard-interactive",
-            Credential::System => "system",
-        }
-    }
-}
 
 /// The result of a login attempt.
 pub enum AuthOutcome {

@@ -1,10 +1,9 @@
-//! Judges a user's permissions and rules (protocol section 20). It needs no session.
+//! Checks a user's permissions and rules (protocol section 20). It needs no session.
 
 mod access_time;
+pub mod patterns;
 pub mod rights;
 pub(crate) mod shared_retention;
-
-pub mod patterns;
 
 use std::time::UNIX_EPOCH;
 
