@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts test-clients bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts test-clients bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -39,13 +39,23 @@ test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass
 	else echo "what the tests need is here"; fi
 	@.ci/nextest --version >/dev/null
 
-# The model checks are CPU-bound, so they run at low priority while the other tests wait.
 NEXTEST = .ci/nextest run --workspace --locked --cargo-quiet
-test: test-needs test-programs ## the Rust tests, with real clients and real processes; ends with the list of flaky tests
+# What `make test` leaves to `make test-slow`: exhaustive searches, repetitions, and clusters that wait for timeouts.
+SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|demonstration|manual|sessions)::/)) \
+  | (package(flotilla-raft) & kind(test) & not test(/^store::/)) \
+  | (package(flotilla-session) & test(/^scans_nodes::/)) \
+  | (package(flotilla-model) & test(/^(bounds|escrow|groups::updates|random_run)::/)) \
+  | (package(flotilla-check) & not test(=escrow::every_variant_is_caught))
+test: test-needs test-programs ## every crate's quick tests, and the main job with real clients; ends with the list of flaky tests
 	PROGRAM=$(TARGET)/debug/flotilla deploy/check.sh gate
 	said=$$($(CARGO) test --workspace --locked --quiet --doc) || { echo "$$said"; exit 1; }
 	@rm -rf target/test-reports
-	@nice -n 19 $(NEXTEST) --profile models --show-progress none & $(NEXTEST) --profile others; others=$$?; \
+	@$(NEXTEST) --status-level pass --filterset 'not ($(SLOW))'; passed=$$?; .ci/flaky; exit $$passed
+
+# The model checks are CPU-bound, so they run at low priority while the other tests wait.
+test-slow: test-needs test-programs ## the other Rust tests: the models, and clusters with kills, partitions and databases
+	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '$(SLOW)' & \
+	  $(NEXTEST) --profile others --filterset '$(SLOW)'; others=$$?; \
 	  wait $$!; models=$$?; .ci/flaky; [ $$models = 0 ] && exit $$others
 
 TESTS ?= kind(test) & package(/^flotilla-(jepsen|raft|ssh|api|session)$$/)
@@ -57,7 +67,7 @@ deploy-check:    ## check everything under deploy/ with the installed tools (see
 	deploy/check.sh
 
 test-programs:
-	$(CARGO) test --workspace --locked --quiet --no-run
+	$(CARGO) test --workspace --locked --no-run
 
 test-boot: test-programs ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
 	deploy/boot.sh install

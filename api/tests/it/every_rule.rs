@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::fixture::Server;
 
 fn rules(server: &Server, name: &str) -> Rules {
-    server.cluster.state().user(&Username::parse(name).unwrap()).unwrap().rules.clone()
+    server.cluster.state().user(&Username::parse(name).expect("a name")).expect("the user").rules.clone()
 }
 
 async fn send(server: &Server, method: Method, path: &str, body: &Value) {

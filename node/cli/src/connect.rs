@@ -76,7 +76,7 @@ impl Client {
         bearer: impl FnOnce(&str) -> Result<Bearer, CliError>,
     ) -> Result<Client, CliError> {
         let endpoint = globals.endpoint.as_deref().unwrap_or(DEFAULT_ENDPOINT);
-        let bearer = bearer(&endpoint)?;
+        let bearer = bearer(endpoint)?;
         let request_id = request_id(globals)?;
         let mut failures = Vec::new();
         for address in endpoint.split(',').map(str::trim).filter(|address| !address.is_empty()) {

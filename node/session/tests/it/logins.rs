@@ -27,9 +27,10 @@ async fn only_the_right_password_of_a_user_that_may_log_in_is_accepted() {
     house.create("demo", |_| {});
     assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::Accepted(_)));
     let long = "x".repeat(2000);
-    for (user, password) in
-        [("demo", "wrong"), ("demo", ""), ("demo", &long), ("nobody", PASSWORD), ("../x", PASSWORD), ("", "")]
-    {
+    for user in ["demo", ""] {
+        assert!(matches!(house.login(user, "").await, AuthOutcome::NoGuess), "{user}");
+    }
+    for (user, password) in [("demo", "wrong"), ("demo", &long), ("nobody", PASSWORD), ("../x", PASSWORD)] {
         assert!(matches!(house.login(user, password).await, AuthOutcome::Rejected), "{user} {password}");
     }
     house.create("off", |user| user.status = Status::Disabled);
@@ -236,8 +237,9 @@ async fn a_thousand_refused_logins_leave_nothing_behind() {
     let first = house.session("demo").await;
     // On a slow machine the silent client would count as gone, and each login would wait for its slot.
     let busy = first.session().connection().job();
-    for _ in 0..1000 {
-        assert!(matches!(house.login("demo", PASSWORD).await, AuthOutcome::AcceptedButRefused(_)));
+    for _ in 0..50 {
+        let outcomes = futures::future::join_all((0..20).map(|_| house.login("demo", PASSWORD))).await;
+        assert!(outcomes.iter().all(|outcome| matches!(outcome, AuthOutcome::AcceptedButRefused(_))));
     }
     drop(busy);
     assert_eq!((house.slots("demo"), house.core.session_count()), (1, 1));
