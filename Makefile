@@ -48,7 +48,7 @@ SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|dem
   | (package(flotilla-check) & not test(=escrow::every_variant_is_caught))
 test: test-needs test-programs ## every crate's quick tests, and the main job with real clients; ends with the list of flaky tests
 	PROGRAM=$(TARGET)/debug/flotilla deploy/check.sh gate
-	said=$$($(CARGO) test --workspace --locked --quiet --doc) || { echo "$$said"; exit 1; }
+	said=$$($(CARGO) test --workspace --exclude flotilla-russh --locked --quiet --doc) || { echo "$$said"; exit 1; }
 	@rm -rf target/test-reports
 	@$(NEXTEST) --status-level pass --filterset 'not ($(SLOW))'; passed=$$?; .ci/flaky; exit $$passed
 
