@@ -69,7 +69,12 @@ impl Endpoint {
 
 /// Words an error of the HTTP client for a server that is no store.
 pub fn described(error: &VfsError) -> anyhow::Error {
-    anyhow!(error.to_string().replace("the store", "the server").replace("; S3 may need force_path_style", ""))
+    let text = if let VfsError::StorageRefused(why) = error { why.clone() } else { error.to_string() };
+    anyhow!(
+        text.replace("the store", "the server")
+            .replace("endpoint", "URL")
+            .replace("; S3 may need force_path_style", "")
+    )
 }
 
 /// Builds the hook's HTTP headers: Basic authorization from any credentials in `url`, plus the headers listed in
