@@ -244,6 +244,17 @@ def test_a_file_that_is_open_for_writing_stays(timed):
         assert (result(user)["error"], sorted(user.files())) == ("", ["appended", "exported"])
 
 
+def test_retention_goes_on_in_the_new_home_after_a_move(timed):
+    user = FtpUser(timed, timed.files, filters=rules("/"))
+    plant(user.home, "old")
+    user.place += "-moved"
+    timed.cli("move", "start", user.name, "--home-dir", str(timed.files.folder / user.place), "--wait")
+    assert user.files() == {"old": 3}
+    timed.age_files()
+    retention(user, "run")
+    assert (result(user)["removed_files"], user.files()) == (1, {})
+
+
 def test_a_user_without_a_rule_has_no_run(timed):
     user = FtpUser(timed, timed.files)
     for method, path in [("POST", ""), ("GET", "/preview"), ("GET", "/preview?path=relative&hours=1")]:

@@ -84,3 +84,5 @@ pub const SSH_CLIENTS: u32 = 12;
 pub const NEXT_HOST_KEYS: u32 = 12;
 /// Users and groups have settings for the quirks of FTP clients.
 pub const FTP_QUIRKS: u32 = 12;
+/// A finished move no longer keeps its user's retention from running.
+pub const RETENTION_AFTER_MOVES: u32 = 12;

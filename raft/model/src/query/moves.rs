@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::level::RETENTION_AFTER_MOVES;
 use crate::{Move, MoveStage, Runner, SealedSecret, State, Username};
 
 impl State {
@@ -12,6 +13,11 @@ impl State {
     /// Returns the user's latest move.
     pub fn move_of(&self, username: &Username) -> Option<&Arc<Move>> {
         self.moves.get(username)
+    }
+
+    /// Returns whether the user's retention must wait for a move. Below its level, a finished move counts too.
+    pub fn move_stops_retention(&self, username: &Username) -> bool {
+        self.move_of(username).is_some_and(|row| row.is_open() || self.feature_level() < RETENTION_AFTER_MOVES)
     }
 
     /// During a move, returns the encrypted storage settings of the home that the user is not using: first the new

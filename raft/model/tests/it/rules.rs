@@ -4,7 +4,7 @@ use flotilla_model::Direction::{Download, Upload};
 use flotilla_model::command::*;
 use flotilla_model::*;
 
-use crate::world::{World, kept, name, spec};
+use crate::world::{World, kept, name, root, spec};
 
 const QUOTA: u64 = 100_000;
 
@@ -93,6 +93,27 @@ fn open_runner(world: &mut World, node: u64, method: &str) -> Option<SessionId> 
 fn report(world: &mut World, runner: SessionId, outcome: Option<Result<(), String>>) -> Reply {
     let removed = RetentionCounts { files: 1, ..RetentionCounts::default() };
     world.run(command(RulesStep::ReportRetention(RetentionReport { runner, removed, outcome })))
+}
+
+#[test]
+fn only_an_open_move_keeps_a_run_from_starting() {
+    for (level, starts) in [(level::RETENTION_AFTER_MOVES - 1, false), (level::RETENTION_AFTER_MOVES, true)] {
+        let (mut world, mut user) = (World::new(1), spec("ann"));
+        user.rules.retention = vec![Retention { path: "/".into(), hours: 1, delete_empty_dirs: false }];
+        world.run(Command::RaiseFeatureLevel(level)).unwrap();
+        world.create("ann", user);
+        let command = |step| Command::Move(MoveCommand { username: name("ann"), step });
+        world.run(command(MoveStep::Begin { to: root("new"), sealed: None, options: MoveOptions::default() })).unwrap();
+        assert_eq!(open_runner(&mut world, 1, RetentionRun::START), None);
+        world.run(command(MoveStep::Cancel { keeps_files: true })).unwrap();
+        for step in [RunnerStep::Adopt, RunnerStep::Finish] {
+            if world.state.move_of(&name("ann")).unwrap().is_open() {
+                let id = world.id(1);
+                world.run_as(id, command(MoveStep::Run(step))).unwrap();
+            }
+        }
+        assert_eq!(open_runner(&mut world, 1, RetentionRun::START).is_some(), starts);
+    }
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl Job for OpenRuns {
 
     fn unclaimed(state: &State) -> impl Iterator<Item = Username> {
         let waiting = state.open_retention_runs().filter(|run| state.retention_runner(run).is_none());
-        waiting.map(|run| run.username.clone()).filter(|username| state.move_of(username).is_none())
+        waiting.map(|run| run.username.clone()).filter(|username| !state.move_stops_retention(username))
     }
 
     async fn attempt(core: Arc<Core>, _: Arc<Lease>, username: Username) {
@@ -106,7 +106,7 @@ fn next_slice(core: &Core, after: &mut Option<Username>) -> Option<Vec<Arc<User>
 }
 
 fn is_idle(state: &State, user: &User) -> bool {
-    state.retention_run(Open, &user.username).is_none() && state.move_of(&user.username).is_none()
+    state.retention_run(Open, &user.username).is_none() && !state.move_stops_retention(&user.username)
 }
 
 /// Starts a run if there is something to remove, or if a problem has come or gone. Otherwise nothing enters the log.

@@ -31,7 +31,7 @@ pub(in crate::apply) fn open_runner(scope: &mut Scope<'_>, id: SessionId, comman
     let username = command.username.clone();
     let user = scope.state.user(&username).filter(|user| user.incarnation == command.incarnation).cloned();
     let user = user.ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
-    if scope.state.move_of(&username).is_some() {
+    if scope.state.move_stops_retention(&username) {
         return Err(MoveRefusal::Moving { username }.into());
     }
     let run = match scope.state.retention_run(Open, &username) {
