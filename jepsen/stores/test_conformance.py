@@ -7,6 +7,7 @@ import paramiko
 import pytest
 
 from cluster import MIB, Client
+from processes import soon
 
 PAGE = Path(__file__).parents[2] / "docs/object-storage.md"
 OLD, LARGE = b"0123456789" * 10, os.urandom(17 * MIB + 1)
@@ -171,6 +172,9 @@ def test_the_manual_says_what_each_storage_does(cluster, user_on, s3, swift_as_s
     users["encrypted folder"] = user_on(cluster.vault, quota_size=200 * MIB)
     users["encrypted S3"] = user_on(s3, direct=True, encrypted=True, quota_size=200 * MIB)
     clients = {"folder": cluster.client("demo")} | {name: user.client() for name, user in users.items()}
+    # A first count that takes over 3 s becomes a scan.
+    soon(lambda: not any(user.quota()[flag] for user in users.values() for flag in ["uncertain", "scan_wanted", "scanning"]))
+    scanned = {user: user.quota()["last_scan_index"] for user in users.values()}
     clients["Tahoe's own frontend"] = Client.log_in(tahoe.sftp, "own", pkey=paramiko.PKey.from_path(tahoe.folder / "node/key"))
     rows = [["operation", *clients], ["---"] * (len(clients) + 1)]
     rows += [[act.__name__.replace("_", " "), *(outcome(sftp, act) for sftp in clients.values())] for act in OPERATIONS]
@@ -180,4 +184,4 @@ def test_the_manual_says_what_each_storage_does(cluster, user_on, s3, swift_as_s
     assert PAGE.read_text() == page
     for user in users.values():
         user.assert_exact()
-        assert user.quota()["last_scan_index"] == 0, "all was counted without a scan"
+        assert user.quota()["last_scan_index"] == scanned[user], "all was counted without a scan"
