@@ -97,7 +97,7 @@ test-accounts: test-needs test-programs ## groups, folders, directories, second 
 	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/accounts
 	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
-test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 4 minutes)
+test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
 	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/clients
 	jepsen/clients/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
