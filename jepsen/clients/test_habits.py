@@ -1,5 +1,6 @@
 """Tests that the default guards punish guessing, and no habit of a partner or its pipeline."""
 
+import contextlib
 import socket
 
 import paramiko
@@ -52,6 +53,16 @@ def test_a_login_directly_after_a_logout_is_never_refused(flotilla):
         sftp = flotilla.cluster.client(flotilla.user, number // 2 % 2)
         sftp.write("f", b"x")
         sftp.leave()
+
+
+def test_idle_connections_make_room_on_a_crowded_node(flotilla_with):
+    """They go after 30 s. Without a crowd they would stay for 120 s."""
+    server = flotilla_with("[sftp]\nstartups_begin = 3\n")
+    with contextlib.ExitStack() as stack:
+        idle = [stack.enter_context(paramiko.Transport((server.address, 22))) for _ in range(4)]
+        for line in idle:
+            line.start_client()
+        soon(lambda: sum(line.is_active() for line in idle) < 3, 90)
 
 
 def test_guessing_is_banned(machine, flotilla_with):

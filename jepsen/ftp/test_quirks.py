@@ -1,7 +1,9 @@
 """Tests the settings that admit one partner's client, and weaken nobody else."""
 
+import contextlib
 import json
 import socket
+import sqlite3
 
 import pytest
 from ftp_clients import TIMEOUT_SECONDS, read_all, refused
@@ -80,6 +82,20 @@ def test_a_converted_transfer_never_resumes(user):
     data.close()
     user.ftp(binary=False).write("cut", NETWORK, "APPE")
     assert (user.home / "cut").read_bytes() == UNIX, "broken promise P5"
+
+
+def test_an_import_gives_only_new_users_the_ascii_mode_of_their_old_server(cluster, tmp_path):
+    first, second = (cluster.record()["username"] for _ in range(2))
+    (tmp_path / "url").write_text(f"sqlite:{tmp_path}/users.db")
+    with contextlib.closing(sqlite3.connect(tmp_path / "users.db", isolation_level=None)) as table:
+        table.execute("create table users (userid, passwd, uid, gid, homedir, shell)")
+        for name, words in [(first, []), (second, ["--ftp-ascii", "on-request"])]:
+            row = (name, "a long secret", str(cluster.files.folder / name))
+            table.execute("insert into users values (?, ?, null, null, ?, '/bin/sh')", row)
+            source = ["--url-file", tmp_path / "url", "--preset", "proftpd", "--password-format", "clear"]
+            cluster.cli("import", "sql", *source, *words, "--plan", tmp_path / name)
+            cluster.cli("import", "apply", tmp_path / name)
+    assert [cluster.get(f"users/{name}")["filters"]["ftp_ascii"] for name in [first, second]] == ["on", "on-request"]
 
 
 def fetch_from(ftp, source):
