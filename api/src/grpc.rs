@@ -12,6 +12,7 @@ mod imports;
 mod logins;
 mod membership;
 mod moves;
+mod previews;
 mod progress;
 mod quotas;
 mod records;
@@ -62,6 +63,7 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, shutd
         .add_service(v1::users_server::UsersServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::sessions_server::SessionsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::logins_server::LoginsServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::previews_server::PreviewsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::quotas_server::QuotasServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::moves_server::MovesServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::actions_server::ActionsServer::new(admin()).max_decoding_message_size(limit))

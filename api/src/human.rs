@@ -1,6 +1,12 @@
 //! Parses and formats sizes, dates and field values for people, so that all user interfaces agree.
 
+pub mod change;
 pub mod date;
+pub mod event;
+pub mod past_rules;
+pub mod patterns;
+pub mod permissions;
 pub mod rules;
+pub mod settings;
 pub mod size;
 pub mod value;

@@ -16,6 +16,8 @@ pub mod service;
 
 pub use access::Verb;
 pub use error::{ApiError, Code};
+pub use flotilla_session::Protocol;
+pub use flotilla_session::rules::Ruling;
 pub use peer::CertificateName;
 pub use readiness::Readiness;
 pub use requests::{HTTPD, REQUESTS};

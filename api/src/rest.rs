@@ -88,7 +88,28 @@ fn route_table() -> Routes {
         .route(Delete, "/users/{username}", DeleteUser, "Deletes a user and ends its sessions", users::delete)
         .route(Delete, "/users/{username}/password", UpdateUser, "Removes a user's password", users::remove_password)
         .route(Post, "/users/{username}/folders", UpdateUser, "Makes its permissions' folders", users::make_folders)
-        .route(Post, "/users/{username}/preview", UpdateUser, "The sessions that a PUT would end", dry_runs::preview)
+        .route(Post, "/users/{username}/preview", UpdateUser, "What a PUT would do", dry_runs::preview)
+        .route(
+            Post,
+            "/groups/{name}/preview",
+            Record(RecordAction::Update, flotilla_model::RecordKind::Group),
+            "What a PUT would do",
+            dry_runs::preview_record::<GroupSpec>,
+        )
+        .route(
+            Post,
+            "/folders/{name}/preview",
+            Record(RecordAction::Update, flotilla_model::RecordKind::Folder),
+            "What a PUT would do",
+            dry_runs::preview_record::<FolderSpec>,
+        )
+        .route(
+            Post,
+            "/iplists/{type}/{ipornet}/preview",
+            PutBan,
+            "What this list entry would do",
+            dry_runs::preview_list_entry,
+        )
         .route(Get, "/users/{username}/access", GetUser, "Checks a login and an operation", dry_runs::access)
         .route(Get, "/connections", ListSessions, "Sessions of all nodes", connections::list)
         .route(Delete, "/connections/{id}", KillSession, "Ends a session", connections::kill)

@@ -20,7 +20,7 @@ pub mod filesystem;
 pub mod folders;
 mod foreign_homes;
 mod group_members;
-pub(crate) mod groups;
+pub mod groups;
 mod home_folders;
 mod host_keys;
 pub(crate) mod identity;
@@ -35,6 +35,7 @@ pub mod moves;
 pub mod omitted;
 mod own_password;
 pub mod presets;
+pub mod preview;
 pub mod progress;
 mod quorum;
 pub mod quotas;
@@ -198,6 +199,8 @@ pub struct Service {
     filesystems: Option<Arc<dyn filesystem::Filesystems>>,
     /// The node's session core. It is `None` only in tests.
     core: Option<Arc<flotilla_session::Core>>,
+    /// What the node's FTP listeners offer. It is `None` only in tests.
+    ftp: Option<dry_run::FtpOffer>,
     min_password_length: usize,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
@@ -225,6 +228,7 @@ impl Service {
             vault: None,
             filesystems: None,
             core: None,
+            ftp: None,
             min_password_length: 0,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),
@@ -402,10 +406,7 @@ impl Service {
     /// Returns the absolute path of a home folder. If its storage is not configured on this node, returns the storage's
     /// name and the relative path instead.
     pub fn home_dir(&self, root: &Root) -> String {
-        match self.storages.iter().find(|(name, _)| *name == root.storage) {
-            Some((_, path)) => path.join(root.path()).to_string_lossy().trim_end_matches('/').to_owned(),
-            None => root.to_string(),
-        }
+        home_dir(&self.storages, root)
     }
 
     /// Hashes a password with argon2id on a blocking thread. At most two run concurrently. As in SFTPGo, input that is
@@ -421,6 +422,13 @@ impl Service {
         let _turn = self.hashing.acquire().await.map_err(|error| internal(error.to_string()))?;
         let hashed = tokio::task::spawn_blocking(move || flotilla_auth::hash_password(password.as_bytes())).await;
         hashed.map_err(|error| internal(error.to_string()))?.map_err(|error| ApiError::field("password", error))
+    }
+}
+
+fn home_dir(storages: &[(StorageName, PathBuf)], root: &Root) -> String {
+    match storages.iter().find(|(name, _)| *name == root.storage) {
+        Some((_, path)) => path.join(root.path()).to_string_lossy().trim_end_matches('/').to_owned(),
+        None => root.to_string(),
     }
 }
 

@@ -187,3 +187,14 @@ def test_bans_and_blocks_outlast_the_restart_of_their_node(cluster, user):
     [host] = [host for host in cluster.get("defender/hosts") if host["ip"] == "127.0.7.1"]
     ok(cluster.rest("DELETE", f"defender/hosts/{host['id']}"))
     assert admitted(cluster, "127.0.7.1") == EVERYWHERE
+
+
+def test_the_check_names_a_ban_with_and_without_the_address(user):
+    cluster, source, question = user.cluster, "127.49.255.1", f"users/{user.name}/access"
+    cluster.listeners[0]["off"].log_in(user.name, source=source).quit()
+    with Ftp(cluster.listeners[1]["off"], source=source) as client:
+        client.expect(("USER nobody", 331), ("PASS wrong", 530))
+    soon(lambda: not admitted(cluster, source))
+    findings = cluster.get(f"{question}?address={source}")["findings"]
+    assert [one["source"] for one in findings if not one["allowed"]] == ["ban"]
+    assert f"{source} is banned" in cluster.get(question)["warnings"][0]

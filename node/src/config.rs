@@ -36,6 +36,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::actions::ActionsSection;
+pub use self::check::misread_values;
 pub use self::ftp::{FtpSection, FtpTlsSection};
 pub use self::layers::Layers;
 #[cfg(test)]

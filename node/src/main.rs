@@ -36,7 +36,7 @@ mod watchdog;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 /// How long the runtime's shutdown waits for blocking tasks.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -85,7 +85,8 @@ fn main() -> ExitCode {
         let _ = std::io::Write::write_all(&mut std::io::stdout(), manual::FIRST_SCREEN.as_bytes());
         return ExitCode::SUCCESS;
     }
-    let arguments = Arguments::parse();
+    let matches = manual::with_grouped_help(Arguments::command()).get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     #[cfg(feature = "planted-bugs")]
     if let Ok(name) = std::env::var("FLOTILLA_PLANTED_BUG")
         && !flotilla_model::planted::plant(&name)

@@ -1,5 +1,6 @@
 //! The overview screen, and the shell completions and man pages generated from the command definitions.
 
+use std::io::IsTerminal;
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -33,6 +34,35 @@ Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
   flotilla --help                  lists all commands
   flotilla completions bash        prints shell completions; `flotilla man DIR` writes man pages
 ";
+
+/// The headings of `--help`, each with its commands.
+const TASKS: [(&str, &str); 7] = [
+    ("Partners and their access", "user group folder role directory authority import"),
+    ("What happens", "session login ban events"),
+    ("Files and limits", "quota transfer-quota retention upload move action"),
+    ("Admins", "admin token api-key"),
+    ("The cluster", "cluster ping host-key backup"),
+    ("This machine", "dev init join serve subsystem config decrypt"),
+    ("Reference", "completions man openapi"),
+];
+
+/// Makes `--help` list the commands by task, and wrap only on a terminal.
+pub fn with_grouped_help(command: Command) -> Command {
+    let is_terminal = std::io::stdout().is_terminal();
+    let command = if is_terminal { command } else { command.term_width(0) };
+    let list = |(heading, names): (&'static str, &str)| {
+        let listed = names.split(' ').filter_map(|name| command.find_subcommand(name)).zip(0..).map(|(one, order)| {
+            let brief = Command::new(one.get_name().to_owned()).about(one.get_about().cloned().unwrap_or_default());
+            brief.visible_aliases(Vec::from_iter(one.get_visible_aliases().map(str::to_owned))).display_order(order)
+        });
+        let group = Command::new("flotilla").subcommands(listed).disable_help_subcommand(true);
+        let group = if is_terminal { group } else { group.term_width(0) };
+        format!("{heading}:\n{}\n", group.help_template("{subcommands}").render_help())
+    };
+    let lists = String::from_iter(TASKS.map(list));
+    command
+        .help_template(format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{lists}Options:\n{{options}}"))
+}
 
 /// Writes a shell's completions to stdout. Ignores a broken pipe.
 pub fn completions(mut command: Command, shell: Shell) {
@@ -80,6 +110,19 @@ mod tests {
                 command = inner.clone();
             }
             assert!(line.contains("--help") || command.get_name() != "flotilla", "{line}");
+        }
+    }
+
+    #[test]
+    fn the_help_lists_every_command_under_one_task() {
+        let help = with_grouped_help(crate::Arguments::command()).render_help().to_string();
+        for command in crate::Arguments::command().get_subcommands() {
+            assert_eq!(
+                help.matches(&format!("\n  {} ", command.get_name())).count(),
+                1,
+                "{}: {help}",
+                command.get_name()
+            );
         }
     }
 

@@ -20,6 +20,7 @@ use self::front_ends::FrontEnds;
 use self::services::NodeServices;
 use self::signals::{StartInterrupted, StopSignals};
 use crate::config::ConfigArgs;
+use crate::config::LoadedConfig;
 
 #[derive(clap::Args)]
 pub struct ServeArgs {
@@ -52,8 +53,11 @@ pub async fn run(arguments: ServeArgs) -> Result<()> {
     // From here on SIGHUP requests a reload and does not end the process.
     let hangup = signal(SignalKind::hangup())?;
     let mut stop = StopSignals::new()?;
-    let config = arguments.config.load()?.config;
+    let LoadedConfig { config, layers } = arguments.config.load()?;
     let mut node = RunningNode::start(&config, arguments.config, hangup, &mut stop).await?;
+    for doubt in crate::config::misread_values(&config, &layers) {
+        tracing::warn!(sender = "config", warning = %doubt, "a setting may not mean what it seems to");
+    }
     let signals = node.run(&mut stop).await?;
     node.drain(&config, &mut stop, signals).await
 }

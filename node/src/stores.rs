@@ -133,14 +133,13 @@ fn each<T>(
     meant.map(|(number, section)| make(section).map_err(within(&format!("storage[{number}]")))).collect()
 }
 
-/// Reads a secret file, stripping a byte order mark and surrounding whitespace.
+/// Reads a secret file, without the white space around its text.
 fn secret_in(file: &Path) -> Result<String, String> {
-    let text = secret_file::read("it", file).map_err(|error| format!("{error:#}"))?;
-    Ok(text.trim_start_matches('\u{feff}').trim().to_owned())
+    Ok(secret_file::read("it", file).map_err(|error| format!("{error:#}"))?.trim().to_owned())
 }
 
 pub fn passphrase_in(file: &Path) -> Result<Passphrase, String> {
-    Passphrase::new(&secret_in(file)?)
+    Passphrase::new(secret_file::read_passphrase("it", file).map_err(|error| format!("{error:#}"))?.trim())
 }
 
 fn passphrase_of(section: &StorageSection) -> Result<Option<Passphrase>, String> {

@@ -210,6 +210,11 @@ function onInput(event) {
   const input = /** @type {HTMLInputElement} */ (event.target);
   input.toggleAttribute("data-edited", input.type !== "checkbox" || input.checked !== input.defaultChecked);
   if (input.id === "use-shortcuts") localStorage.setItem("shortcuts", input.checked ? "on" : "off");
+  // The boxes follow a named level, so that a custom one begins with it.
+  const allowed = all("option:checked", input)[0]?.dataset.allow?.split(" ");
+  for (const box of allowed ? all(".boxes input", input.parentElement ?? input) : []) {
+    Object.assign(box, { checked: allowed?.includes(box.getAttribute("value") ?? "") });
+  }
   for (const box of all(`[type="checkbox"][name="${input.dataset.checkAll}"]`)) {
     Object.assign(box, { checked: input.checked });
   }
@@ -238,6 +243,7 @@ function onClick(event) {
   for (const menu of all(".menu[open]")) if (!menu.contains(target)) menu.removeAttribute("open");
   const button = target.closest("button");
   if (button?.dataset.copy) copy(button);
+  if (button?.hasAttribute("data-print")) print();
   if (button?.dataset.dialog) openDialog(button.dataset.dialog);
   if (button?.id === "pause") {
     live.isPaused = !live.isPaused;
@@ -282,9 +288,19 @@ function onKey(event) {
   event.preventDefault();
 }
 
+/** Opens the section of a form that the address names, and puts the focus into it. */
+function openSection() {
+  const section = document.getElementById(location.hash.slice(1));
+  section?.closest(".fold")?.setAttribute("open", "");
+  if (!section?.closest(".settings")) return;
+  section.scrollIntoView();
+  all('input:not([type="hidden"]), select, textarea', section)[0]?.focus();
+}
+
 function start() {
   history.scrollRestoration = "auto";
   localizeTimes(document);
+  openSection();
   one("#use-shortcuts")?.toggleAttribute("checked", usesShortcuts());
   one(".rail nav")?.scrollTo({ left: (one(".rail [aria-current]")?.offsetLeft ?? 0) - innerWidth / 2 });
   connect();

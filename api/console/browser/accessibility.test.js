@@ -12,7 +12,7 @@ import {
   TROUBLE_SETTINGS,
 } from "./support/activity.js";
 import { audit } from "./support/audit.js";
-import { button, field, launch, logIn, openTab, see } from "./support/browser.js";
+import { button, field, launch, logIn, openTab, section, see } from "./support/browser.js";
 import { Cluster } from "./support/cluster.js";
 
 /** Each page's name in the reports, its address, and texts that it must show. */
@@ -23,6 +23,7 @@ const PAGES = [
   ["user-new", "user/new"],
   ["user-edit", "user/edit?name=corner-shop"],
   ["user-member", "user?name=corner-shop", "/prices from retailers", "mon-fri"],
+  ["user-sheet", "user/sheet?name=acme-logistics", "SHA256:"],
   ["groups", "groups", "retailers", HOSTILE.user],
   ["group", "group?name=retailers", "corner-shop", "after 30 days"],
   ["group-new", "group/new"],
@@ -77,7 +78,7 @@ test("every page is accessible, fits a phone and shows hostile names as text", a
   await t.test("login", () => audit(page, "login"));
   await logIn(page, "/");
 
-  const [linked, visited] = [new Set(), new Set()];
+  const [linked, visited] = [new Set(), new Set(["/web/admin/users/export"])];
   for (const [name, address, ...texts] of PAGES) {
     await t.test(name, async () => {
       assert.equal((await page.goto(address))?.status(), 200);
@@ -95,6 +96,7 @@ test("every page is accessible, fits a phone and shows hostile names as text", a
 test("a question, its error, and the list of shortcuts are accessible", async (t) => {
   const page = await openTab(t, browser, cluster.nodes[0].origin);
   await logIn(page, "user?name=acme-logistics");
+  await page.getByText("More", { exact: true }).click();
   await button(page, "Delete…").click();
   await field(page, "Type acme-logistics to confirm").fill("acme");
   await page.keyboard.press("Enter");
@@ -109,14 +111,35 @@ test("a question, its error, and the list of shortcuts are accessible", async (t
 test("a mount that is added in the form works over SFTP", async (t) => {
   const page = await openTab(t, browser, cluster.nodes[0].origin);
   await logIn(page, "user/edit?name=audit-external");
+  await section(page, "Mounted folders").click();
   await button(page, "Add a mount").click();
-  await field(page, "Folder, mount 2").and(page.locator(":focus")).fill("price-lists");
+  await field(page, "Folder, mount 2").and(page.locator(":focus")).selectOption("price-lists");
   await field(page, "Access, mount 2").selectOption("Read only");
   await field(page, "Appears at, mount 2").fill("/prices");
   await page.keyboard.press("Enter");
   await see(page, "audit-external is saved");
   assert.match(await cluster.sftp("audit-external", ["ls /prices"]).finish(), /spring\.pdf/);
   await assert.rejects(cluster.sftp("audit-external", ["rm /prices/spring.pdf"]).finish(), /Permission denied/);
+});
+
+test("an unfolded form, its conflict and its question are accessible", async (t) => {
+  const page = await openTab(t, browser, cluster.nodes[0].origin);
+  await logIn(page, "user/edit?name=corner-shop");
+  for (const line of await page.locator(".fold > summary").all()) await line.click();
+  await field(page, "Allowed in folder 1").selectOption("Custom…");
+  await field(page, "Upload in folder 1").check();
+  await field(page, "Denied addresses").fill("192.0.2.1");
+  await audit(page, "user-edit-unfolded");
+  await cluster.command(["user", "update", "corner-shop", "--denied-ip=192.0.2.2"]);
+  await button(page, "Save changes").click();
+  await see(page, "Both changes");
+  await audit(page, "conflict");
+  await button(page, "Save changes").click();
+  await see(page, "access gets wider: / now allows upload");
+  await audit(page, "preview");
+  await button(page, "Save").click();
+  await see(page, "corner-shop is saved");
+  assert.match(await cluster.command(["user", "show", "corner-shop"]), /192\.0\.2\.1.*192\.0\.2\.2/s);
 });
 
 test("the login and the overview together load less than 100 KB", async (t) => {

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, afterEach, beforeEach, test } from "node:test";
-import { button, field, launch, link, openTab, see } from "./support/browser.js";
+import { button, field, launch, link, openTab, section, see } from "./support/browser.js";
 import { Cluster, PASSWORD } from "./support/cluster.js";
 
 /** @typedef {import("playwright-core").Locator} Locator */
@@ -78,13 +78,14 @@ async function createUser(page, { press, type }) {
   await press(link(page, "New user"));
   await type(field(page, "Name"), "partner");
   await type(field(page, "Public keys"), cluster.publicKey);
+  await press(section(page, "Permissions"));
   await type(field(page, "Folder 1"), "/test");
-  await press(field(page, "List in folder 1"), "Space");
-  await press(field(page, "Upload in folder 1"), "Space");
+  await field(page, "Allowed in folder 1").selectOption("Upload new files");
+  await press(section(page, "Limits"));
   await type(field(page, "Files"), "five");
-  await type(field(page, "Upload speed (KB/s)"), "128");
-  await type(field(page, "Download speed (KB/s)"), "128");
-  await press(button(page, "Create with these settings"));
+  await type(field(page, "Upload speed"), "128");
+  await type(field(page, "Download speed"), "128");
+  await press(button(page, "Create user"));
 
   // The wrong field gets the focus. `proveLimits` shows that the other fields retain their input.
   await field(page, "Files").and(page.locator("[aria-invalid]:focus")).waitFor();

@@ -50,7 +50,7 @@ impl Context {
         answer.set(CONFIRMED, "yes");
         question.fields.iter().for_each(|(name, value)| answer.set(name, value));
         let content = html! {
-            form.card.narrow.form method="post" action=(self.visit.target) {
+            form.card.narrow.question.form method="post" action=(self.visit.target) {
                 h1 { (ui::text(&question.title)) }
                 div.form { (question.consequences) }
                 @if !question.command.is_empty() { (ui::command(&question.command)) }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Body;
+use flotilla_api::human::settings::label;
 use flotilla_api::service::{AppliedChange, request_context};
 use flotilla_api::{Caller, Service, Verb};
 use flotilla_model::RequestId;
@@ -111,13 +112,22 @@ impl Context {
         }
     }
 
+    /// Like [`Self::changed`], and repeats a few new values as they were understood.
+    pub fn saved(&self, change: &AppliedChange, text: &str) -> Notice {
+        const MAX_VALUES: usize = 4;
+        let changes = request_context::changes();
+        let values = changes.iter().filter(|one| changes.len() <= MAX_VALUES && !one.after.is_empty());
+        let values = values.map(|one| format!(" {}: {:.80}.", label(&one.field), one.after));
+        self.changed(change, text.to_owned() + &String::from_iter(values))
+    }
+
     /// Builds the notice for a change. It adds the service's warnings, and the nodes that have not confirmed.
     pub fn changed(&self, change: &AppliedChange, text: impl Into<String>) -> Notice {
         let unconfirmed = change.unconfirmed.iter().map(|node| {
             let node = self.service.node_name(*node);
             format!("{node} has not confirmed that the sessions ended. They end at the latest with its lease.")
         });
-        let warnings = request_context::warnings().into_iter().map(|warning| ui::sentence(&warning));
+        let warnings = request_context::warnings().into_iter().map(|warning| ui::warning(&warning));
         unconfirmed.chain(warnings).fold(Notice::good(text), |notice, warning| notice.with_warning(&warning))
     }
 }

@@ -39,11 +39,30 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; st
     require-trusted-types-for 'script'; trusted-types parts";
 
 /// The console's settings.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub struct Config {
     pub login_lifetime: Duration,
     /// `None` if this node serves no FTPS.
     pub ftps: Option<FtpsListener>,
+    pub sftp_address: Option<PublicAddress>,
+    pub ftp_address: Option<PublicAddress>,
+}
+
+/// The address that partners connect to. Without a port, that of the listener applies.
+#[derive(Clone)]
+pub struct PublicAddress {
+    host: String,
+    port: Option<u16>,
+}
+
+impl PublicAddress {
+    /// Parses `HOST` or `HOST:PORT`.
+    pub fn parse(text: &str) -> Option<PublicAddress> {
+        let authority: http::uri::Authority = text.parse().ok()?;
+        let (host, port) = (authority.host().to_owned(), authority.port_u16());
+        let rest = port.map(|port| format!(":{port}")).unwrap_or_default();
+        (!host.is_empty() && text == [&*host, &rest].concat()).then_some(PublicAddress { host, port })
+    }
 }
 
 /// The FTPS listener that the console names for partners.

@@ -14,6 +14,7 @@ pub mod in_force;
 pub mod logins;
 pub mod maintenance;
 pub mod overview;
+pub mod preview;
 pub mod records;
 pub mod search;
 pub mod sessions;

@@ -59,7 +59,7 @@ impl Call {
         let handler = |caller| async move {
             let cx = Arc::new(Context {
                 service: Arc::clone(&self.console.service),
-                config: self.console.config,
+                config: self.console.config.clone(),
                 caller,
                 visit: self.visit.clone(),
                 path: self.route.path,

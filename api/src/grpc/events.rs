@@ -30,9 +30,26 @@ impl Events for GrpcAdapter {
     ) -> Result<Response<v1::ListEventsResponse>, Status> {
         let (caller, asked) = (caller(&request)?, request.into_inner());
         let from = EventCursor::of(&asked.resume_token, Some(asked.since), asked.after_index, Position::Beginning)?;
-        let v1::ListEventsRequest { newest_first, before, allow_short_page, allow_missing, with_proof, .. } = asked;
+        let v1::ListEventsRequest {
+            newest_first,
+            before,
+            allow_short_page,
+            allow_missing,
+            with_proof,
+            with_groups,
+            ..
+        } = asked;
         let (limit, stale) = (page_size(asked.page_size)?, is_stale(asked.consistency)?);
-        let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof, stale };
+        let options = PageOptions {
+            limit,
+            newest_first,
+            before,
+            allow_short_page,
+            allow_missing,
+            with_proof,
+            with_groups,
+            stale,
+        };
         let (log_index, page) = self.service.events(&caller, from, asked.search.unwrap_or_default(), options).await?;
         let message = v1::ListEventsResponse {
             events: page.events.into_iter().map(event).collect(),
@@ -43,6 +60,7 @@ impl Events for GrpcAdapter {
             missing: missing(page.missing),
             more: page.more,
             next_before: page.next_before,
+            knows_parts: true,
         };
         if is_too_large(&message) {
             return Err(page_too_large().into());

@@ -1,12 +1,13 @@
 //! The gRPC service `Logins`, which lists refused logins and banned addresses, and keeps the block and safe lists.
 
-use flotilla_model::{Ban, BanMode, BanSpec};
+use flotilla_model::{Ban, BanMode, BanSpec, Cidr};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::logins_server::Logins;
 use tonic::{Request, Response, Status};
 
 use super::GrpcAdapter;
 use super::reply::{answer, caller, is_stale, page_size, request_id, result};
+use crate::error::ApiError;
 use crate::service::bans::parse_range;
 use crate::service::logins::LoginFilter;
 
@@ -59,9 +60,7 @@ impl Logins for GrpcAdapter {
     async fn put_ban(&self, request: Request<v1::PutBanRequest>) -> Result<Response<v1::PutBanResponse>, Status> {
         let caller = caller(&request)?;
         let v1::PutBanRequest { ban, request_id: request, add } = request.into_inner();
-        let v1::Ban { address, safe, protocols, description, .. } = ban.unwrap_or_default();
-        let spec = BanSpec { mode: if safe { BanMode::Safe } else { BanMode::Block }, protocols, description };
-        let range = parse_range("address", &address)?;
+        let (range, spec) = list_entry(ban)?;
         let changed = match add {
             true => self.service.add_ban(&caller, request_id(&request)?, range, spec).await?,
             false => self.service.put_ban(&caller, request_id(&request)?, range, None, spec).await?,
@@ -79,6 +78,12 @@ impl Logins for GrpcAdapter {
         let changed = self.service.delete_ban(&caller, request_id(&request)?, range, None).await?;
         Ok(answer(changed.index, v1::DeleteBanResponse { result: Some(result(&changed)) }))
     }
+}
+
+pub(super) fn list_entry(ban: Option<v1::Ban>) -> Result<(Cidr, BanSpec), ApiError> {
+    let v1::Ban { address, safe, protocols, description, .. } = ban.unwrap_or_default();
+    let spec = BanSpec { mode: if safe { BanMode::Safe } else { BanMode::Block }, protocols, description };
+    Ok((parse_range("address", &address)?, spec))
 }
 
 fn ban_message(entry: &Ban) -> v1::Ban {

@@ -25,7 +25,7 @@ fn cut<S: Spec>(
     (rows, next)
 }
 
-fn mask(paths: Option<flotilla_proto::FieldMask>) -> Result<Vec<String>, ApiError> {
+pub(super) fn mask(paths: Option<flotilla_proto::FieldMask>) -> Result<Vec<String>, ApiError> {
     let paths = paths.unwrap_or_default().paths;
     if paths.is_empty() {
         return Err(ApiError::field("update_mask", "names no field"));

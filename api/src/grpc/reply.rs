@@ -146,6 +146,7 @@ pub(super) fn result(changed: &AppliedChange) -> v1::ChangeResult {
         log_index: changed.index,
         request_id: format_request_id(changed.request_id),
         warnings: request_context::warnings(),
+        changes: request_context::changes(),
         unconfirmed_nodes: changed.unconfirmed.iter().map(|node| node.0).collect(),
     }
 }

@@ -16,6 +16,7 @@ use crate::service::dry_run::{AccessAnswer, AccessQuestion, Finding};
 use crate::service::filesystem::WithSecret;
 use crate::service::input::UserInput;
 use crate::service::presets::Preset;
+use crate::service::preview::flaws_of_user;
 use crate::service::rule_input::folder_name;
 use crate::service::user_search::{UserQuery, UserSummary};
 use crate::service::{AppliedChange, Caller};
@@ -27,17 +28,11 @@ const LIST: &str = "users";
 impl Users for GrpcAdapter {
     async fn create_user(&self, request: Request<v1::CreateUserRequest>) -> Result<Response<v1::UserChange>, Status> {
         let caller = caller(&request)?;
-        let v1::CreateUserRequest { user, password, request_id: id, preset, make_folders } = request.into_inner();
-        let id = request_id(&id)?;
-        let user = user.ok_or_else(|| ApiError::field("user", "missing"))?;
-        let username = name::username(&user.username).map_err(ApiError::from)?;
-        let mut input = input(user, password)?;
-        if !preset.is_empty() {
-            Preset::parse(&preset)?.add_to(&mut input.permissions);
-        }
-        let spec = self.service.spec(&username, input).await?;
+        let request = request.into_inner();
+        let (id, make_folders) = (request_id(&request.request_id)?, request.make_folders || !request.preset.is_empty());
+        let (username, spec) = self.new_user(request).await?;
         let created = self.service.create_user(&caller, id, username, spec).await?;
-        let folders_made = match make_folders || !preset.is_empty() {
+        let folders_made = match make_folders {
             true => Some(self.service.make_first_folders(&caller, &created).await),
             false => None,
         };
@@ -51,7 +46,8 @@ impl Users for GrpcAdapter {
         let v1::GetUserRequest { username, consistency } = request.into_inner();
         let (state, user) = self.service.user(&caller, &username, is_stale(consistency)?).await?;
         let log_index = state.applied_index();
-        Ok(answer(log_index, v1::GetUserResponse { user: Some(self.user_message(&state, &user)), log_index }))
+        let user = v1::User { warnings: flaws_of_user(&state, &user), ..self.user_message(&state, &user) };
+        Ok(answer(log_index, v1::GetUserResponse { user: Some(user), log_index }))
     }
 
     async fn list_users(
@@ -138,14 +134,20 @@ impl Users for GrpcAdapter {
         request: Request<v1::CheckAccessRequest>,
     ) -> Result<Response<v1::CheckAccessResponse>, Status> {
         let caller = caller(&request)?;
-        let v1::CheckAccessRequest { username, address, method, permission, folder, protocol, file } =
+        let v1::CheckAccessRequest { username, address, method, permission, folder, protocol, file, no_tls } =
             request.into_inner();
-        let question = AccessQuestion { address, method, permission, folder, protocol, file };
-        let AccessAnswer { allowed, findings, log_index } =
+        let question = AccessQuestion { address, method, permission, folder, protocol, file, no_tls };
+        let AccessAnswer { allowed, findings, warnings, log_index, .. } =
             self.service.check_access(&caller, &username, &question).await?;
-        let shown = |Finding { check, allowed, rule }| v1::AccessFinding { check: check.into(), allowed, rule };
+        let shown = |Finding { check, allowed, rule, source, source_name }| v1::AccessFinding {
+            check: check.into(),
+            allowed,
+            rule,
+            source: source.into(),
+            source_name,
+        };
         let findings = findings.into_iter().map(shown).collect();
-        Ok(answer(log_index, v1::CheckAccessResponse { allowed, findings, log_index }))
+        Ok(answer(log_index, v1::CheckAccessResponse { allowed, findings, warnings, log_index }))
     }
 
     async fn make_folders(
@@ -170,6 +172,20 @@ impl Users for GrpcAdapter {
 }
 
 impl GrpcAdapter {
+    pub(super) async fn new_user(
+        &self,
+        request: v1::CreateUserRequest,
+    ) -> Result<(Username, WithSecret<UserSpec>), ApiError> {
+        let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
+        let username = name::username(&user.username)?;
+        let mut input = input(user, request.password)?;
+        if !request.preset.is_empty() {
+            Preset::parse(&request.preset)?.add_to(&mut input.permissions);
+        }
+        let spec = self.service.spec(&username, input).await?;
+        Ok((username, spec))
+    }
+
     async fn patch_of(&self, request: v1::UpdateUserRequest) -> Result<(Username, WithSecret<UserPatch>), ApiError> {
         let user = request.user.ok_or_else(|| ApiError::field("user", "missing"))?;
         let username = name::username(&user.username)?;

@@ -5,7 +5,8 @@
 use flotilla_auth::name;
 use flotilla_model::{AccessTime, FilePatterns, Mount, Retention};
 
-const DAYS: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
+const DAYS: [&str; 7] = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
+const LAST_MINUTE: u16 = 24 * 60 - 1;
 
 /// Parses `FOLDER[/SUBPATH]=/PATH[:ro]`.
 pub fn parse_mount(text: &str) -> Result<Mount, String> {
@@ -26,17 +27,14 @@ pub fn display_mount(mount: &Mount) -> String {
 pub fn parse_patterns(text: &str) -> Result<FilePatterns, String> {
     let (path, list, hides) = parts(text, "hide").ok_or_else(|| expected(text, "/in=*.csv,*.xml or /=!*.exe:hide"))?;
     let mut patterns = FilePatterns { path, hides, ..FilePatterns::default() };
-    for pattern in split(list, ',').map(str::trim_start).filter(|pattern| !pattern.is_empty()) {
-        match pattern.strip_prefix('!') {
-            Some(denied) => patterns.denied.push(unescape(denied)),
-            None => patterns.allowed.push(unescape(pattern)),
-        }
+    for (is_denied, pattern) in super::patterns::spell_out(list) {
+        if is_denied { &mut patterns.denied } else { &mut patterns.allowed }.push(unescape(&pattern));
     }
     Ok(patterns)
 }
 
 pub fn display_patterns(patterns: &FilePatterns) -> String {
-    let literal = |pattern: &String| escape(pattern, ",:! ");
+    let literal = |pattern: &String| escape(pattern, ",:! ;|{");
     let denied = patterns.denied.iter().map(|pattern| format!("!{}", literal(pattern)));
     let list = Vec::from_iter(patterns.allowed.iter().map(literal).chain(denied));
     join(&patterns.path, &list.join(","), "hide", patterns.hides)
@@ -61,15 +59,21 @@ pub fn display_retention(rule: &Retention) -> String {
     join(&rule.path, &age, "dirs", rule.delete_empty_dirs)
 }
 
-/// Parses `mon-fri,sun=08:00-18:00` into one period for each day.
+/// Parses `mon-fri,sun=08:00-18:00` into one period for each day. Hours that pass midnight go on into the next day.
 pub fn parse_access_times(text: &str) -> Result<Vec<AccessTime>, String> {
-    let parsed = text.split_once('=').and_then(|(days, hours)| {
+    let parsed = text.replace('–', "-").split_once('=').and_then(|(days, hours)| {
         let (from, to) = hours.split_once('-')?;
-        let (from_minute, to_minute) = (parse_clock(from)?, parse_clock(to)?);
+        let (from_minute, to_minute) = (parse_clock(from)?, parse_end(to)?);
         let days = days.split(',').map(parse_days).collect::<Option<Vec<_>>>()?.concat();
-        Some(days.into_iter().map(|day_of_week| AccessTime { day_of_week, from_minute, to_minute }).collect())
+        let period = |day_of_week, from_minute, to_minute| AccessTime { day_of_week, from_minute, to_minute };
+        let passes_midnight = to_minute < from_minute;
+        let first =
+            days.iter().map(|day| period(*day, from_minute, if passes_midnight { LAST_MINUTE } else { to_minute }));
+        let next =
+            days.iter().filter(|_| passes_midnight && to_minute > 0).map(|day| period((day + 1) % 7, 0, to_minute));
+        Some(first.chain(next).collect())
     });
-    parsed.ok_or_else(|| expected(text, "mon-fri=08:00-18:00 or sat,sun=00:00-23:59"))
+    parsed.ok_or_else(|| expected(text, "mon-fri=08:00-18:00 or sat,sun=00:00-24:00"))
 }
 
 /// Formats periods, with one line for consecutive days that have the same hours.
@@ -77,7 +81,7 @@ pub fn display_access_times(periods: &[AccessTime]) -> Vec<String> {
     let follows = |one: &AccessTime, next: &AccessTime| {
         *next == AccessTime { day_of_week: (one.day_of_week % 7 + 1) % 7, ..*one }
     };
-    let day = |period: &AccessTime| DAYS[usize::from(period.day_of_week % 7)];
+    let day = |period: &AccessTime| &DAYS[usize::from(period.day_of_week % 7)][..3];
     let line = |run: &[AccessTime]| {
         let last = run[1..].last().map(|last| format!("-{}", day(last))).unwrap_or_default();
         let (from, to) = (AccessTime::clock(run[0].from_minute), AccessTime::clock(run[0].to_minute));
@@ -93,9 +97,17 @@ pub(crate) fn parse_clock(text: &str) -> Option<u16> {
     (hour < 24 && minute < 60).then(|| hour * 60 + minute)
 }
 
+/// Like [`parse_clock`], for the last minute of a period.
+pub(crate) fn parse_end(text: &str) -> Option<u16> {
+    if text.trim() == "24:00" { Some(LAST_MINUTE) } else { parse_clock(text) }
+}
+
 /// Parses a day or a range of days, which may wrap around the week.
 fn parse_days(text: &str) -> Option<Vec<u8>> {
-    let number = |day: &str| (0..7u8).find(|number| DAYS[usize::from(*number)].eq_ignore_ascii_case(day.trim()));
+    let number = |day: &str| {
+        let day = day.trim().to_ascii_lowercase();
+        (0..7u8).find(|number| day.len() >= 3 && DAYS[usize::from(*number)].starts_with(&day))
+    };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (number(first)?, number(last)?);
     Some((0..=(7 + last - first) % 7).map(|offset| (first + offset) % 7).collect())
@@ -104,20 +116,30 @@ fn parse_days(text: &str) -> Option<Vec<u8>> {
 /// Splits `KEY=VALUE[:FLAG]`, and leaves the value escaped. Any other flag is refused, so that a typo grants nothing.
 fn parts<'a>(text: &'a str, flag: &str) -> Option<(String, &'a str, bool)> {
     let key = split(text, '=').next()?;
+    let name = unescape(trim(key));
     match Vec::from_iter(split(text.get(key.len() + 1..)?, ':'))[..] {
-        [value] => Some((unescape(key), value, false)),
-        [value, given] if given == flag => Some((unescape(key), value, true)),
+        [value] => Some((name, value.trim_start(), false)),
+        [value, given] if given == flag => Some((name, value.trim_start(), true)),
         _ => None,
     }
 }
 
 fn join(key: &str, value: &str, flag: &str, has_flag: bool) -> String {
-    let text = format!("{}={value}", escape(key, "="));
+    let is_padded = key.trim_matches(' ') != key;
+    let text = format!("{}={value}", escape(key, if is_padded { "= " } else { "=" }));
     if has_flag { format!("{text}:{flag}") } else { text }
 }
 
+/// Removes the spaces at both ends, unless they are escaped.
+pub(super) fn trim(text: &str) -> &str {
+    let text = text.trim_start_matches(' ');
+    let kept = text.trim_end_matches(' ');
+    let ends_in_escape = (kept.len() - kept.trim_end_matches('\\').len()) % 2 == 1;
+    text.get(..kept.len() + usize::from(ends_in_escape)).unwrap_or(text)
+}
+
 /// Splits at the separators that are not escaped.
-fn split(text: &str, separator: char) -> impl Iterator<Item = &str> {
+pub(super) fn split(text: &str, separator: char) -> impl Iterator<Item = &str> {
     let mut is_escaped = false;
     text.split(move |c: char| {
         let splits = !is_escaped && c == separator;
@@ -147,13 +169,33 @@ mod tests {
 
     use super::*;
 
-    const WORD: &str = r"([aé =:,!*\\]|ro|hide){1,6}";
+    const WORD: &str = r"([aé =:,;|{}.!*\\]|ro|hide){1,6}";
 
     #[test]
     fn a_mistyped_flag_or_unit_is_refused() {
         assert!(parse_mount("f=/in:readonly").is_err() && parse_mount("f=in").is_err());
         assert!(["/in=30", "/in=0d", "/in=30m", "/in=999999999d"].iter().all(|text| parse_retention(text).is_err()));
-        assert!(["mon=8-18", "mon=08:00-24:00", "=08:00-09:00"].iter().all(|text| parse_access_times(text).is_err()));
+        assert!(["mon=8-18", "mon=08:00-24:01", "=08:00-09:00"].iter().all(|text| parse_access_times(text).is_err()));
+    }
+
+    #[test]
+    fn ordinary_spellings_give_the_same_rule() {
+        let clean = parse_patterns("/=!*.exe,!*.bat");
+        let lists = [
+            "!*.exe;*.bat",
+            "!*.exe !*.bat",
+            "!*.exe|*.bat",
+            "! *.exe, ! *.bat",
+            "!**/*.exe,!**/*.bat",
+            "!*.{exe,bat}",
+        ];
+        for list in lists {
+            assert_eq!(parse_patterns(&format!("/ = {list}")), clean, "{list}");
+        }
+        assert_eq!(parse_patterns("/=my file*.txt,*;1").unwrap().allowed, ["my file*.txt", "*;1"]);
+        let shown = |text| display_access_times(&parse_access_times(text).unwrap());
+        assert_eq!(shown("Saturday=0:00–24:00"), ["sat=00:00-23:59"]);
+        assert_eq!(shown("fri-sat=22:00-06:00"), ["fri-sat=22:00-23:59", "sat-sun=00:00-06:00"]);
     }
 
     proptest! {

@@ -1,34 +1,82 @@
 //! Parses and formats sizes and rates, with binary or decimal units.
 
+use flotilla_auth::number::{MIN_BARE_BYTES, ungrouped};
+
 /// The divisor of a rate with a unit. Limits count 1,000 bytes, but released commands must store the same numbers.
 const KILOBYTE: u64 = 1024;
 const UNITS: [&str; 4] = ["KiB", "MiB", "GiB", "TiB"];
 
-/// Parses a size into bytes: `10MiB`, `10M` (the same), `1.5 GiB`, `10MB` (10,000,000) or `10485760`.
+/// A value, with a warning that states its meaning if the text could have meant something else.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Reading {
+    pub value: u64,
+    pub doubt: Option<String>,
+}
+
+/// Reads a size in bytes: `10MiB`, `10M` (the same), `1.5 GiB`, `1,5 GiB`, `10MB` (10,000,000) or `10 485 760`.
+pub fn read(text: &str) -> Result<Reading, String> {
+    let (number, unit) = split(text);
+    let factor = factor(unit).ok_or_else(|| format!("{unit:?} is not a unit: use KiB MiB GiB TiB or KB MB GB TB"))?;
+    let Reading { value, doubt } = multiply(text, number, factor)?;
+    let is_bare = unit.is_empty() && (1..MIN_BARE_BYTES.into()).contains(&value);
+    let bare = || format!("{number} has no unit, so it means {value} bytes: write {value}B, or a unit such as GiB");
+    Ok(Reading { value, doubt: doubt.or_else(|| is_bare.then(bare)) })
+}
+
+/// Like [`read`], without the warning.
 pub fn parse(text: &str) -> Result<u64, String> {
+    read(text).map(|reading| reading.value)
+}
+
+/// Reads a rate in kilobytes per second: `500` and `4 Mbit/s` are 500, `10MiB/s` is 10240, and `128KB` is 125.
+pub fn read_rate(text: &str) -> Result<Reading, String> {
     let text = text.trim();
-    let split = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(split);
-    let factor =
-        factor(unit.trim()).ok_or_else(|| format!("{unit:?} is not a unit: use KiB MiB GiB TiB or KB MB GB TB"))?;
-    let (whole, part) = number.split_once('.').unwrap_or((number, "0"));
-    let no_size = || format!("{text:?} is not a size such as 10MiB");
+    let size = text.strip_suffix("/s").unwrap_or(text);
+    let (number, unit) = split(size);
+    // Each rate is rounded up, because 0 means unlimited.
+    if let Some(prefix) = unit.to_ascii_lowercase().strip_suffix("bit").or(unit.strip_suffix("bps")) {
+        let factor = factor(&format!("{prefix}B")).ok_or_else(|| format!("{unit:?} is not a unit such as Mbit/s"))?;
+        return multiply(text, number, factor).map(|bits| Reading { value: bits.value.div_ceil(8_000), ..bits });
+    }
+    if unit.is_empty() && size == text && !number.contains('.') {
+        return multiply(text, number, 1);
+    }
+    let Reading { value: bytes, doubt } = read(size)?;
+    let value = bytes.div_ceil(KILOBYTE);
+    let meaning = match unit.as_bytes() {
+        [_, b'b'] => Some(format!("{text} counts bytes, so it means {value} KB/s: write Mbit/s for megabits")),
+        [_, b'B'] if value != bytes.div_ceil(1_000) => {
+            Some(format!("{text} is stored as {value} KB/s: write {} for exactly that rate", bytes.div_ceil(1_000)))
+        }
+        _ => None,
+    };
+    Ok(Reading { value, doubt: doubt.or(meaning) })
+}
+
+/// Splits a text into its number and its unit.
+fn split(text: &str) -> (&str, &str) {
+    let (number, unit) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+    (number.trim(), unit.trim())
+}
+
+fn multiply(text: &str, number: &str, factor: u64) -> Result<Reading, String> {
+    let is_plain = number.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') && number.matches('.').count() < 2;
+    let (plain, doubt) = match ungrouped(number, factor == 1) {
+        Ok(plain) if !is_plain || plain == number => (plain, None),
+        Err(error) if !is_plain => return Err(error.to_string()),
+        // Released commands took a single point as the decimal mark.
+        _ => {
+            (number.to_owned(), Some(format!("the point in {} is a decimal point, not one for thousands", text.trim())))
+        }
+    };
+    let (whole, part) = plain.split_once('.').unwrap_or((&plain, "0"));
+    let no_size = || format!("{:?} is not a size such as 10MiB", text.trim());
     let (whole, digits) = (whole.parse::<u64>().map_err(|_| no_size())?, part.len() as u32);
     // At most nine decimal places are accepted.
     let part = part.parse::<u64>().ok().filter(|_| digits < 10).ok_or_else(no_size)?;
     let part = u128::from(part) * u128::from(factor) / 10u128.pow(digits);
     let bytes = u128::from(whole) * u128::from(factor) + part;
-    u64::try_from(bytes).map_err(|_| format!("{text} is more than 2^64 bytes"))
-}
-
-/// Parses a rate into kilobytes per second: `500` is 500, `10MiB` or `10MiB/s` is 10240, and `128KB` is 125.
-pub fn parse_rate(text: &str) -> Result<u64, String> {
-    let text = text.trim();
-    match text.parse() {
-        Ok(kilobytes) => Ok(kilobytes),
-        // Round up, because 0 means unlimited.
-        Err(_) => parse(text.strip_suffix("/s").unwrap_or(text)).map(|bytes| bytes.div_ceil(KILOBYTE)),
-    }
+    Ok(Reading { value: u64::try_from(bytes).map_err(|_| format!("{} is more than 2^64 bytes", text.trim()))?, doubt })
 }
 
 /// Formats a size in the largest binary unit that fits, with one decimal place unless it is whole.
@@ -59,7 +107,37 @@ fn factor(unit: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{display, parse, parse_rate};
+    use super::{display, parse, read, read_rate};
+
+    fn parse_rate(text: &str) -> Result<u64, String> {
+        read_rate(text).map(|reading| reading.value)
+    }
+
+    #[test]
+    fn an_ambiguous_text_is_refused_or_keeps_its_meaning_with_a_warning() {
+        let doubted = |reading: super::Reading| (reading.value, reading.doubt.is_some());
+        let sizes =
+            ["1,5 GB", "1 500 MB", "1.500.000", "20B", "1.500 MB", "20"].map(|text| doubted(read(text).unwrap()));
+        let (billions, millions) = (1_500_000_000, 1_500_000);
+        assert_eq!(
+            sizes,
+            [(billions, false), (billions, false), (millions, false), (20, false), (millions, true), (20, true)]
+        );
+        assert!(read("1,500 MB").unwrap_err().contains("may have thousands or a fraction"));
+        let rates = ["10 Mbit/s", "10Mbps", "1,000", "10Mb/s", "10MB"].map(|text| doubted(read_rate(text).unwrap()));
+        assert_eq!(rates, [(1_250, false), (1_250, false), (1_000, false), (9_766, true), (9_766, true)]);
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn a_shown_size_is_read_without_doubt_and_junk_does_not_panic(
+            count in 0..1_024_u64, power in 0..5_u32, junk in "[0-9 .,'äMiBbt/s-]{0,24}",
+        ) {
+            let bytes = count << (10 * power);
+            assert_eq!(read(&display(bytes)), Ok(super::Reading { value: bytes, doubt: None }));
+            assert!(read(&junk).is_err() || read_rate(&junk).is_ok());
+        }
+    }
 
     #[test]
     fn sizes_have_binary_and_decimal_units() {
@@ -69,7 +147,7 @@ mod tests {
         assert_eq!(parse(" 1.5 GiB"), Ok(3 << 29));
         assert_eq!(parse("0.1KB"), Ok(100));
         assert_eq!(parse("7"), Ok(7));
-        for bad in ["", "MiB", "-1", "1,5G", "1.G", ".5G", "1.5.2G", "10XB", "99999999999T", "1.0000000001T"] {
+        for bad in ["", "MiB", "-1", "1.G", ".5G", "1.5.2G", "10XB", "99999999999T", "1.0000000001T"] {
             assert!(parse(bad).is_err(), "{bad}");
         }
     }

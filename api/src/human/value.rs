@@ -36,7 +36,7 @@ pub fn cell(name: &str, value: &Value) -> String {
     }
 }
 
-fn format_number(name: &str, number: u64) -> String {
+pub(super) fn format_number(name: &str, number: u64) -> String {
     match name {
         "status" => if number == 1 { "enabled" } else { "disabled" }.to_owned(),
         "expiration_date" | "expires_at" if number == 0 => "never".to_owned(),

@@ -1,30 +1,81 @@
-//! The REST handlers that preview a change of a user and check a user's access.
+//! The REST handlers that preview a change and check a user's access.
 
 use std::sync::Arc;
 
 use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_proto::admin::v1;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
 use super::ErrorResponse;
 use super::extract::{JsonBody, QueryParams};
+use super::ip_lists::IpListEntryInput;
 use super::json::UserBody;
 use super::reply::JsonResponse;
+use super::shape::JsonRecord;
 use crate::WithSecret;
 use crate::service::dry_run::{AccessAnswer, AccessQuestion};
+use crate::service::preview::Preview;
 use crate::service::{Caller, Service};
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct PreviewQuery {
+    /// Previews the POST that creates the record, instead of the PUT that replaces it.
+    create: bool,
+}
+
+type Answer = Result<JsonResponse<v1::UpdatePreview>, ErrorResponse>;
+
+fn shown(preview: Preview) -> Answer {
+    Ok(JsonResponse::at(preview.log_index, preview.into()))
+}
 
 pub(super) async fn preview(
     State(service): State<Arc<Service>>,
     Extension(caller): Extension<Caller>,
     Path(username): Path<String>,
+    QueryParams(query): QueryParams<PreviewQuery>,
     JsonBody(body): JsonBody<UserBody>,
-) -> Result<JsonResponse<v1::UpdatePreview>, ErrorResponse> {
-    let (username, WithSecret { record, sealed }, omitted) =
-        super::users::replacement(&service, &username, body).await?;
-    let patch = WithSecret { record: omitted.patch(&service.local_state(), &username, record), sealed };
-    let preview = service.preview_update(&caller, username, None, patch).await?;
-    Ok(JsonResponse::at(preview.log_index, preview.into()))
+) -> Answer {
+    let (username, spec, omitted) = super::users::replacement(&service, &username, body).await?;
+    if query.create {
+        return shown(service.preview_creation(&caller, username, spec).await?);
+    }
+    let patch =
+        WithSecret { record: omitted.patch(&service.local_state(), &username, spec.record), sealed: spec.sealed };
+    shown(service.preview_update(&caller, username, None, patch).await?)
+}
+
+pub(super) async fn preview_record<S: JsonRecord>(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+    QueryParams(query): QueryParams<PreviewQuery>,
+    JsonBody(body): JsonBody<S::Body>,
+) -> Answer {
+    let (name, omitted) = (super::records::parse_name::<S>(&name)?, S::omitted(&body));
+    let mut spec = S::spec(&service, &name, body).await?;
+    if query.create {
+        return shown(service.preview_new_record(&caller, name, spec).await?);
+    }
+    let replace = |stored: &mut S| {
+        spec.fill_omitted(stored, &omitted);
+        *stored = spec;
+        Ok(())
+    };
+    shown(service.preview_edit(&caller, &name, None, replace).await?)
+}
+
+pub(super) async fn preview_list_entry(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    Path((list_type, ipornet)): Path<(String, String)>,
+    JsonBody(body): JsonBody<IpListEntryInput>,
+) -> Answer {
+    let (range, spec) = body.at(&list_type, ipornet)?;
+    shown(service.preview_ban(&caller, range, spec, false).await?)
 }
 
 pub(super) async fn access(

@@ -56,6 +56,8 @@ pub(super) struct Query {
     allow_missing: bool,
     /// Adds each event's `proof`.
     with_proof: bool,
+    /// Adds the changes of the groups that `username` was a member of at the time. Only for pages.
+    with_groups: bool,
 }
 
 /// The response of `/events`. It is one page of events, or a stream of events if the client accepts
@@ -93,20 +95,32 @@ pub(super) async fn events(
     headers: HeaderMap,
 ) -> Result<EventsResponse, ErrorResponse> {
     let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
-    let Query { since, after_index, newest_first, before, allow_short_page, allow_missing, with_proof, .. } = query;
+    let Query {
+        since,
+        after_index,
+        newest_first,
+        before,
+        allow_short_page,
+        allow_missing,
+        with_proof,
+        with_groups,
+        ..
+    } = query;
     let (token, search) = (query.resume_token.unwrap_or_default(), search.parse()?);
     if text("accept").is_some_and(|accept| accept.contains("text/event-stream")) {
-        if newest_first || before != 0 || allow_missing || with_proof {
-            return Err(
-                ApiError::invalid("newest_first, before, allow_missing and with_proof are only for pages").into()
-            );
+        if newest_first || before != 0 || allow_missing || with_proof || with_groups {
+            return Err(ApiError::invalid(
+                "newest_first, before, allow_missing, with_proof and with_groups are only for pages",
+            )
+            .into());
         }
         let from = EventCursor::of(text("last-event-id").unwrap_or(&token), since, after_index, Position::Now)?;
         return stream(service, caller, shutdown, from, search).await;
     }
     let from = EventCursor::of(&token, since, after_index, Position::Beginning)?;
     let limit = query.limit.unwrap_or(100).min(MAX_PAGE_SIZE);
-    let options = PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof, stale };
+    let options =
+        PageOptions { limit, newest_first, before, allow_short_page, allow_missing, with_proof, with_groups, stale };
     let (index, page) = service.events(&caller, from, search, options).await?;
     Ok(EventsResponse::Page(Box::new(JsonResponse::at(index, page))))
 }

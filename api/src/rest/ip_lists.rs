@@ -90,6 +90,12 @@ impl IpListEntryInput {
         BanSpec::is_for_other_services(self.r#type.unwrap_or(BanSpec::SFTPGO_TYPE), self.protocols)
     }
 
+    /// Parses the body of a request whose path names the list and the range.
+    pub(super) fn at(self, list_type: &str, ipornet: String) -> Result<(Cidr, BanSpec), ApiError> {
+        check_type(list_type)?;
+        IpListEntryInput { ipornet, r#type: None, ..self }.parse()
+    }
+
     pub(crate) fn parse(self) -> Result<(Cidr, BanSpec), ApiError> {
         let range = parse_range("ipornet", &self.ipornet)?;
         let spec = BanSpec::from_sftpgo(
@@ -182,8 +188,7 @@ pub(super) async fn replace(
     Path((list_type, ipornet)): Path<(String, String)>,
     JsonBody(body): JsonBody<IpListEntryInput>,
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
-    check_type(&list_type)?;
-    let (range, spec) = IpListEntryInput { ipornet, r#type: None, ..body }.parse()?;
+    let (range, spec) = body.at(&list_type, ipornet)?;
     let changed =
         service.put_ban(&caller, request_id, range, Some(WriteCondition::of(expected_revision)), spec).await?;
     Ok(done(&changed, "Entry updated").revision(changed.index))

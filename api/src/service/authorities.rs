@@ -25,10 +25,11 @@ impl Service {
         public_key: &str,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::AddAuthority)?;
-        let (name, public_key) = (parse_name(name)?, public_key.trim().to_owned());
-        if public_key.lines().count() > 1 {
+        let (name, lines) = (parse_name(name)?, flotilla_auth::key::file::read(public_key));
+        let lines = lines.map_err(|error| ApiError::field("public_key", error))?;
+        let Ok([public_key]) = <[String; 1]>::try_from(lines) else {
             return Err(ApiError::field("public_key", "it must be one line with one public key"));
-        }
+        };
         PublicKey::parse_line(&public_key).map_err(|error| ApiError::field("public_key", error))?;
         self.change(caller, id, Command::Login(LoginCommand::AddAuthority { name, public_key })).await
     }

@@ -5,13 +5,20 @@ use std::sync::Arc;
 use flotilla_model::command::{BanCommand, WriteCondition};
 use flotilla_model::{BanSpec, Cidr, Command, CommandOutput, LogIndex, RequestId, State};
 
+use super::preview::{Preview, Subject, range_meaning};
 use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::ApiError;
 
-/// Parses the address or range in the request's `field`.
+/// Parses the address or range in the request's `field`. A range that is not written by its first address gets a warning.
 pub fn parse_range(field: &str, text: &str) -> Result<Cidr, ApiError> {
+    range_meaning(text).into_iter().for_each(|meaning| super::request_context::warn(format!("{field}: {meaning}")));
     text.trim().parse().map(Cidr::network).map_err(|error| ApiError::field(field, error))
+}
+
+/// Returns whether a range holds the addresses of many providers.
+pub fn is_wide(range: Cidr) -> bool {
+    range.prefix() <= if range.is_ipv4() { 8 } else { 16 }
 }
 
 impl Service {
@@ -43,16 +50,29 @@ impl Service {
         spec: BanSpec,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::PutBan)?;
-        let state = self.state(false).await?;
-        let result = spec.added_to(&state, range)?;
-        if result.protocols != spec.protocols {
-            super::request_context::warn(format!("the entry for {range} keeps its other protocol"));
-        }
-        let command = match state.feature_level() >= flotilla_model::level::EXTENDS_BANS {
-            true => BanCommand::Add { range, spec },
-            false => BanCommand::Put { range, expected: None, spec: result },
+        self.change_bans(caller, id, addition(&*self.state(false).await?, range, spec)?).await
+    }
+
+    /// Returns what [`Self::put_ban`] would do, or with `adds` what [`Self::add_ban`] would.
+    pub async fn preview_ban(
+        &self,
+        caller: &Caller,
+        range: Cidr,
+        spec: BanSpec,
+        adds: bool,
+    ) -> Result<Preview, ApiError> {
+        caller.authorize(Verb::PutBan)?;
+        let command = match adds {
+            true => addition(&*self.state(false).await?, range, spec)?,
+            false => BanCommand::Put { range, expected: None, spec },
         };
-        self.change_bans(caller, id, command).await
+        self.preview_bans(range, command).await
+    }
+
+    /// Returns what [`Self::delete_ban`] would do.
+    pub async fn preview_unban(&self, caller: &Caller, range: Cidr) -> Result<Preview, ApiError> {
+        caller.authorize(Verb::DeleteBan)?;
+        self.preview_bans(range, BanCommand::Delete { range, expected_revision: None }).await
     }
 
     pub async fn delete_ban(
@@ -86,9 +106,33 @@ impl Service {
         id: Option<RequestId>,
         command: BanCommand,
     ) -> Result<AppliedChange, ApiError> {
+        let (before, range) = (self.local_state(), listed_range(&command));
         let changed = self.change(caller, id, Command::Ban(command)).await?;
+        if let Some(range) = range {
+            self.report(caller, &before, Subject::ListEntry(range)).await;
+        }
         let nodes =
             Vec::from_iter(self.local_state().nodes().filter(|node| node.alive && !caller.in_bulk).map(|node| node.id));
         Ok(AppliedChange { unconfirmed: self.unconfirmed_by(&nodes, changed.index).await, ..changed })
+    }
+}
+
+fn addition(state: &State, range: Cidr, spec: BanSpec) -> Result<BanCommand, ApiError> {
+    let result = spec.added_to(state, range)?;
+    if result.protocols != spec.protocols {
+        super::request_context::warn(format!("the entry for {range} keeps its other protocol"));
+    }
+    Ok(match state.feature_level() >= flotilla_model::level::EXTENDS_BANS {
+        true => BanCommand::Add { range, spec },
+        false => BanCommand::Put { range, expected: None, spec: result },
+    })
+}
+
+fn listed_range(command: &BanCommand) -> Option<Cidr> {
+    match command {
+        BanCommand::Put { range, .. } | BanCommand::Add { range, .. } | BanCommand::Delete { range, .. } => {
+            Some(*range)
+        }
+        _ => None,
     }
 }

@@ -8,6 +8,7 @@ mod follow;
 mod gaps;
 mod log;
 mod page;
+mod past_groups;
 mod render;
 mod reports;
 mod scope;
@@ -16,12 +17,14 @@ mod token;
 mod verify;
 mod view;
 
+pub use flotilla_archive::NamePart;
 pub use flotilla_archive::text::kinds;
 
 pub use self::cursor::{EventCursor, Position};
 pub(crate) use self::page::page_too_large;
 pub use self::page::{EventPage, PageOptions};
 pub(crate) use self::render::ExportFormat;
+pub use self::render::csv_rows;
 pub use self::reports::{DayTotal, FileLife, Totals};
 pub use self::scope::{ExportFilter, ExportScope};
 pub use self::search::EventSearch;

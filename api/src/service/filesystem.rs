@@ -9,6 +9,7 @@ use flotilla_model::{Command, Name, RecordKind, Root, SealedSecret, State, Usern
 use serde_json::Value;
 
 use super::{Caller, Service, request_context};
+use crate::access::{RecordAction, Verb};
 use crate::error::{ApiError, Code};
 
 /// The number of secrets re-encrypted per Raft command when the cluster key is rotated. Each has at most 16 KiB.
@@ -142,19 +143,46 @@ impl Service {
     /// Tests access to a newly configured object store. A wrong encryption passphrase is an error. Other
     /// problems only add a warning to the response, because the store may be down or not yet created.
     pub(super) async fn probe_store(&self, name: String, sealed: &[u8]) -> Result<(), ApiError> {
-        let secret = SealedSecret { name, sealed: sealed.to_vec(), revision: 0 };
-        let tried = tokio::time::timeout(
-            request_context::cap_timeout(2 * PROBE_TIMEOUT) / 2,
-            self.filesystems()?.probe(&secret),
-        )
-        .await;
-        let tried = tried.unwrap_or_else(|_| {
-            Ok(Some("the store does not answer: check the endpoint's scheme, host and port".into()))
-        });
-        if let Some(problem) = tried? {
+        if let Some(problem) = self.problem_of(&SealedSecret { name, sealed: sealed.to_vec(), revision: 0 }).await? {
             request_context::warn(format!("filesystem: {problem}"));
         }
         Ok(())
+    }
+
+    /// Tries the store of a user, or of a record of this kind, without saving it. Returns its problem, if it has one.
+    pub async fn test_store(
+        &self,
+        caller: &Caller,
+        kind: Option<RecordKind>,
+        owner: &str,
+        filesystem: &Value,
+    ) -> Result<Option<String>, ApiError> {
+        let state = self.state(false).await?;
+        let name = match kind {
+            Some(kind) => SealedSecret::name_for_record(kind, &flotilla_auth::name::record_name(owner)?),
+            None => SealedSecret::name_for(&flotilla_auth::name::username(owner)?),
+        };
+        // The test may use the stored keys, so it then needs the right to change them.
+        let stored = state.secret(&name).map(Arc::as_ref);
+        let [create, update] = match kind {
+            Some(kind) => [RecordAction::Create, RecordAction::Update].map(|action| Verb::Record(action, kind)),
+            None => [Verb::CreateUser, Verb::UpdateUser],
+        };
+        caller
+            .authorize(update)
+            .or_else(|error| if stored.is_some() { Err(error) } else { caller.authorize(create) })?;
+        if caller.role.is_some() {
+            return Err(ApiError::new(Code::Forbidden, "filesystem: only an admin without a role sets it"));
+        }
+        let sealed = self.filesystems()?.seal(&name, filesystem, stored)?.sealed;
+        let sealed = sealed.or_else(|| Some(stored?.sealed.clone())).unwrap_or_default();
+        self.problem_of(&SealedSecret { name, sealed, revision: 0 }).await
+    }
+
+    async fn problem_of(&self, secret: &SealedSecret) -> Result<Option<String>, ApiError> {
+        let timeout = request_context::cap_timeout(2 * PROBE_TIMEOUT) / 2;
+        let silent = || Some("the store does not answer: check the endpoint's scheme, host and port".into());
+        Ok(tokio::time::timeout(timeout, self.filesystems()?.probe(secret)).await.unwrap_or_else(|_| Ok(silent()))?)
     }
 
     /// Adds a warning to the response if the change moves a user's home off the user's own object store. The files stay

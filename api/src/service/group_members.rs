@@ -12,11 +12,18 @@ use crate::error::{ApiError, Code};
 /// How long a request waits for the members. The leader finishes the update after that.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Refuses a change of a group that no longer fits a member.
-pub(super) async fn try_on_members(state: &State, put: Put<GroupSpec>) -> Result<(), ApiError> {
+/// Returns the state in which all members have a change of a group. Fails if the change no longer fits a member.
+pub(super) async fn try_on_members(state: &State, put: Put<GroupSpec>) -> Result<State, ApiError> {
     let state = state.clone();
     let tried = tokio::task::spawn_blocking(move || state.try_group(&put, WallTime(wall_ms()))).await;
     Ok(tried.map_err(|error| ApiError::new(Code::Internal, error.to_string()))??)
+}
+
+/// Warns of members who overlap with others or are locked out.
+pub(super) async fn warn_of_members(state: &State, group: &Name) {
+    let (state, group) = (state.clone(), group.clone());
+    let warnings = tokio::task::spawn_blocking(move || foreign_homes::warnings_for_group(&state, &group)).await;
+    warnings.into_iter().flatten().for_each(request_context::warn);
 }
 
 impl Service {
@@ -27,7 +34,7 @@ impl Service {
         if id.is_some_and(|id| state.answer_of(id).is_some() || state.has_forgotten(id)) {
             return Ok(());
         }
-        try_on_members(&state, put.clone()).await
+        try_on_members(&state, put.clone()).await.map(drop)
     }
 
     /// Waits for the members, if `command` has changed a group.
@@ -38,9 +45,7 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         let Command::PutGroup(put) = command else { return Ok(changed) };
         let unconfirmed = self.await_group(&put.name).await.map_err(|error| changed.error_after(error))?;
-        let (state, group) = (self.local_state(), put.name.clone());
-        let warnings = tokio::task::spawn_blocking(move || foreign_homes::warnings_for_group(&state, &group)).await;
-        warnings.into_iter().flatten().for_each(request_context::warn);
+        warn_of_members(&self.local_state(), &put.name).await;
         Ok(AppliedChange { unconfirmed, ..changed })
     }
 

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use flotilla_model::level::ACCOUNTS;
 use flotilla_model::{
-    GroupSettings, GroupSpec, LogIndex, Name, Permission, RecordKind, RequestId, Rule, SealedSecret, Spec, State,
+    GroupSettings, GroupSpec, LogIndex, Name, Permission, RecordKind, RequestId, Root, Rule, SealedSecret, Spec, State,
+    StorageName, UserSpec,
 };
 use serde_json::Value;
 
@@ -71,9 +72,12 @@ impl Service {
         name: &Name,
         expected: Option<LogIndex>,
     ) -> Result<AppliedChange, ApiError> {
-        let (mask, input, omitted) = (["active".to_owned()], GroupInput::default(), OmittedFields::default());
-        let activate = |spec: &mut GroupSpec| self.patch_group(name, spec, &mask, &input, &omitted);
-        self.edit_record(caller, id, name, expected, activate).await
+        self.edit_record(caller, id, name, expected, |spec| self.activate_spec(name, spec)).await
+    }
+
+    /// Puts the settings of `spec` in force, as a part of an edit.
+    pub fn activate_spec(&self, name: &Name, spec: &mut GroupSpec) -> Result<(), ApiError> {
+        self.patch_group(name, spec, &["active".to_owned()], &GroupInput::default(), &OmittedFields::default())
     }
 
     /// Resolves a group's home and marks the group as active. Without `filesystem`, only a `home_dir` replaces a store.
@@ -160,4 +164,23 @@ fn permissions(mut named: BTreeMap<String, Vec<String>>) -> Result<BTreeMap<Stri
     let has_top = named.contains_key("/");
     named.entry("/".into()).or_default();
     Ok(checks::permissions(named)?.into_iter().filter(|(path, _)| has_top || path != "/").collect())
+}
+
+/// Returns a group's settings in a user's shape, for the parts that show both. Its home means nothing.
+pub fn as_user(group: &GroupSpec) -> UserSpec {
+    let GroupSpec { description, settings, virtual_folders, mut rules, .. } = group.clone();
+    let nowhere = StorageName::parse("none").and_then(|storage| Root::new(storage, "")).expect("a valid root");
+    rules.set(Rule::Mounts(virtual_folders));
+    UserSpec {
+        max_sessions: settings.max_sessions,
+        quota_size: settings.quota_size,
+        quota_files: settings.quota_files,
+        permissions: settings.permissions,
+        upload_bandwidth: settings.upload_bandwidth,
+        download_bandwidth: settings.download_bandwidth,
+        filters: settings.filters,
+        description,
+        rules,
+        ..UserSpec::new(nowhere)
+    }
 }

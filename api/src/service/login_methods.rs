@@ -1,7 +1,9 @@
 //! Validates `denied_login_methods`, and explains the steps of a user's login.
 
 use flotilla_model::level::ACCOUNTS;
-use flotilla_model::{Filters, LoginMethods, State, TotpOwner, User, Username};
+use flotilla_model::{Filters, LoginMethods, State, User, Username};
+use flotilla_session::login::filters::{code_source, missing_secret};
+use flotilla_session::rules::{Ruling, Source};
 use flotilla_session::{HomeStorage, Protocol};
 
 use super::checks;
@@ -44,24 +46,22 @@ pub(super) fn warn_if_locked(state: &State, username: &Username, filters: &Filte
     super::request_context::warn(format!("{FIELD}: {username} cannot log in. {remedy}"));
 }
 
-/// Says what must follow the first credential, if anything. The error means that the user cannot give it.
-pub(super) fn later_steps(
-    state: &State,
-    user: &User,
-    protocol: Protocol,
-    home: HomeStorage,
-) -> Option<Result<String, String>> {
+/// Says what must follow the first credential, if anything. It refuses if the user cannot give that.
+pub(super) fn later_steps(state: &State, user: &User, protocol: Protocol, home: HomeStorage) -> Option<Ruling> {
     let (methods, code) = (LoginMethods::over_ssh(&user.filters), state.needs_code(user, protocol.filter_name()));
     let password = protocol == Protocol::Ssh && methods.has_two_steps() && !(code && methods.key_then_prompt);
     let has_password = user.password_hash.is_some() || home.checks_password || !user.rules.checked_by.is_empty();
-    let has_secret = state.secret(&TotpOwner::User(user.username.clone()).secret_name()).is_some();
+    let source = match password {
+        true => Source::of(state, user, |spec| spec.filters.denied_login_methods.clone()),
+        false => code_source(state, user, protocol),
+    };
     Some(match (password, code) {
         (false, false) => return None,
-        (true, _) if !has_password => Err("a password must follow the key, but user has none".into()),
-        (_, true) if !has_secret => Err("a one-time code must follow, but user has no secret for it".into()),
-        (true, true) => Ok("a password and a one-time code must follow the key".into()),
-        (true, false) => Ok("a password must follow the key".into()),
-        (false, true) => Ok("a one-time code must follow".into()),
+        (true, _) if !has_password => source.refuses("a password must follow the key, but user has none"),
+        _ if let Some(refusal) = missing_secret(state, user, protocol) => refusal,
+        (true, true) => source.allows("a password and a one-time code must follow the key"),
+        (true, false) => source.allows("a password must follow the key"),
+        (false, true) => source.allows("a one-time code must follow"),
     })
 }
 

@@ -4,6 +4,7 @@ use flotilla_model::command::{Put, WriteCondition};
 use flotilla_model::{AdminSpec, Command, RecordKind, Refusal, RequestId, State};
 
 use super::checks::PasswordKind;
+use super::records::RecordPolicy;
 use super::records::missing;
 use super::{AppliedChange, Caller, Service};
 use crate::error::{ApiError, Code};
@@ -36,7 +37,7 @@ impl Service {
             Ok(Command::PutAdmin(Put { name: name.clone(), expected: WriteCondition::of(verified.verified), spec }))
         };
         let changed = self.change_on(caller, id, put).await?;
-        self.warn::<AdminSpec>(&before, name);
+        AdminSpec::warn_between(&before, &self.local_state(), name);
         Ok(changed)
     }
 }

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::Permission::{self, Any, Chtimes, DeleteFiles, Download, List, RenameFiles, Upload};
+use flotilla_model::Permission::{self, Any, List};
 
 use crate::error::ApiError;
+use crate::human::permissions::{DROP, PICK_UP};
 
 /// Permissions that a new user starts with. The user's record does not remember the preset.
 #[derive(Clone, Copy, Debug)]
@@ -22,14 +23,13 @@ pub const PRESETS: [Preset; 3] = [
         name: "drop-box",
         title: "Drop box",
         summary: "Adds files to /in. Cannot read, replace or delete them.",
-        // Many clients upload under a temporary name, set the time and check the size.
-        entries: &[("/", &[List]), ("/in", &[List, Upload, RenameFiles, Chtimes])],
+        entries: &[("/", &[List]), ("/in", DROP.permissions)],
     },
     Preset {
         name: "pick-up",
         title: "Pick-up",
         summary: "Fetches and deletes files in /out. Cannot upload.",
-        entries: &[("/", &[List]), ("/out", &[List, Download, DeleteFiles])],
+        entries: &[("/", &[List]), ("/out", PICK_UP.permissions)],
     },
 ];
 

@@ -13,6 +13,7 @@ use flotilla_model::{
 
 use super::checks::optional_name;
 use super::mounts::take_quotas;
+use super::preview::Subject;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::visibility::sees_record;
@@ -48,9 +49,32 @@ pub trait RecordPolicy: Spec {
 
     /// Like [`Self::warn`], for a new record.
     fn warn_of_new(&self, _state: &State) {}
+
+    /// Returns the subject of a preview, if this kind of record has one.
+    fn subject(_name: &Name) -> Option<Subject> {
+        None
+    }
+
+    /// Gives all warnings about the record's creation or change between two states.
+    fn warn_between(before: &State, after: &State, name: &Name) {
+        match (before.record::<Self>(name), after.record::<Self>(name)) {
+            (Some(was), Some(is)) => Self::warn(after, name, &was.spec, &is.spec),
+            (None, Some(is)) => is.spec.warn_of_new(after),
+            _ => {}
+        }
+        match (Self::KIND, before.record::<Self>(name)) {
+            (RecordKind::Group, Some(_)) => retention_changes::warn_of_group(before, after, name),
+            (RecordKind::Folder, None) => retention_changes::warn_of_folder(after, name),
+            _ => {}
+        }
+    }
 }
 
 impl RecordPolicy for GroupSpec {
+    fn subject(name: &Name) -> Option<Subject> {
+        Some(Subject::Group(name.clone()))
+    }
+
     fn check(&self, state: &State, name: &Name) -> Result<(), ApiError> {
         retention_changes::check_group(state, name, self)
     }
@@ -60,7 +84,9 @@ impl RecordPolicy for GroupSpec {
             foreign_homes::warn_of_joined(state, name);
         }
         if before.is_dormant() && after.is_active {
-            super::request_context::warn(format!("group {name} was dormant, and all its settings are in force now"));
+            super::request_context::warn(format!(
+                "group {name} was dormant, and this change puts all its settings in force"
+            ));
         }
     }
 
@@ -74,6 +100,10 @@ impl RecordPolicy for GroupSpec {
 }
 
 impl RecordPolicy for FolderSpec {
+    fn subject(name: &Name) -> Option<Subject> {
+        Some(Subject::Folder(name.clone()))
+    }
+
     fn warn(state: &State, _name: &Name, before: &Self, after: &Self) {
         if before.location() != after.location() {
             after.warn_of_new(state);
@@ -187,13 +217,11 @@ impl Service {
         caller.authorize(Verb::Record(RecordAction::Create, S::KIND))?;
 
         let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
+        let before = self.local_state();
         self.prepare(caller, id, put.clone()).await?;
         let changed = self.change(caller, id, put_command(put)).await?;
+        self.report_record::<S>(caller, &before, &name).await;
         let state = self.local_state();
-        spec.warn_of_new(&state);
-        if S::KIND == RecordKind::Folder {
-            retention_changes::warn_of_folder(&state, &name);
-        }
         let there = state.record::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
         let called = format!("{} {name}", S::KIND.word());
         let now = wall_ms();
@@ -234,8 +262,14 @@ impl Service {
         if let Ok(put) = put(&before) {
             self.prepare(caller, id, put).await?;
         }
-        let changed = self.change_on(caller, id, |state| put(state).map(put_command)).await?;
-        self.warn::<S>(&before, name);
+        // The report must not count what others have changed before the last attempt.
+        let before = parking_lot::Mutex::new(State::clone(&before));
+        let command = |state: &State| {
+            before.lock().clone_from(state);
+            put(state).map(put_command)
+        };
+        let changed = self.change_on(caller, id, command).await?;
+        self.report_record::<S>(caller, &before.into_inner(), name).await;
         Ok(changed)
     }
 
@@ -256,13 +290,10 @@ impl Service {
         self.prepare_folders(caller, id, &owner, &mounts, &S::put(put)).await
     }
 
-    pub(super) fn warn<S: RecordPolicy>(&self, before: &State, name: &Name) {
-        let after = self.local_state();
-        if let (Some(before), Some(row)) = (before.record::<S>(name), after.record::<S>(name)) {
-            S::warn(&after, name, &before.spec, &row.spec);
-        }
-        if S::KIND == RecordKind::Group {
-            retention_changes::warn_of_group(before, &after, name);
+    async fn report_record<S: RecordPolicy>(&self, caller: &Caller, before: &State, name: &Name) {
+        S::warn_between(before, &self.local_state(), name);
+        if let Some(subject) = S::subject(name) {
+            self.report(caller, before, subject).await;
         }
     }
 

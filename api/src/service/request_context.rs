@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::{Command, Refusal, RequestDigest, RequestId, State};
+use flotilla_proto::admin::v1::ValueChange;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::sync::OnceCell;
@@ -29,6 +30,7 @@ struct RequestContext {
     until: Cell<Option<Instant>>,
     skips_barriers: Cell<bool>,
     warnings: RefCell<Vec<String>>,
+    changes: RefCell<Vec<ValueChange>>,
 }
 
 tokio::task_local! {
@@ -46,6 +48,7 @@ pub(crate) async fn serve<F: Future>(head: &[&[u8]], timeout: Option<Duration>, 
         holds_password: Cell::new(false),
         hardened: Arc::default(),
         warnings: RefCell::default(),
+        changes: RefCell::default(),
         skips_barriers: Cell::new(false),
         until: Cell::new(timeout.map(|timeout| {
             Instant::now() + timeout - timeout.mul_f32(RESPONSE_MARGIN_FRACTION).min(MAX_RESPONSE_MARGIN)
@@ -145,6 +148,20 @@ pub(crate) fn warn(text: String) {
 
 pub fn warnings() -> Vec<String> {
     CONTEXT.try_with(|context| context.warnings.borrow().clone()).unwrap_or_default()
+}
+
+/// Removes the warnings so far, so that those of the next part of a request stand alone.
+pub fn clear_warnings() {
+    let _ = CONTEXT.try_with(|context| context.warnings.take());
+}
+
+/// Sets the values that the response repeats as they were understood.
+pub(super) fn note_changes(changes: Vec<ValueChange>) {
+    let _ = CONTEXT.try_with(|context| context.changes.replace(changes));
+}
+
+pub fn changes() -> Vec<ValueChange> {
+    CONTEXT.try_with(|context| context.changes.borrow().clone()).unwrap_or_default()
 }
 
 fn plain_digest() -> Option<Hash> {

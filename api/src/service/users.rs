@@ -12,6 +12,7 @@ use flotilla_model::{
 use super::filesystem::WithSecret;
 use super::mounts::{mounts_of, take_quotas};
 use super::omitted::OmittedFields;
+use super::preview::Subject;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::{AppliedChange, Caller, Service, request_context, wall_ms};
@@ -172,29 +173,40 @@ impl Service {
             None => self.warn_of_dropped_store(&change),
         }
         let username = change.username().clone();
-        let before = self.local_state().user(&username).cloned();
+        let before = self.local_state();
         let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));
         let command = self.user_command(caller, change, sealed).await?;
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
         let changed = self.change(caller, id, command).await?;
-        let state = self.local_state();
-        if let Some(before) = &before {
-            super::retention_changes::warn_of_user(&state, before, state.user(&username).map(|after| &**after));
+        self.warn_of_user(caller, &before, &self.local_state(), &username);
+        self.report(caller, &before, Subject::User(username)).await;
+        Ok(changed)
+    }
+
+    /// Adds the warnings about a user's retention, places and void values to the response.
+    pub(super) fn warn_of_user(&self, caller: &Caller, before: &State, state: &State, username: &Username) {
+        let before = before.user(username);
+        if let Some(before) = before {
+            super::retention_changes::warn_of_user(state, before, state.user(username).map(|after| &**after));
         }
-        let Some(after) = state.user(&username) else { return Ok(changed) };
+        let Some(after) = state.user(username) else { return };
         // The warning may name another tenant's user.
-        if caller.role.is_none() && before.as_ref().is_none_or(|before| has_new_places(before, after)) {
-            super::foreign_homes::warn_of_member(&state, after);
+        if caller.role.is_none() && before.is_none_or(|before| has_new_places(before, after)) {
+            super::foreign_homes::warn_of_member(state, after);
         }
-        if before.as_ref().and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
+        if before.and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
             && let Some(why) = self.unused_password(after)
         {
             request_context::warn(format!("password: the value is stored, but {why}"));
         }
-        if let Some(before) = before.filter(|user| user.own.is_some()) {
-            warn_of_overridden(&before.spec(), after);
+        match before {
+            Some(before) if before.own.is_some() => warn_of_overridden(&before.spec(), after),
+            // The permissions of a new user are compared by their effect.
+            None if !caller.in_bulk => self.default_root(username.as_str()).into_iter().for_each(|home| {
+                warn_of_overridden(&UserSpec { home, ..after.spec() }, after);
+            }),
+            _ => {}
         }
-        Ok(changed)
     }
 }
 

@@ -33,7 +33,8 @@ pub fn conforms(method: &Method, path: &str, sent: &[u8], answer: &Answer) {
         drop_null(&mut sent);
         let schema = &content["content"]["application/json"]["schema"];
         // The path of a replacement names the record.
-        for key in resolved(schema)["required"].as_array().into_iter().flatten().filter(|_| method == Method::PUT) {
+        let is_replacement = method == Method::PUT || path.ends_with("/preview");
+        for key in resolved(schema)["required"].as_array().into_iter().flatten().filter(|_| is_replacement) {
             if let ("username" | "name", Value::Object(fields)) = (key.as_str().expect("a name"), &mut sent) {
                 fields.entry(key.as_str().expect("a name")).or_insert_with(|| "".into());
             }

@@ -32,6 +32,7 @@ mod openapi;
 mod operations;
 mod own_password;
 mod passwords;
+mod previews;
 mod progress;
 mod proxies;
 mod records;

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, SocketAddr};
 
 use flotilla_model::event::{Detail, EventKind};
-use flotilla_model::{Event, FileEvent, FileStatus, FileVerb, rights};
+use flotilla_model::{Event, FileEvent, FileStatus, FileVerb, RecordKind, rights};
 use serde::{Deserialize, Serialize};
 
-use crate::{place, text};
+use crate::{NamePart, Numbers, name_part, place, text};
 
 /// The operations that give an uploaded file its final name.
 const NAMING_VERBS: [FileVerb; 2] = [FileVerb::Rename, FileVerb::Hardlink];
@@ -36,6 +36,16 @@ pub struct EventFilter {
     pub changes_only: bool,
     /// Any of these exact places on a storage, each as `STORAGE/HOME/PATH`.
     pub places: Vec<Vec<u8>>,
+    #[serde(skip)]
+    pub newer: NewerConditions,
+}
+
+/// The conditions that earlier versions lack. They travel in a request of their own, which such a peer cannot answer.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewerConditions {
+    pub name_part: NamePart,
+    /// The changes of these groups, each within a range of events. With a user, its own events match too.
+    pub groups: Vec<(String, Numbers)>,
 }
 
 /// How a file operation or a login ended.
@@ -68,7 +78,7 @@ impl Outcome {
 impl EventFilter {
     pub fn matches(&self, event: &Event) -> bool {
         self.overlaps(event.wall.0, event.wall.0)
-            && (self.username.is_empty() || event.fact.username().is_some_and(|name| name.as_str() == self.username))
+            && self.matches_subject(event)
             && (self.role.is_empty() || event.role().is_some_and(|role| role.as_str() == self.role))
             && (!self.changes_only || event.fact.is_change())
             && self.outcome.is_none_or(|outcome| outcome.matches(event))
@@ -77,10 +87,31 @@ impl EventFilter {
             && (self.kinds.is_empty() || kinds(event).any(|kind| self.kinds.contains(&kind)) || self.is_arrival(event))
     }
 
+    fn matches_subject(&self, event: &Event) -> bool {
+        use EventKind::{RecordCreated, RecordDeleted, RecordUpdated};
+        let groups = &self.newer.groups;
+        match &event.fact {
+            _ if self.username.is_empty() && groups.is_empty() => true,
+            RecordCreated { kind: RecordKind::Group, name, .. }
+            | RecordUpdated { kind: RecordKind::Group, name, .. }
+            | RecordDeleted { kind: RecordKind::Group, name, .. } => {
+                groups.iter().any(|(group, numbers)| group == name.as_str() && numbers.contains(&event.number))
+            }
+            fact => fact.username().is_some_and(|name| name.as_str() == self.username),
+        }
+    }
+
+    fn names_files(&self) -> bool {
+        !self.name.is_empty() || !self.path.is_empty() || !self.newer.name_part.is_empty()
+    }
+
     /// Returns the operations that match as arrivals, although they may not be among the filter's kinds.
     pub(crate) fn arrival_verbs(&self) -> &'static [FileVerb] {
-        let names_files = !self.name.is_empty() || !self.path.is_empty();
-        if names_files && self.kinds.iter().any(|kind| kind == FileVerb::Upload.name()) { &NAMING_VERBS } else { &[] }
+        if self.names_files() && self.kinds.iter().any(|kind| kind == FileVerb::Upload.name()) {
+            &NAMING_VERBS
+        } else {
+            &[]
+        }
     }
 
     /// Returns whether the event brings a file to the filter's name and path from elsewhere.
@@ -104,12 +135,17 @@ impl EventFilter {
 
     /// Returns the longest text that every name matching the pattern must contain.
     pub(crate) fn literal(&self) -> &str {
-        let plain = self.name.split(['[', '\\']).next().filter(|_| self.has_pattern()).unwrap_or_default();
-        plain.split(['*', '?', char::REPLACEMENT_CHARACTER]).max_by_key(|part| part.len()).unwrap_or_default()
+        if self.has_pattern() { name_part::literal_of(&self.name) } else { "" }
+    }
+
+    /// Returns a text that each matching path contains once it is folded. It is empty where the index does better.
+    pub(crate) fn folded_literal(&self) -> String {
+        let of_pattern = name_part::fold(self.literal().as_bytes());
+        std::cmp::max_by_key(of_pattern, self.newer.name_part.literal().to_owned(), String::len)
     }
 
     fn matches_file(&self, event: &Event) -> bool {
-        if self.path.is_empty() && self.name.is_empty() && self.places.is_empty() {
+        if !self.names_files() && self.places.is_empty() {
             return true;
         }
         let Some(file) = event.file() else { return false };
@@ -118,6 +154,7 @@ impl EventFilter {
 
     fn matches_path(&self, file: &FileEvent, path: &[u8]) -> bool {
         self.is_below(path)
+            && self.newer.name_part.matches(path)
             && (self.name.is_empty() || place::names(path).last().is_some_and(|name| self.is_named(name)))
             && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::in_event(file, path)))
     }

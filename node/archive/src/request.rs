@@ -9,7 +9,7 @@ use flotilla_model::{NodeId, codec};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use crate::{ChainedEvent, EventFilter, Run, Totals};
+use crate::{ChainedEvent, EventFilter, NewerConditions, Run, Totals};
 
 /// The estimated size at which a page of events ends early.
 const MAX_PAGE_BYTES: usize = 2 << 20;
@@ -62,6 +62,8 @@ pub(crate) enum Request {
     Runs,
     Events(Search),
     Totals(Search),
+    /// A search with conditions that its filter does not encode.
+    NewerEvents(Search, NewerConditions),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -78,7 +80,13 @@ pub(crate) async fn ask_peer(
     request: &Request,
     timeout: Duration,
 ) -> Option<Answer> {
-    codec::decode(&cluster.ask_archive(node, codec::encode(request), timeout).await?).ok()?
+    let encoded = match request {
+        Request::Events(search) if search.filter.newer != NewerConditions::default() => {
+            codec::encode(&Request::NewerEvents(search.clone(), search.filter.newer.clone()))
+        }
+        _ => codec::encode(request),
+    };
+    codec::decode(&cluster.ask_archive(node, encoded, timeout).await?).ok()?
 }
 
 /// Returns the runs of the live peers that have an archive, and whether all of them answered.

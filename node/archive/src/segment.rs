@@ -3,6 +3,7 @@
 //! The table `events` is the record, and the other tables are derived from it. One transaction writes them all.
 
 mod check;
+mod names;
 mod read;
 
 use std::path::Path;
@@ -64,7 +65,9 @@ impl Segment {
         let mut runs = self.runs()?;
         let (mut added, mut terms, mut totals) = (Vec::new(), Vec::new(), Totals::default());
         let mut insert = self.0.prepare("INSERT INTO events VALUES (?, ?, ?, ?)")?;
-        for event in events.iter().filter(|event| !runs.iter().any(|run| run.numbers().contains(&event.number))) {
+        let is_new = |event: &&ChainedEvent| !runs.iter().any(|run| run.numbers().contains(&event.number));
+        let new = Vec::from_iter(events.iter().filter(is_new));
+        for &event in &new {
             insert.execute((event.number, event.wall.0, checksum(event), event.proof()))?;
             terms.extend(term::of_event(event).into_iter().map(|term| (term, event.number)));
             totals.count(event);
@@ -77,6 +80,7 @@ impl Segment {
         let mut insert = self.0.prepare("INSERT INTO terms VALUES (?, ?)")?;
         terms.into_iter().try_for_each(|row| insert.execute(row).map(drop))?;
         self.add_totals(totals)?;
+        self.add_names(&new)?;
         added.append(&mut runs);
         added.sort_by_key(|run| run.first);
         added.into_iter().for_each(|run| run.append_to(&mut runs));

@@ -13,7 +13,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::error::{ArchiveError, Result};
 use crate::request::{Answer, Found, Request};
 use crate::segment::Segment;
-use crate::{ChainedEvent, Numbers, Run, Search, Verifier, run};
+use crate::{ChainedEvent, EventFilter, Numbers, Run, Search, Verifier, run};
 
 /// The start of each segment's file name. It holds the format's version.
 const PREFIX: &str = "events-v1-";
@@ -76,6 +76,10 @@ impl Store {
         match request {
             Request::Runs => Ok(Answer::Runs(self.runs())),
             Request::Totals(search) => self.read_range(search, |file| file.totals(search)).map(Answer::Totals),
+            Request::NewerEvents(search, newer) => {
+                let filter = EventFilter { newer: newer.clone(), ..search.filter.clone() };
+                self.answer(&Request::Events(Search { filter, ..search.clone() }))
+            }
             Request::Events(search) => {
                 let mut found = Found::default();
                 self.read_range(search, |file| file.search(search, |event| found.add(event, search.limit)))?;

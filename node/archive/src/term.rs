@@ -67,7 +67,7 @@ pub(crate) fn of_filter(filter: &EventFilter) -> Vec<Vec<Term>> {
         if filter.name.is_empty() || filter.has_pattern() { Vec::new() } else { of_name(filter.name.as_bytes()) },
         of_flag(Field::Change, filter.changes_only),
         of_flag(Field::Failed, filter.outcome.is_some_and(|outcome| outcome != Outcome::Ok)),
-        of_text(Field::User, &filter.username),
+        [of_text(Field::User, &filter.username), of_flag(Field::Change, !filter.newer.groups.is_empty())].concat(),
         filter.address.iter().map(|address| Field::Address.term(address.to_canonical().to_string())).collect(),
         place::names(filter.path.as_bytes()).take(INDEXED_DEPTH).last().map(of_name).unwrap_or_default(),
         of_text(Field::Role, &filter.role),

@@ -7,6 +7,7 @@ pub mod decoy;
 pub mod key;
 mod kind;
 pub mod name;
+pub mod number;
 pub mod password;
 pub mod secret;
 pub mod secret_file;

@@ -1,15 +1,40 @@
 //! Reads the secrets that `*_file` keys point to. Refuses files that other users can read or write.
 
+use std::io::Read;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::text;
+
+const MAX_BYTES: u64 = 1 << 20;
+
 /// Reads the secret file of the configuration key `key`. Its mode must be 0600 or stricter. A file owned by root may
 /// have 0640, as is usual for Kubernetes secrets and other servers' keys.
 pub fn read(key: &str, file: &Path) -> Result<String> {
+    decode(key, file, &bytes(key, file)?)
+}
+
+/// Like [`read`], but valid UTF-8 is never taken for UTF-16. Stored files may be encrypted with exactly these bytes.
+pub fn read_passphrase(key: &str, file: &Path) -> Result<String> {
+    match String::from_utf8(bytes(key, file)?) {
+        Ok(text) => Ok(text.trim_start_matches('\u{feff}').to_owned()),
+        Err(error) => decode(key, file, error.as_bytes()),
+    }
+}
+
+fn bytes(key: &str, file: &Path) -> Result<Vec<u8>> {
     check(key, file)?;
-    std::fs::read_to_string(file).with_context(|| format!("{key} = {}: cannot be read", file.display()))
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(file).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes));
+    let length = read.with_context(|| format!("{key} = {}: cannot be read", file.display()))?;
+    ensure!(length as u64 <= MAX_BYTES, "{key} = {}: it is longer than 1 MiB", file.display());
+    Ok(bytes)
+}
+
+fn decode(key: &str, file: &Path, bytes: &[u8]) -> Result<String> {
+    Ok(text::decode(bytes).with_context(|| format!("{key} = {}", file.display()))?.into_owned())
 }
 
 /// Checks that the secret file is a regular file that other users cannot access, without reading it. `key` is the
@@ -28,4 +53,25 @@ pub fn check(key: &str, file: &Path) -> Result<()> {
         file.display()
     );
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn every_encoding_gives_the_clean_text_and_a_passphrase_keeps_its_bytes() {
+        let wide = Vec::from_iter("pw ä".encode_utf16().flat_map(u16::to_le_bytes));
+        let both = |bytes: &[u8]| {
+            let mut file = tempfile::NamedTempFile::new().unwrap();
+            file.write_all(bytes).unwrap();
+            [read, read_passphrase].map(|read| read("key", file.path()).unwrap())
+        };
+        for bytes in ["pw ä".into(), "\u{feff}pw ä".into(), [&[0xff, 0xfe][..], &wide].concat()] {
+            assert_eq!(both(&bytes), ["pw ä"; 2]);
+        }
+        assert_eq!(both(b"p\0w\0"), ["pw", "p\0w\0"]);
+    }
 }

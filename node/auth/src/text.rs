@@ -50,7 +50,7 @@ pub fn read_small(file: &Path) -> io::Result<String> {
 }
 
 /// Splits text at LF, CR LF or CR. Each CR LF yields an extra empty line.
-pub fn lines(text: &str) -> impl Iterator<Item = &str> {
+pub fn lines(text: &str) -> impl Iterator<Item = &str> + Clone {
     text.split(['\n', '\r'])
 }
 

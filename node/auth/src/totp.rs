@@ -10,19 +10,45 @@ pub const DIGITS: usize = 6;
 const STEP_SECONDS: u64 = 30;
 
 #[derive(Debug, thiserror::Error)]
-#[error("it must be the base32 text of 10 to 64 bytes")]
-pub struct InvalidSecret;
+pub enum InvalidSecret {
+    #[error("it must be base32 text, which has only the letters A to Z and the digits 2 to 7")]
+    Letters,
+    #[error("it must be the base32 text of 10 to 64 bytes")]
+    Length,
+    #[error("its {0} is not supported: codes have six digits, last 30 seconds and use SHA1")]
+    Setting(&'static str),
+}
 
 /// Generates a secret of 160 bits, in base32.
 pub fn new_secret() -> String {
     BASE32_NOPAD.encode(&rand::random::<[u8; 20]>())
 }
 
-/// Decodes a secret. Case, spaces and padding do not matter.
+/// Decodes a secret, or the `otpauth:` address that holds one. Case, spaces, dashes and padding do not matter.
 pub fn decode(text: &str) -> Result<Secret, InvalidSecret> {
-    let text = String::from_iter(text.split_ascii_whitespace()).to_ascii_uppercase();
-    let bytes = BASE32_NOPAD.decode(text.trim_end_matches('=').as_bytes()).ok();
-    bytes.filter(|bytes| (10..=64).contains(&bytes.len())).map(Secret::new).ok_or(InvalidSecret)
+    let text = text.trim().to_ascii_uppercase();
+    let text = if text.starts_with("OTPAUTH:") { secret_in_address(&text)? } else { &text };
+    let letters = text.replace("%3D", "").replace(|c: char| c.is_whitespace() || c == '-', "");
+    // Apps ignore the spare bits of the last letter.
+    let mut lenient = BASE32_NOPAD.specification();
+    lenient.check_trailing_bits = false;
+    let decoded = lenient.encoding().expect("base32 is valid").decode(letters.trim_end_matches('=').as_bytes());
+    match decoded {
+        Ok(bytes) if (10..=64).contains(&bytes.len()) => Ok(Secret::new(bytes)),
+        Err(error) if error.kind == data_encoding::DecodeKind::Symbol => Err(InvalidSecret::Letters),
+        _ => Err(InvalidSecret::Length),
+    }
+}
+
+/// Returns the secret of an address in capitals. Other settings than ours would give other codes.
+fn secret_in_address(address: &str) -> Result<&str, InvalidSecret> {
+    let value = |name: &str| address.split(['?', '&']).skip(1).find_map(|pair| pair.strip_prefix(name));
+    let settings = [("algorithm", "ALGORITHM=", "SHA1"), ("length", "DIGITS=", "6"), ("period", "PERIOD=", "30")];
+    match settings.into_iter().find(|(_, name, ours)| value(name).is_some_and(|given| given != *ours)) {
+        Some((what, ..)) => Err(InvalidSecret::Setting(what)),
+        None if !address.starts_with("OTPAUTH://TOTP/") => Err(InvalidSecret::Setting("type")),
+        None => value("SECRET=").ok_or(InvalidSecret::Length),
+    }
 }
 
 /// Returns the latest step whose code is `code`. The client's clock may be off by one step.
@@ -44,6 +70,17 @@ pub fn code_of(secret: &Secret, step: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_secret_is_taken_as_apps_show_it() {
+        let clean = decode("GEZDGNBVGY3TQOJQGEZDGNBVGY").unwrap();
+        let address = "otpauth://totp/Acme:ann?secret=GEZDGNBVGY3TQOJQGEZDGNBVGY%3D%3D&digits=6";
+        for text in ["gezd-gnbv-gy3t-qojq-gezd-gnbv-gy", "GEZDGNBVGY3TQOJQGEZDGNBVGZ", address] {
+            assert_eq!(decode(text).unwrap().expose(), clean.expose(), "{text}");
+        }
+        assert!(matches!(decode(&address.replace("=6", "=8")), Err(InvalidSecret::Setting("length"))));
+        assert!(matches!(decode("GEZDGNBVGY3TQOJ0"), Err(InvalidSecret::Letters)));
+    }
 
     #[test]
     fn the_codes_of_rfc_6238_hold_for_one_step_either_way() {

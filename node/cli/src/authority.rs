@@ -59,7 +59,9 @@ pub(super) async fn run(client: &Client, command: AuthorityCommand) -> Result<Ou
 
 /// Reads a public key. A private key must not leave this machine, so the check happens here too.
 fn public_key(file: &Path) -> Result<String, CliError> {
-    let line = secret::read_file("--key-file", file)?;
-    let parsed = flotilla_auth::PublicKey::parse_line(&line);
-    parsed.map(|_| line).map_err(|error| CliError::usage(format!("--key-file needs a public key: {error}")))
+    let invalid = |why: String| CliError::usage(format!("--key-file needs a public key: {why}"));
+    let lines = flotilla_auth::key::file::read(&secret::read_file("--key-file", file)?)
+        .map_err(|error| invalid(error.to_string()))?;
+    let [line] = <[String; 1]>::try_from(lines).map_err(|_| invalid("the file has several lines".into()))?;
+    flotilla_auth::PublicKey::parse_line(&line).map(|_| line).map_err(|error| invalid(error.to_string()))
 }

@@ -9,6 +9,7 @@ use super::connect::Client;
 use super::failure::CliError;
 use super::login::changed_on_nodes;
 use super::output::Output;
+use super::preview;
 use super::user::consistency;
 
 #[derive(Subcommand, Clone, Debug)]
@@ -28,6 +29,9 @@ pub enum BanCommand {
         /// Why the entry exists.
         #[arg(long)]
         description: Option<String>,
+        /// Shows the entry and its warnings. Changes nothing.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Lists the blocked and the safe ranges. `flotilla login held` lists the temporary bans.
     List {
@@ -39,6 +43,9 @@ pub enum BanCommand {
     Remove {
         /// The address or range, as listed.
         address: String,
+        /// Shows the entry and its warnings. Changes nothing.
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -48,8 +55,8 @@ const UNCONFIRMED: &str = "it may not know the change yet";
 pub(super) async fn run(client: &Client, command: BanCommand) -> Result<Output, CliError> {
     let request_id = client.request_id.clone();
     match command {
-        BanCommand::Add { address, safe, protocol, description } => {
-            let done = format!("{address} is on the {} list", list_name(safe));
+        BanCommand::Add { address, safe, protocol, description, dry_run } => {
+            let done = format!("{} is on the {} list", as_understood(&address), list_name(safe));
             let protocols = Vec::from_iter(protocol.map(|name| name.to_uppercase()));
             let ban = v1::Ban {
                 address,
@@ -58,13 +65,21 @@ pub(super) async fn run(client: &Client, command: BanCommand) -> Result<Output, 
                 description: description.unwrap_or_default(),
                 ..Default::default()
             };
-            let response = client.logins().put_ban(v1::PutBanRequest { ban: Some(ban), request_id, add: true }).await;
+            let request = v1::PutBanRequest { ban: Some(ban), request_id, add: true };
+            if dry_run {
+                return preview::output(client.previews().put_ban(request).await, false);
+            }
+            let response = client.logins().put_ban(request).await;
             Ok(changed_on_nodes(&done, client.changed(response)?.result, UNCONFIRMED))
         }
         BanCommand::List { stale } => list(client, stale).await,
-        BanCommand::Remove { address } => {
-            let done = format!("the entry for {address} is removed");
-            let response = client.logins().delete_ban(v1::DeleteBanRequest { address, request_id }).await;
+        BanCommand::Remove { address, dry_run } => {
+            let done = format!("the entry for {} is removed", as_understood(&address));
+            let request = v1::DeleteBanRequest { address, request_id };
+            if dry_run {
+                return preview::output(client.previews().delete_ban(request).await, false);
+            }
+            let response = client.logins().delete_ban(request).await;
             Ok(changed_on_nodes(&done, client.changed(response)?.result, UNCONFIRMED))
         }
     }
@@ -81,6 +96,11 @@ async fn list(client: &Client, stale: bool) -> Result<Output, CliError> {
             return Ok(Output::many(COLUMNS, rows));
         }
     }
+}
+
+fn as_understood(address: &str) -> String {
+    flotilla_api::service::bans::parse_range("address", address)
+        .map_or_else(|_| address.to_owned(), |it| it.to_string())
 }
 
 fn list_name(safe: bool) -> &'static str {

@@ -97,6 +97,9 @@ impl Client {
     pub(super) fn directories(&self) -> v1::directories_client::DirectoriesClient<AuthenticatedChannel> {
         v1::directories_client::DirectoriesClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
+    pub(super) fn previews(&self) -> v1::previews_client::PreviewsClient<AuthenticatedChannel> {
+        v1::previews_client::PreviewsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
     pub(super) fn logins(&self) -> v1::logins_client::LoginsClient<AuthenticatedChannel> {
         v1::logins_client::LoginsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }

@@ -7,6 +7,7 @@ mod list;
 mod printer;
 mod reports;
 mod row;
+mod sentence;
 mod verify;
 
 use std::io::Write;
@@ -85,7 +86,11 @@ pub(super) async fn run(arguments: EventsArgs, globals: &Globals, out: &mut impl
             reports::file(&client.await?, user, path, until, stale).await
         }
         Some(EventsCommand::Totals { user, times, stale }) => reports::totals(&client.await?, user, times, stale).await,
-        Some(EventsCommand::Export { filter, format }) => reports::export(&client.await?, &filter, format, out).await,
+        Some(EventsCommand::Export { filter, format }) => {
+            let client = client.await?;
+            list::require_known(&client, &filter).await?;
+            reports::export(&client, &filter, format, out).await
+        }
         Some(EventsCommand::Verify(arguments)) => verify::run(&arguments, globals, out).await,
     }
 }

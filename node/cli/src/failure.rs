@@ -102,6 +102,8 @@ impl From<Status> for CliError {
         };
         let text = if is_transport(&status) {
             format!("the connection to the node broke ({})", root_cause(&status))
+        } else if status.message().starts_with("no such call: ") {
+            format!("this node is too old for this command: ask an upgraded one ({})", status.message())
         } else {
             status.message().to_owned()
         };

@@ -22,6 +22,7 @@ mod mounts;
 mod moves;
 mod output;
 mod own_password;
+mod preview;
 mod progress;
 mod quota;
 mod records;
@@ -40,6 +41,7 @@ mod transfer_quota;
 mod upload;
 mod user;
 mod user_fields;
+mod values;
 mod yaml;
 
 use std::path::PathBuf;
@@ -156,6 +158,7 @@ pub enum AdminCommand {
     #[command(after_help = "Examples:
   flotilla events --user partner --path /in --from 2027-01-31
   flotilla events --name 'invoice-*.csv' --kind upload
+  flotilla events --name-part 4711
   flotilla events --changes --follow")]
     Events(events::EventsArgs),
     /// Saves, inspects and restores backups of users, quotas and settings.
@@ -180,6 +183,7 @@ impl AdminCommand {
 /// Runs a command, prints its output or error, and returns the exit code.
 pub fn run(runtime: &Runtime, command: AdminCommand, mut globals: Globals, machine: &Machine) -> ExitCode {
     let format = globals.output;
+    output::terminal::detect();
     if globals.endpoint.is_none() {
         globals.endpoint = connect::local_endpoint(&globals, machine);
     }

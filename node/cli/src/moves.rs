@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use flotilla_api::human::{size, value};
+use flotilla_api::human::value;
 use flotilla_proto::admin::v1;
 
 use super::connect::Client;
@@ -27,7 +27,7 @@ pub enum MoveCommand {
         #[arg(long, value_name = "FILE", group = "home")]
         filesystem_file: Option<PathBuf>,
         /// Copy speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited.
-        #[arg(long, value_parser = size::parse_rate, default_value_t = 0)]
+        #[arg(long, value_parser = crate::values::rate, default_value_t = 0)]
         bandwidth: u64,
         /// Seconds to wait for the user's sessions to end before the switch to the new home cuts them. Default: 600.
         #[arg(long)]
@@ -52,7 +52,7 @@ pub enum MoveCommand {
     Resume {
         username: String,
         /// New speed limit, in KiB/s or with a unit: 10MiB; 0 = unlimited. Also applies to a running move.
-        #[arg(long, value_parser = size::parse_rate)]
+        #[arg(long, value_parser = crate::values::rate)]
         bandwidth: Option<u64>,
         #[command(flatten)]
         wait: WaitArgs,

@@ -1,5 +1,7 @@
 //! Prints a command's output as a table, JSON or YAML.
 
+pub(crate) mod terminal;
+
 use std::io::Write;
 use std::process::ExitCode;
 
@@ -49,6 +51,7 @@ impl Output {
     pub(super) fn changed(what: &str, result: Option<v1::ChangeResult>) -> Output {
         let result = result.unwrap_or_default();
         let mut notes = vec![format!("{what} (log index {})", result.log_index)];
+        notes.extend(result.changes.iter().map(crate::preview::change_line));
         notes.extend(result.warnings.iter().map(|warning| format!("warning: {warning}")));
         for node in &result.unconfirmed_nodes {
             notes.push(format!(
@@ -73,6 +76,10 @@ impl Output {
     }
     pub(super) fn with_note(mut self, note: &str) -> Output {
         self.notes.push(note.to_owned());
+        self
+    }
+    pub(super) fn with_warnings(mut self, warnings: &[String]) -> Output {
+        self.notes.extend(warnings.iter().map(|warning| format!("warning: {warning}")));
         self
     }
     pub(super) fn with(self, data: Data) -> Output {
@@ -136,9 +143,12 @@ fn flatten(name: String, value: &Value, lines: &mut Vec<(String, String)>) {
 }
 
 pub(super) fn table(columns: &[&str], rows: &[Value]) -> String {
+    let cells = |row: &Value| Vec::from_iter(columns.iter().map(|column| cell(column, &row[*column])));
+    if let Some(width) = terminal::width() {
+        return terminal::table(columns, rows.iter().map(cells).collect(), width);
+    }
     let head: Vec<String> = columns.iter().map(|column| column.to_uppercase()).collect();
-    let body = rows.iter().map(|row| columns.iter().map(|column| cell(column, &row[*column])).collect());
-    let lines: Vec<Vec<String>> = std::iter::once(head).chain(body).collect();
+    let lines: Vec<Vec<String>> = std::iter::once(head).chain(rows.iter().map(cells)).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].width()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     let line = |cells: &Vec<String>| {
@@ -150,7 +160,7 @@ pub(super) fn table(columns: &[&str], rows: &[Value]) -> String {
 
 /// Pads a text to `width` terminal columns. A CJK character takes two columns, and a combining accent takes none.
 fn pad(text: &str, width: usize) -> String {
-    text.to_owned() + &" ".repeat(width - text.width())
+    text.to_owned() + &" ".repeat(width.saturating_sub(text.width()))
 }
 
 /// Returns a message as REST serves it.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 
 use super::connect::Client;
@@ -22,7 +21,7 @@ pub enum QuotaCommand {
     Set {
         username: String,
         /// Size limit, in bytes or with a unit: 10MiB.
-        #[arg(long, value_parser = size::parse, group = "limit")]
+        #[arg(long, value_parser = crate::values::size, group = "limit")]
         size: Option<u64>,
         /// Maximum number of files and symlinks.
         #[arg(long, group = "limit")]

@@ -33,6 +33,11 @@ trait Message {
         self.to_json()
     }
 
+    /// Returns the warnings about restrictions that can match nothing.
+    fn flaws(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Returns whether an older node created this record without fields that `sent` has.
     fn lacks(&self, _sent: &Self) -> bool {
         false
@@ -45,6 +50,7 @@ macro_rules! noun {
         $client:ident,
         $create:ident $create_request:ident, $get:ident $get_request:ident, $list:ident $list_request:ident,
         $update:ident $update_request:ident, $delete:ident $delete_request:ident
+        $(, $dry_run:ident)?
     ) => {
         #[derive(Subcommand, Clone, Debug)]
         pub enum $command {
@@ -83,8 +89,12 @@ macro_rules! noun {
             match command {
                 $command::Add { name, fields } => {
                     let mut record = v1::$message { name: name.clone(), ..Default::default() };
+                    $(let $dry_run = fields.$dry_run;)?
                     fields.apply(&mut record, &mut Vec::new())?;
                     let request = v1::$create_request { $field: Some(record.clone()), request_id };
+                    $(if $dry_run {
+                        return crate::preview::output(client.previews().$create(request).await, false);
+                    })?
                     let answer = client.changed(client.$client().$create(request).await)?;
                     let output = Output::changed(&format!(concat!($word, " {} is created"), name), answer.result);
                     let created = answer.$field.unwrap_or_default();
@@ -108,13 +118,15 @@ macro_rules! noun {
                 $command::Show { name } => {
                     let request = v1::$get_request { name, consistency: 0 };
                     let row = client.$client().$get(request).await?.into_inner().$field.unwrap_or_default();
-                    Ok(Output::preformatted(row.to_json(), Data::One(row.to_cells()).text(Format::Table)))
+                    let output = Output::preformatted(row.to_json(), Data::One(row.to_cells()).text(Format::Table));
+                    Ok(output.with_warnings(&row.flaws()))
                 }
                 $command::Update { name, fields, expected_revision } => {
                     let current = v1::$get_request { name: name.clone(), consistency: 0 };
                     let current = client.$client().$get(current).await?.into_inner().$field.unwrap_or_default();
                     let expected_revision = expected_revision.or(Some(current.revision));
                     let (mut record, mut paths) = (current, Vec::new());
+                    $(let $dry_run = fields.$dry_run;)?
                     fields.apply(&mut record, &mut paths)?;
                     if paths.is_empty() {
                         return Err(CliError::usage("nothing to change: give an option, `--help` lists them"));
@@ -125,6 +137,9 @@ macro_rules! noun {
                         expected_revision,
                         request_id,
                     };
+                    $(if $dry_run {
+                        return crate::preview::output(client.previews().$update(request).await, false);
+                    })?
                     let answer = client.changed(client.$client().$update(request).await)?;
                     let output = Output::changed(&format!(concat!($word, " {} is updated"), name), answer.result);
                     let row = answer.$field.unwrap_or_default().to_json();
@@ -143,12 +158,12 @@ macro_rules! noun {
 noun!(
     GroupVerb, GroupFields, group_verb, "group", Group, group, groups, groups,
     create_group CreateGroupRequest, get_group GetGroupRequest, list_groups ListGroupsRequest,
-    update_group UpdateGroupRequest, delete_group DeleteGroupRequest
+    update_group UpdateGroupRequest, delete_group DeleteGroupRequest, dry_run
 );
 noun!(
     FolderVerb, FolderFields, folder_verb, "folder", Folder, folder, folders, folders,
     create_folder CreateFolderRequest, get_folder GetFolderRequest, list_folders ListFoldersRequest,
-    update_folder UpdateFolderRequest, delete_folder DeleteFolderRequest
+    update_folder UpdateFolderRequest, delete_folder DeleteFolderRequest, dry_run
 );
 noun!(
     RoleVerb, RoleFields, role_verb, "role", Role, role, roles, roles,

@@ -2,7 +2,6 @@
 
 use clap::Args;
 use flotilla_api::human::rules::{parse_access_times, parse_mount, parse_patterns, parse_retention};
-use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
 
@@ -30,22 +29,22 @@ pub(super) struct RuleFields {
     #[arg(long, value_name = "PATH")]
     start_directory: Option<String>,
     /// Data that may be uploaded until the counters are reset, rounded up to whole MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse, value_name = "SIZE")]
+    #[arg(long, value_parser = crate::values::size, value_name = "SIZE")]
     upload_data_transfer: Option<u64>,
     /// Data that may be downloaded until the counters are reset; 0 = unlimited.
-    #[arg(long, value_parser = size::parse, value_name = "SIZE")]
+    #[arg(long, value_parser = crate::values::size, value_name = "SIZE")]
     download_data_transfer: Option<u64>,
     /// Data for uploads and downloads together. Replaces the other two limits; 0 = unlimited.
-    #[arg(long, value_parser = size::parse, value_name = "SIZE")]
+    #[arg(long, value_parser = crate::values::size, value_name = "SIZE")]
     total_data_transfer: Option<u64>,
     /// Resets the transfer counters at the start of each month.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     data_transfer_monthly: Option<bool>,
     /// Upload speed over all connections and nodes, in KB/s or with a unit: 10MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse_rate, value_name = "RATE")]
+    #[arg(long, value_parser = crate::values::rate, value_name = "RATE")]
     total_upload_bandwidth: Option<u64>,
     /// Download speed over all connections and nodes, in KB/s or with a unit: 10MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse_rate, value_name = "RATE")]
+    #[arg(long, value_parser = crate::values::rate, value_name = "RATE")]
     total_download_bandwidth: Option<u64>,
     /// Protocol that needs a one-time code: SSH or FTP. Can be repeated. Replaces the current list. "" clears it.
     #[arg(long, value_name = "PROTOCOL")]

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::Args;
-use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 
 use super::failure::CliError;
@@ -24,7 +23,7 @@ pub(super) struct SharedFields {
     #[arg(long)]
     max_sessions: Option<u32>,
     /// Size quota, in bytes or with a unit: 10MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse)]
+    #[arg(long, value_parser = crate::values::size)]
     quota_size: Option<u64>,
     /// Maximum number of files and symlinks; 0 = unlimited.
     #[arg(long)]
@@ -33,10 +32,10 @@ pub(super) struct SharedFields {
     #[arg(long = "permission", value_name = "PATH=PERMISSIONS")]
     permissions: Vec<String>,
     /// Upload speed of each connection, in KB/s (1,000 bytes) or with a unit: 10MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse_rate)]
+    #[arg(long, value_parser = crate::values::rate)]
     upload_bandwidth: Option<u64>,
     /// Download speed of each connection, in KB/s (1,000 bytes) or with a unit: 10MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse_rate)]
+    #[arg(long, value_parser = crate::values::rate)]
     download_bandwidth: Option<u64>,
     #[command(flatten)]
     filters: FilterFields,
@@ -64,7 +63,7 @@ struct FilterFields {
     #[arg(long)]
     denied_protocol: Vec<String>,
     /// Maximum size of an uploaded file, in bytes or with a unit; 0 = unlimited.
-    #[arg(long, value_parser = size::parse)]
+    #[arg(long, value_parser = crate::values::size)]
     max_upload_file_size: Option<u64>,
 }
 

@@ -20,6 +20,7 @@ use super::connect::Client;
 use super::failure::CliError;
 use super::mounts::{MountCommand, forget_quotas};
 use super::output::{Data, Format, Output};
+use super::preview;
 use super::rule_fields::dropped_by_old_node;
 use super::secret;
 use super::user_fields::UserFields;
@@ -47,6 +48,9 @@ pub enum UserCommand {
         disabled: bool,
         #[command(flatten)]
         folders: folders::FolderOptions,
+        /// Shows the values that would change, the sessions that would end and the warnings. Changes nothing.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Makes the home and the missing folders that a user's permissions name.
     MakeFolders { username: String },
@@ -68,7 +72,7 @@ pub enum UserCommand {
         #[arg(long, value_parser = date::parse_until)]
         at: Option<u64>,
     },
-    /// Shows who changed a user, and how, newest first.
+    /// Shows who changed a user or its groups, and how, newest first.
     History(history::HistoryArgs),
     /// Changes the given fields. A change that takes access away ends the affected sessions before it returns.
     #[command(after_help = "Examples:
@@ -84,7 +88,8 @@ pub enum UserCommand {
         /// Disables the user and ends their sessions.
         #[arg(long)]
         disable: bool,
-        /// Shows which sessions would end and which files retention would remove, and changes nothing.
+        /// Shows the values that would change, the sessions that would end and the files that retention would remove.
+        /// Changes nothing.
         #[arg(long)]
         dry_run: bool,
         /// Fails unless the record still has this revision.
@@ -98,6 +103,9 @@ pub enum UserCommand {
         /// Fails unless the record still has this revision.
         #[arg(long)]
         expected_revision: Option<u64>,
+        /// Shows the values that would change, the sessions that would end and the warnings. Changes nothing.
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Sets or removes the password. Sessions opened with the old one end.
     #[command(after_help = "Example:\n  flotilla user passwd partner --password-file password.txt")]
@@ -183,8 +191,12 @@ const COLUMNS: &[&str] = &[
 
 pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -> Result<Output, CliError> {
     match command {
-        UserCommand::Add { username, fields, password, password_kind, disabled, folders } => {
-            add(client, username, *fields, (password, password_kind), disabled, folders).await
+        UserCommand::Add { username, fields, password, password_kind, disabled, folders, dry_run } => {
+            let request = creation(client, username, *fields, (password, password_kind), disabled, folders)?;
+            if dry_run {
+                return preview::output(client.previews().create_user(request).await, false);
+            }
+            add(client, request).await
         }
         UserCommand::MakeFolders { username } => folders::make(client, username).await,
         UserCommand::Check(arguments) => dry_run::check(client, arguments).await,
@@ -216,7 +228,13 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
             confirm_dropped_store(client, &change).await?;
             update(client, change, &format!("user {username} is updated")).await
         }
-        UserCommand::Remove { username, expected_revision } => remove(client, username, expected_revision).await,
+        UserCommand::Remove { username, expected_revision, dry_run } => {
+            let request = v1::DeleteUserRequest { username, expected_revision, request_id: client.request_id.clone() };
+            if dry_run {
+                return preview::output(client.previews().delete_user(request).await, false);
+            }
+            remove(client, request).await
+        }
         UserCommand::Passwd { username, password, password_kind } => {
             passwd(client, &username, password, password_kind).await
         }
@@ -242,14 +260,14 @@ async fn passwd(
     update(client, change, &outcome).await
 }
 
-async fn add(
+fn creation(
     client: &Client,
     username: String,
     fields: UserFields,
     (password, kind): (PasswordSource, PasswordKind),
     disabled: bool,
     folders::FolderOptions { preset, make_folders }: folders::FolderOptions,
-) -> Result<Output, CliError> {
+) -> Result<v1::CreateUserRequest, CliError> {
     let mut user = v1::User { username: username.clone(), ..Default::default() };
     if preset.is_none() {
         user.permissions.insert("/".to_owned(), v1::Permissions { names: vec!["*".to_owned()] });
@@ -260,13 +278,26 @@ async fn add(
         user.status = v1::UserStatus::Disabled.into();
     }
     let password = password.read(&username)?;
-    if password.is_none() && user.public_keys.is_empty() {
+    if password.is_none() && user.public_keys.is_empty() && !has_other_login(&user) {
         return Err(CliError::usage("a user needs a password or a public key to log in"));
     }
     let (make_folders, preset) = (make_folders || preset.is_some(), preset.unwrap_or_default());
     let request_id = client.request_id.clone();
-    let has_rules = user.rules.is_some() || !user.virtual_folders.is_empty();
-    let request = v1::CreateUserRequest { user: Some(user), password, request_id, preset, make_folders };
+    Ok(v1::CreateUserRequest { user: Some(user), password, request_id, preset, make_folders })
+}
+
+/// Returns whether a certificate, a directory or sshd may let the user in. A group may allow certificates.
+fn has_other_login(user: &v1::User) -> bool {
+    let denied = user.filters.as_ref().map_or(&[][..], |filters| &filters.denied_login_methods);
+    user.rules.as_ref().is_some_and(|rules| rules.allow_certificates || !rules.checked_by.is_empty())
+        || !user.groups.is_empty()
+        || flotilla_model::LoginMethods::denies_all(denied)
+}
+
+async fn add(client: &Client, request: v1::CreateUserRequest) -> Result<Output, CliError> {
+    let (v1::User { username, rules, virtual_folders, .. }, make_folders) =
+        (request.user.clone().unwrap_or_default(), request.make_folders);
+    let has_rules = rules.is_some() || !virtual_folders.is_empty();
     let answer = client.users().create_user(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     if has_rules && answer.user.as_ref().is_some_and(|user| user.rules.is_none()) {
@@ -336,9 +367,8 @@ pub(super) async fn update(client: &Client, change: UserEdit, what: &str) -> Res
     Ok(with_user(Output::changed(what, answer.result), answer.user))
 }
 
-async fn remove(client: &Client, username: String, expected_revision: Option<u64>) -> Result<Output, CliError> {
-    let request_id = client.request_id.clone();
-    let request = v1::DeleteUserRequest { username: username.clone(), expected_revision, request_id };
+async fn remove(client: &Client, request: v1::DeleteUserRequest) -> Result<Output, CliError> {
+    let username = request.username.clone();
     let answer = client.users().delete_user(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
     Ok(Output::changed(&format!("user {username} is deleted"), answer.result))

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use flotilla_auth::Cidr;
 use flotilla_cluster::Cluster;
-use flotilla_model::BanMode;
+use flotilla_session::login_monitor::AddressVerdict;
 use flotilla_session::{Connection, LoginMonitor, Protocol, RefusalReason};
 use parking_lot::RwLock;
 use tokio::net::TcpStream;
@@ -88,6 +88,7 @@ impl Admission {
     pub fn new(config: AdmissionConfig, monitor: Arc<LoginMonitor>, cluster: Arc<dyn Cluster>) -> Arc<Self> {
         let penalties = Penalties::new(config.penalties);
         monitor.add_ban_list(Arc::clone(&penalties) as _);
+        monitor.set_penalties(Arc::clone(&penalties) as _);
         Arc::new(Admission {
             settings: RwLock::new(config.reloadable),
             header_timeout: config.header_timeout,
@@ -212,14 +213,11 @@ impl OpenConnection {
 
     /// Returns whether the client is admitted despite a ban, because several users share its address.
     fn check_bans(&self) -> Result<bool, DropReason> {
-        let (address, state, penalties) = (self.remote.ip(), self.admission.cluster.state(), &self.admission.penalties);
-        let is_banned_elsewhere = || self.shares_bans && !penalties.is_exempt(address) && state.is_banned(address);
-        match state.list_entry_for(address, self.protocol.filter_name()) {
-            Some(entry) if entry.spec.mode == BanMode::Block => Err(DropReason::Blocked(entry.range)),
-            None if penalties.is_banned(address) || is_banned_elsewhere() => {
-                self.admission.monitor.is_shared(address).then_some(true).ok_or(DropReason::Penalised)
-            }
-            _ => Ok(false),
+        let (state, protocol) = (self.admission.cluster.state(), self.protocol.filter_name());
+        match self.admission.monitor.check_address(&state, self.remote.ip(), protocol, self.shares_bans) {
+            AddressVerdict::Blocked(range) => Err(DropReason::Blocked(range)),
+            AddressVerdict::Banned => Err(DropReason::Penalised),
+            verdict => Ok(verdict == AddressVerdict::SharedBan),
         }
     }
 

@@ -75,7 +75,7 @@ impl Offence {
     /// The description of each offence, in the order of `Penalty::offences`.
     const DESCRIPTIONS: [&str; 5] = [
         "wrong credentials",
-        "no attempt to log in",
+        "no password or accepted key",
         "a login that took too long",
         "a crash of the session",
         "a slow login on a crowded node",
@@ -225,6 +225,16 @@ impl Penalty {
     }
 }
 
+impl flotilla_session::login_monitor::PenaltyTable for Penalties {
+    fn is_banned(&self, address: IpAddr) -> bool {
+        Penalties::is_banned(self, address)
+    }
+
+    fn is_exempt(&self, address: IpAddr) -> bool {
+        Penalties::is_exempt(self, address)
+    }
+}
+
 impl BanList for Penalties {
     fn bans(&self) -> Vec<BannedAddress> {
         let (now, table) = (Instant::now(), self.table.lock());
@@ -285,7 +295,7 @@ mod tests {
         let shown: Vec<_> = held.iter().map(|row| (row.source.as_str(), row.reason.as_str())).collect();
         let why = "connections without a login: ";
         let expected = [
-            ("2001:db8::/64", format!("{why}1 after no attempt to log in, 1 after a crash of the session")),
+            ("2001:db8::/64", format!("{why}1 after no password or accepted key, 1 after a crash of the session")),
             ("192.0.2.1", format!("{why}3 after wrong credentials")),
         ];
         assert_eq!(shown, expected.each_ref().map(|(source, why)| (*source, why.as_str())), "longest first");

@@ -25,7 +25,7 @@ pub enum FileError {
     NotAllowed(&'static str),
     #[error("permission denied")]
     Denied,
-    #[error("permission denied: the server's hook has refused it")]
+    #[error("permission denied: the server's hook has not allowed it")]
     RefusedByHook,
     /// The quota is exceeded. The text gives the numbers, and whether the quota is taken, in use, or held by an
     /// unreachable node (protocol rule 5.4).

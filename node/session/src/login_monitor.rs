@@ -1,5 +1,6 @@
 //! Keeps track of a node's refused logins and banned addresses. Operators can query them through any node.
 
+mod address;
 mod cause;
 mod history;
 mod offers;
@@ -13,6 +14,7 @@ use flotilla_cluster::login_monitor::{BanList, LoginQuery, LoginReport, MAX_ROWS
 use flotilla_cluster::report::Refusals;
 use parking_lot::Mutex;
 
+pub use self::address::{AddressVerdict, PenaltyTable};
 pub use self::cause::{RefusalCause, RefusalReason};
 use self::history::RefusalHistory;
 pub(crate) use self::offers::{KeyOffer, KeyOffers};
@@ -31,6 +33,7 @@ pub struct LoginMonitor {
     refused: RefusalHistory,
     pub(crate) shared: SharedAddresses,
     ban_lists: Mutex<Vec<Arc<dyn BanList>>>,
+    penalties: Mutex<Option<Arc<dyn PenaltyTable>>>,
 }
 
 /// The client of a refused login. Fields that are not known yet are empty.
@@ -50,11 +53,6 @@ impl LoginMonitor {
     /// Registers a ban list, so that operators can list and lift its bans.
     pub fn add_ban_list(&self, holds: Arc<dyn BanList>) {
         self.ban_lists().push(holds);
-    }
-
-    /// Returns whether several users log in from an address. See [`crate::login::LoginProgress::note_ban`].
-    pub fn is_shared(&self, address: IpAddr) -> bool {
-        self.shared.is_shared(address)
     }
 
     /// Records a connection that was refused before any login attempt. The first refusal is logged at once. Repeats are
@@ -140,7 +138,7 @@ fn row(visitor: &RefusedClient<'_>, why: &RefusalReason) -> RefusedLogin {
         method: visitor.method.to_owned(),
         client: truncate(visitor.client, MAX_CLIENT_CHARS),
         cause: why.cause.as_str().to_owned(),
-        reason: truncate(&why.text, MAX_REASON_CHARS),
+        reason: truncate(why.explanation.as_deref().unwrap_or(&why.text), MAX_REASON_CHARS),
     }
 }
 

@@ -1,8 +1,10 @@
 //! Checks a user's permissions and rules (protocol section 20). It needs no session.
 
 mod access_time;
+mod operation;
 pub mod patterns;
 pub mod rights;
+mod ruling;
 pub(crate) mod shared_retention;
 
 use std::time::UNIX_EPOCH;
@@ -10,6 +12,8 @@ use std::time::UNIX_EPOCH;
 use flotilla_model::WallTime;
 
 pub use self::access_time::{LocalTime, TimeZone};
+pub use self::operation::Operation;
+pub use self::ruling::{Ruling, Source};
 
 pub(crate) fn wall_time() -> WallTime {
     WallTime(UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64))

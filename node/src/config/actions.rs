@@ -64,6 +64,16 @@ pub(super) fn without_login<S: serde::Serializer>(hook: &str, to: S) -> Result<S
 }
 
 impl ActionsSection {
+    pub(super) fn warn(&self, found: &mut ProblemCollector<'_>) {
+        let secret = self.secret_file.as_deref().and_then(|file| flotilla_auth::secret_file::read("it", file).ok());
+        if secret.is_some_and(|secret| secret.trim().is_empty()) {
+            found.note("actions.secret_file", "it is empty, so anybody can sign a call", "put a random text into it");
+        }
+        if self.ca_file.is_some() && self.url().is_some_and(|url| url.scheme_str() == Some("http")) {
+            found.note("actions.ca_file", "it has no effect, because the hook has no TLS", "use an https:// URL");
+        }
+    }
+
     pub fn url(&self) -> Option<http::Uri> {
         self.hook.parse().ok().filter(|url: &http::Uri| matches!(url.scheme_str(), Some("http" | "https")))
     }

@@ -151,6 +151,12 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
     if config.rules.time_zone().is_err() {
         found.note("rules.time_zone", "is not known here", "give a name such as \"Europe/Berlin\", and install tzdata");
     }
+    let ftp_address = config.ftp.as_ref().map_or("", |ftp| &ftp.public_address);
+    for (key, text) in [("sftp.public_address", &*config.sftp.public_address), ("ftp.public_address", ftp_address)] {
+        if !text.is_empty() && flotilla_console::PublicAddress::parse(text).is_none() {
+            found.note(key, format!("{text:?} is no address"), "give HOST or HOST:PORT, such as \"files.example.com\"");
+        }
+    }
     config.sftp.check_algorithms(found);
     config.actions.check(found);
     config.history.check(config.sftp.file_events, found);
@@ -217,6 +223,7 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
         ftp.warn(&mut found);
     }
     config.sftp.warn_of_weak_algorithms(&mut found);
+    found.problems.extend(misread_values(config, layers));
     if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";
         found.note("sftp.trusted_proxies", what, "list only the balancers");
@@ -225,6 +232,14 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
         let what = "every address is exempt: password guessing is not slowed down";
         found.note("sftp.penalties.exempt", what, "list only trusted addresses");
     }
+    found.problems
+}
+
+/// Returns the warnings about values that do not do what they seem to. A node logs these when it starts.
+pub fn misread_values(config: &Config, layers: &Layers) -> Vec<Problem> {
+    let mut found = ProblemCollector::new(layers);
+    config.rules.warn(&mut found);
+    config.actions.warn(&mut found);
     found.problems
 }
 

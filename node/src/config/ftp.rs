@@ -20,6 +20,8 @@ const MAX_DATA_PORTS: usize = 1_024;
 pub struct FtpSection {
     /// The listeners for control connections. FTP is off without one.
     pub listen: Vec<Listen>,
+    /// The `HOST` or `HOST:PORT` that partners connect to. Default: the host of `sftp.public_address`.
+    pub public_address: String,
     pub tls: FtpTlsSection,
     /// This node's ports for data connections. Behind a balancer, each node needs its own.
     pub passive_ports: PortRange,
@@ -51,6 +53,7 @@ impl Default for FtpSection {
     fn default() -> Self {
         FtpSection {
             listen: Vec::new(),
+            public_address: String::new(),
             tls: FtpTlsSection::default(),
             passive_ports: PortRange(50_000..=50_009),
             cluster_ports: None,

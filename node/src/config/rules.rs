@@ -5,6 +5,8 @@ use flotilla_session::rules::TimeZone;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::check::ProblemCollector;
+
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RulesSection {
@@ -26,5 +28,19 @@ impl RulesSection {
             "UTC" => Ok(TimeZone::UTC),
             name => TimeZone::get(name).or_else(|_| TimeZone::posix(name)).context("rules.time_zone"),
         }
+    }
+
+    /// Warns of a zone such as `UTC+2`. POSIX counts its hours westwards, and calendars count them eastwards.
+    pub(super) fn warn(&self, found: &mut ProblemCollector<'_>) {
+        let name = self.time_zone.to_ascii_uppercase();
+        let offset = ["UTC", "GMT"].iter().find_map(|start| name.trim_start_matches("ETC/").strip_prefix(start));
+        let side = match offset.filter(|offset| offset.contains(|digit| ('1'..='9').contains(&digit))) {
+            Some(offset) if offset.starts_with('-') => "ahead of",
+            Some(_) => "behind",
+            None => return,
+        };
+        let hours = offset.unwrap_or_default().trim_start_matches(['+', '-']);
+        let what = format!("{:?} means {hours} hours {side} UTC, as in POSIX", self.time_zone);
+        found.note("rules.time_zone", what, "give a name such as \"Europe/Berlin\"");
     }
 }

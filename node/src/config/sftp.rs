@@ -16,6 +16,8 @@ use super::check::ProblemCollector;
 #[serde(deny_unknown_fields, default)]
 pub struct SftpSection {
     pub listen: Vec<Listen>,
+    /// The `HOST` or `HOST:PORT` that partners connect to, such as the balancer's. The console tells it to them.
+    pub public_address: String,
     /// Addresses or CIDR ranges whose PROXY headers are trusted.
     pub trusted_proxies: Vec<String>,
     /// The key exchanges and MACs to offer. `default` offers those for older clients last, and `strict` omits them.
@@ -95,6 +97,7 @@ impl Default for SftpSection {
         let (limits, core) = (Limits::default(), CoreConfig::default());
         SftpSection {
             listen: Vec::new(),
+            public_address: String::new(),
             trusted_proxies: Vec::new(),
             algorithms: Algorithms::default(),
             kex_algorithms: Vec::new(),

@@ -43,7 +43,7 @@ pub struct Program {
 impl Program {
     fn new(section: &DirectorySection) -> Result<Program> {
         let text = section.env_file.as_deref().map(|file| secret_file::read("env_file", file)).transpose()?;
-        let lines = text.as_deref().unwrap_or_default().trim_start_matches('\u{feff}').lines();
+        let lines = text.as_deref().unwrap_or_default().lines();
         let pairs = lines.filter(|line| !line.trim().is_empty() && !line.starts_with('#')).map(|line| {
             let (name, value) = line.split_once('=').context("env_file: a line is not `NAME=value`")?;
             Ok((name.trim().to_owned(), value.to_owned()))

@@ -88,9 +88,7 @@ pub fn headers(url: &Uri, key: &str, file: Option<&Path>) -> Result<HeaderMap> {
     let Some(text) = file.map(|file| secret_file::read(key, file)).transpose()? else {
         return Ok(all);
     };
-    for (number, line) in
-        (1..).zip(text.trim_start_matches('\u{feff}').lines()).filter(|(_, line)| !line.trim().is_empty())
-    {
+    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
         let pair =
             line.split_once(':').and_then(|(name, value)| name.trim().parse().ok().zip(value.trim().parse().ok()));
         let (name, value): (HeaderName, HeaderValue) =

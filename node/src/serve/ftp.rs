@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
+use flotilla_api::service::dry_run::FtpOffer;
 use flotilla_console::FtpsListener;
 use flotilla_ftp::{FtpServer, RelayConfig, TlsMode};
 
@@ -54,4 +55,13 @@ fn relay(config: &Config, ftp: &FtpSection, services: &NodeServices) -> Option<R
 pub(super) fn for_partners(config: &Config) -> Option<FtpsListener> {
     let listen = config.served_ftp()?.tls_listener()?;
     Some(FtpsListener { address: listen.address, is_implicit: listen.tls == TlsMode::Implicit })
+}
+
+pub(super) fn offer(config: &Config) -> FtpOffer {
+    let has =
+        |modes: &[TlsMode]| config.served_ftp().is_some_and(|ftp| ftp.listen.iter().any(|it| modes.contains(&it.tls)));
+    FtpOffer {
+        with_tls: has(&[TlsMode::Required, TlsMode::Implicit, TlsMode::Optional]),
+        without_tls: has(&[TlsMode::Optional, TlsMode::Off]),
+    }
 }

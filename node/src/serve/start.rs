@@ -100,6 +100,7 @@ async fn api_server(
         .with_vault(Arc::clone(&services.vault) as _)
         .with_filesystems(Arc::clone(&services.user_stores) as _)
         .with_core(Arc::clone(&services.core))
+        .with_ftp(ftp::offer(config))
         .with_codes(Arc::clone(&services.codes))
         .with_archive(Arc::clone(&services.archive))
         .with_min_password_length(config.admin.min_password_length);
@@ -109,6 +110,8 @@ async fn api_server(
     let console = flotilla_console::Config {
         login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600),
         ftps: ftp::for_partners(config),
+        sftp_address: flotilla_console::PublicAddress::parse(&config.sftp.public_address),
+        ftp_address: config.ftp.as_ref().and_then(|ftp| flotilla_console::PublicAddress::parse(&ftp.public_address)),
     };
     let listen = flotilla_api::Config {
         listen: config.admin.listen,

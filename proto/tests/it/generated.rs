@@ -12,7 +12,7 @@ const PACKAGE: &str = "flotilla.admin.v1";
 const ANSWERS: &str = "Action Authority ClusterActivity DirectoryFinding ExpiredFile GetRetentionRunResponse:RetentionRun \
     HeldAddress HostKey ListHeldAddressesResponse:HeldAddresses ListRefusedLoginsResponse:RefusedLogins Move \
     NodeActivity NodeCertificate NodeReport NodeStorage PreviewRetentionRunResponse:RetentionPreview Quota \
-    RefusedLogin SshClient SshHandshake Token:NamedToken TrafficPoint UpdatePreview Upload";
+    RefusedLogin SshClient SshHandshake Token:NamedToken TrafficPoint UpdatePreview Upload ValueChange";
 
 /// REST has the log index in a header.
 const IN_HEADER: &str = "#[serde(skip)]";

@@ -1,10 +1,8 @@
 //! Parses limits on counts, sizes and transfer rates. An empty cell, 0 and -1 all mean no limit.
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_auth::number::{MIN_BARE_BYTES, ungrouped};
 
-/// The smallest quota that is accepted without a unit and read as bytes. A smaller number probably means megabytes, so
-/// it is refused as ambiguous.
-const MIN_BARE_BYTES: f64 = 100_000.0;
 pub(crate) const UNIT_HINT: &str = "may be bytes or megabytes: say --unit quota_size=MiB, or =B";
 
 /// Returns the number of bytes in `unit`. `M`, `MB` and `MiB` all mean 1024 × 1024, as in other servers, so an imported
@@ -40,7 +38,7 @@ pub(crate) fn bare(text: &str) -> Option<f64> {
 }
 
 pub(crate) fn is_doubtful_size(text: &str) -> bool {
-    bare(text).is_some_and(|number| number < MIN_BARE_BYTES)
+    bare(text).is_some_and(|number| number < MIN_BARE_BYTES.into())
 }
 
 /// Parses a rate into KiB per second, which is also the default unit.
@@ -63,24 +61,4 @@ fn limit(text: &str, is_whole: bool) -> Result<f64> {
         Ok(number) if number >= 0.0 && number.is_finite() => Ok(number),
         _ => bail!("{text:?} is neither a non-negative number nor -1 for no limit"),
     }
-}
-
-/// Removes thousands separators and normalizes the decimal mark to a point. `is_whole` says that the value cannot be a
-/// fraction.
-fn ungrouped(text: &str, is_whole: bool) -> Result<String> {
-    let bare = text.replace([' ', '\'', '’', '\u{a0}', '\u{202f}'], "").replace('−', "-");
-    let marks: Vec<&str> = bare.matches([',', '.']).collect();
-    let Some((before, after)) = bare.rsplit_once([',', '.']) else { return Ok(bare) };
-    let may_group = after.len() == 3 && after.bytes().all(|digit| digit.is_ascii_digit());
-    let last_groups = match marks[..] {
-        [.., one, last] if one == last && !may_group => bail!("{text:?} is not a number"),
-        [.., one, last] => one == last,
-        _ if !may_group || before.len() > 3 || before.starts_with(['0', '-']) => false,
-        // 1.000 stays ambiguous. A database writes one that way, and a spreadsheet may write a thousand that way.
-        _ if is_whole && !bare.ends_with(".000") => true,
-        _ => bail!(
-            "{text:?} may have thousands or a fraction: write it without a separator, or with other than three places"
-        ),
-    };
-    Ok([&before.replace([',', '.'], ""), after].join(if last_groups { "" } else { "." }))
 }

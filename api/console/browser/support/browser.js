@@ -56,6 +56,9 @@ export const button = (page, name) => page.getByRole("button", { name, exact: tr
 /** @param {Page} page @param {string} name */
 export const link = (page, name) => page.getByRole("link", { name }).first();
 
+/** Returns the line of a folded section. @param {Page} page @param {string} title */
+export const section = (page, title) => page.locator(`.fold > summary:has(b:text-is("${title}"))`);
+
 /** Waits until a page shows the text and has loaded. @param {Page} page @param {string | RegExp} text */
 export async function see(page, text) {
   try {

@@ -6,6 +6,7 @@ use flotilla_api::Verb;
 use flotilla_api::service::dry_run::{AccessAnswer, AccessQuestion, Finding, operations};
 use maud::{Markup, html};
 
+use super::logins;
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
 use crate::route::Route;
@@ -14,6 +15,9 @@ use crate::ui::{self, Form, Icon, Tone};
 /// The query's fields, which are also the options of `flotilla user check`.
 const FIELDS: [&str; 6] = ["address", "protocol", "method", "permission", "folder", "file"];
 
+/// The value of `protocol` for FTP without TLS.
+const PLAIN_FTP: &str = "plain-FTP";
+
 pub fn routes() -> Vec<Route> {
     vec![Route::get("/user/access", Verb::GetUser, show)]
 }
@@ -21,7 +25,8 @@ pub fn routes() -> Vec<Route> {
 async fn show(cx: Arc<Context>) -> Outcome {
     let name = cx.query("name");
     let [address, protocol, method, permission, folder, file] = FIELDS.map(|field| cx.query(field).to_owned());
-    let question = AccessQuestion { address, method, permission, folder, protocol, file };
+    let (no_tls, protocol) = (protocol == PLAIN_FTP, protocol.replace(PLAIN_FTP, "FTP"));
+    let question = AccessQuestion { address, method, permission, folder, protocol, file, no_tls };
     let (result, error) = match cx.service.check_access(&cx.caller, name, &question).await {
         Ok(answer) => (findings(&cx, &answer), None),
         Err(error) if error.field.as_deref().is_some_and(|field| FIELDS.contains(&field)) => {
@@ -48,7 +53,7 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
         (ui::hidden([("name", cx.query("name"))]))
         div.columns {
             (form.field("address", "From address").hint("Such as 192.0.2.7.").text())
-            (form.field("protocol", "Over").select(&[("", "SFTP"), ("FTP", "FTP")]))
+            (form.field("protocol", "Over").select(&[("", "SFTP"), ("FTP", "FTP"), (PLAIN_FTP, "FTP without TLS")]))
             (form.field("method", "With").select(&methods))
             (form.field("permission", "Operation").select(&Vec::from_iter(operations)))
             (form.field("folder", "In folder").placeholder("/").text())
@@ -61,21 +66,26 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
 fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
     let verdict = match (answer.allowed, cx.caller.has_quorum()) {
         (false, _) => ui::pill(Tone::Bad, "Refused"),
+        (true, true) if answer.is_barred_lately => ui::pill(Tone::Warn, "Refused from its last address"),
         (true, true) => ui::pill(Tone::Good, "Allowed"),
         (true, false) => ui::pill(Tone::Warn, "Refused until a quorum is back"),
     };
     let mut command = Vec::from(["user", "check", cx.query("name")].map(str::to_owned));
     for field in FIELDS.into_iter().filter(|field| cx.visit.query.has(field)) {
-        command.extend([format!("--{field}"), cx.query(field).to_owned()]);
+        command.extend([format!("--{field}"), cx.query(field).replace(PLAIN_FTP, "FTP")]);
     }
+    command.extend((cx.query("protocol") == PLAIN_FTP).then(|| "--no-tls".to_owned()));
     let content = html! {
         ul.list { @for one in &answer.findings { (finding(cx, one)) } }
         footer {
             (ui::command(&command))
-            p.small.under { "Listeners, bans, storage quotas, hooks, symlinks and missing folders are not checked." }
+            p.small.under {
+                @if !cx.visit.query.has("address") { "Give an address to check bans. " }
+                "Hooks, symlinks, missing folders and the quotas of mounted folders are not checked."
+            }
         }
     };
-    ui::card(html! { "Answer " (verdict) }, "", content)
+    html! { (ui::warnings(&answer.warnings, "")) (ui::card(html! { "Answer " (verdict) }, "", content)) }
 }
 
 fn finding(cx: &Context, finding: &Finding) -> Markup {
@@ -84,16 +94,24 @@ fn finding(cx: &Context, finding: &Finding) -> Markup {
         "credential" => ("Credential", "login"),
         "session" => ("New session", "limits"),
         "storage" => ("Storage", "home"),
-        "pattern" => ("File patterns", "rules"),
-        "transfer" => ("Transfer quota", "rules"),
+        "listener" => ("Listener", ""),
+        "ban" => ("Lists and bans", ""),
+        "mount" => ("Mounted folder", "virtual_folders"),
+        "pattern" => ("File patterns", "file_patterns"),
+        "quota" => ("Quota", "limits"),
+        "transfer" => ("Transfer quota", "transfer"),
         _ => ("Permission", "permissions"),
     };
     let (tone, word) = if finding.allowed { (Tone::Good, "passed") } else { (Tone::Bad, "failed") };
+    let group = (finding.source == "group").then_some(finding.source_name.as_str());
+    let (verb, url) = logins::form_of(cx.query("name"), group, anchor);
     html! { li {
         (ui::mark(tone, tone.icon()))
         div { (ui::text(ui::sentence(&finding.rule))) small { (title) ": " (word) } }
-        @if !finding.allowed && cx.may(Verb::UpdateUser) {
-            a.button.slim href={ (ui::url("/user/edit", &[("name", cx.query("name"))])) "#" (anchor) } { "Edit" }
-        }
+        @if !finding.allowed { @match (finding.source, cx.query("address").trim().parse()) {
+            ("ban", Ok(address)) => (logins::address_button(cx, address)),
+            ("user" | "group", _) if cx.may(verb) => a.button.slim href=(url) { "Edit" @if group.is_some() { " the group" } },
+            _ => {},
+        } }
     } }
 }

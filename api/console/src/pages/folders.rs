@@ -1,6 +1,7 @@
 //! The page of a virtual folder: its usage, its place and who mounts it.
 
 mod form;
+mod share;
 mod usage;
 
 use std::sync::Arc;
@@ -30,6 +31,7 @@ pub fn routes() -> Vec<Route> {
         Route::post("/folder/new", verb(Create), records::create::<FolderSpec>),
         Route::get("/folder/edit", verb(Update), records::show_edit::<FolderSpec>),
         Route::post("/folder/edit", verb(Update), records::update::<FolderSpec>),
+        Route::post("/folder/share", Verb::UpdateUser, share::submit),
         Route::post("/folder/scan", Verb::ScanQuota, scan),
         Route::post("/folder/delete", verb(Delete), records::delete::<FolderSpec>),
     ]
@@ -40,11 +42,12 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let unplaced = "This folder is on no storage yet. It needs a path within a storage to be mounted.";
     let usage =
         Usage::of(&state, &folder.spec).map_or_else(|| ui::notice(Tone::Warn, unplaced, ""), |usage| usage.figures());
+    let sharing = share::form(&cx, &folder.name).await;
     let content = html! {
         (cx.live("heading", records::heading(&cx, &folder, html! {}, &folder.spec.description)))
         (cx.live("usage", usage))
-        div.split {
-            div.stack { (cx.live("mounts", mounts(&cx, &state, &folder.name))) }
+        div.split.loose {
+            div.stack { (sharing) (cx.live("mounts", mounts(&cx, &state, &folder.name))) }
             div.stack { (cx.live("place", place(&cx, &state, &folder))) }
         }
     };
@@ -84,7 +87,7 @@ fn mounts(cx: &Context, state: &State, folder: &Name) -> Markup {
     };
     let content = html! {
         @if users.is_empty() && groups.is_empty() {
-            (ui::empty(Icon::Folder, "Not mounted", "Mount it in the form of a user or a group.", ""))
+            (ui::empty(Icon::Folder, "Not mounted", "", ""))
         } @else { (ui::table("Mounts", &COLUMNS, rows)) }
         (records::pager(cx, users.iter().map(|user| user.username.as_str())))
     };

@@ -1,11 +1,16 @@
 //! The page of a group: its state, members and settings.
 
 mod form;
+pub mod members;
 
 use std::sync::Arc;
 
 use flotilla_api::Verb;
 use flotilla_api::access::RecordAction::{Create, Delete, Get, List, Update};
+use flotilla_api::human::settings::membership;
+use flotilla_api::service::events::EventSearch;
+use flotilla_api::service::groups::as_user;
+use flotilla_api::service::preview::flaws_of_settings;
 use flotilla_api::service::user_search::UserState;
 use flotilla_api::service::wall_ms;
 use flotilla_model::{Group, GroupSpec, RecordKind, State, User};
@@ -13,8 +18,7 @@ use maud::{Markup, html};
 
 use super::admins::parse_name;
 use super::in_force::InForce;
-use super::records::{self, PAGE_SIZE};
-use super::user_form::lists;
+use super::records::{self, PAGE_SIZE, RecordPages};
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
@@ -33,6 +37,7 @@ pub fn routes() -> Vec<Route> {
         Route::get("/group/edit", verb(Update), records::show_edit::<GroupSpec>),
         Route::post("/group/edit", verb(Update), records::update::<GroupSpec>),
         Route::post("/group/activate", verb(Update), activate),
+        Route::post("/group/members", Verb::UpdateUser, members::change),
         Route::post("/group/delete", verb(Delete), records::delete::<GroupSpec>),
     ]
 }
@@ -50,15 +55,26 @@ fn state_pill(state: &State, group: &Group) -> Markup {
 
 async fn show(cx: Arc<Context>) -> Outcome {
     let (state, group) = cx.service.record::<GroupSpec>(&cx.caller, cx.query("name"), false).await?;
+    let (adder, changes) = futures::join!(members::form(&cx, &group.name), changes(&cx, group.name.as_str()));
     let content = html! {
         (cx.live("heading", records::heading(&cx, &group, state_pill(&state, &group), &group.spec.description)))
         (cx.live("state", state_notice(&cx, &state, &group)))
-        div.split {
-            div.stack { (cx.live("members", members(&cx, &state, &group))) }
+        div.split.loose {
+            div.stack { (adder) (cx.live("members", members(&cx, &state, &group))) (cx.live("changes", changes)) }
             div.stack { (cx.live("settings", settings(&cx, &group.spec))) }
         }
     };
     Ok(Page::new(group.name.as_str(), content).into())
+}
+
+async fn changes(cx: &Context, name: &str) -> Markup {
+    const MAX_CHANGES: usize = 5;
+    if !cx.may(Verb::ReadEvents) || cx.caller.role().is_some() {
+        return html! {};
+    }
+    let timeline =
+        super::history::timeline(cx, EventSearch { group: name.to_owned(), ..Default::default() }, MAX_CHANGES);
+    ui::card("Changes", html! { a href=(ui::url("/history", &[("group", name)])) { "History" } }, timeline.await)
 }
 
 fn state_notice(cx: &Context, state: &State, group: &Group) -> Markup {
@@ -74,16 +90,17 @@ fn state_notice(cx: &Context, state: &State, group: &Group) -> Markup {
             (ui::notice(Tone::Warn, dormant, cx.post_button("/group/activate", &fields, "slim", "Activate…")))
         }
         @if state.group_update(&group.name).is_some() { (ui::notice(Tone::Warn, updating, "")) }
+        (ui::warnings(&flaws_of_settings(&as_user(&group.spec)), ""))
     }
 }
 
 fn members(cx: &Context, state: &State, group: &Group) -> Markup {
     let users = Vec::from_iter(records::users(cx, state, KIND, &group.name, cx.query("after")).take(PAGE_SIZE + 1));
-    let columns = [("Name", ""), ("Kind", ""), ("State", ""), ("Home", "wide")];
+    let columns = [("Name", ""), ("Kind", ""), ("State", ""), ("Home", "wide"), ("", "n")];
     let columns = if cx.may(Verb::GetUser) { &columns[..] } else { &columns[..2] };
     let rows = html! { @for user in users.iter().take(PAGE_SIZE) { (member(cx, state, group, user)) } };
     let content = html! {
-        @if users.is_empty() { (ui::empty(Icon::Users, "No members", "Add this group in a user's form.", "")) }
+        @if users.is_empty() { (ui::empty(Icon::Users, "No members", "", "")) }
         @else { (ui::table("Members", columns, rows)) }
         (records::pager(cx, users.iter().map(|user| user.username.as_str())))
     };
@@ -93,19 +110,20 @@ fn members(cx: &Context, state: &State, group: &Group) -> Markup {
 fn member(cx: &Context, state: &State, group: &Group, user: &User) -> Markup {
     html! { tr {
         th scope="row" { (cx.user_link(user.username.as_str())) }
-        td { @for one in user.groups.iter().filter(|one| one.group == group.name) { (lists::kind(one.membership)) } }
+        td { @for one in user.groups.iter().filter(|one| one.group == group.name) { (membership(one.membership)) } }
         @if cx.may(Verb::GetUser) {
             td {
                 @if user.lockout().is_some() { (ui::pill(Tone::Bad, "Locked out")) }
                 @else { (super::users::state_pill(UserState::of(state, user, wall_ms()))) }
             }
             td.wide.cut { (ui::code(&user.home)) }
+            td.n { (members::remove_button(cx, &group.name, user)) }
         }
     } }
 }
 
 fn settings(cx: &Context, group: &GroupSpec) -> Markup {
-    let (values, days) = (InForce::of_group(cx, form::as_user(group)), group.settings.expires_in);
+    let (values, days) = (InForce::of_group(cx, as_user(group)), group.settings.expires_in);
     let home = group.home.as_ref().map_or_else(|| group.settings.home_dir.clone(), |home| cx.service.home_dir(home));
     let limits = html! {
         dl.facts.pad {
@@ -129,10 +147,11 @@ async fn activate(cx: Arc<Context>) -> Outcome {
     let name = parse_name("name", cx.form.get("name"))?;
     let page = records::url(KIND, "", name.as_str());
     if !cx.is_confirmed(None) {
-        let (state, group) = cx.service.record::<GroupSpec>(&cx.caller, name.as_str(), false).await?;
+        let preview =
+            cx.service.preview_edit(&cx.caller, &name, None, |spec| cx.service.activate_spec(&name, spec)).await?;
         return Ok(cx.ask(Question {
             title: format!("Activate {name}?"),
-            consequences: form::effect_on_members(&cx, &state, &group, &group.spec),
+            consequences: GroupSpec::consequences(&preview),
             command: ["group", "activate", name.as_str()].map(String::from).into(),
             button: "Activate".into(),
             cancel: Some(page),

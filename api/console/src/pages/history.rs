@@ -5,7 +5,6 @@ mod changes;
 mod coverage;
 mod entry;
 mod file_entry;
-mod past_rules;
 mod reports;
 mod search;
 mod sentences;
@@ -20,7 +19,7 @@ use maud::{Markup, html};
 
 pub use self::change_back::before_and_after;
 use self::entry::Entry;
-pub use self::entry::{detail, method, negotiated, protocol};
+pub use self::entry::{address, detail, method, negotiated, protocol};
 pub use self::search::{Found, KIND_GROUPS, Query};
 pub use self::timeline::Timeline;
 use crate::context::Context;
@@ -80,7 +79,11 @@ async fn results(cx: &Context) -> Result<Markup, ApiError> {
 
 fn parse_search(cx: &Context) -> Result<EventSearch, ApiError> {
     let (user, file) = (cx.query("user").trim(), cx.query("name"));
-    let (path, name) = if file.contains('/') { (file, "") } else { ("", file) };
+    let (path, name, name_part) = match (cx.query("match") == "exact", file.contains('/')) {
+        (true, true) => (file, "", ""),
+        (true, false) => ("", file, ""),
+        (false, _) => ("", "", file.trim()),
+    };
     let from_time = cx.visit.query.parse("from", date::parse_from)?.unwrap_or(0);
     let until_time = cx.visit.query.parse("until", date::parse_until)?.unwrap_or(0);
     date::check_range(from_time, until_time).map_err(|why| ApiError::field("until", why))?;
@@ -88,6 +91,8 @@ fn parse_search(cx: &Context) -> Result<EventSearch, ApiError> {
         username: flotilla_auth::name::username(user).map_or_else(|_| user.to_owned(), String::from),
         path: path.to_owned(),
         name: name.to_owned(),
+        name_part: name_part.to_owned(),
+        group: cx.query("group").trim().to_owned(),
         kinds: Vec::new(),
         status: cx.query("status").to_owned(),
         address: cx.query("address").trim().to_owned(),
@@ -100,7 +105,9 @@ fn search_fields(form: &Form<'_>) -> Markup {
     let kinds = Vec::from_iter(KIND_GROUPS.into_iter().chain(kinds().map(|kind| (kind, kind))));
     html! {
         (form.field("user", "User").text())
-        (form.field("name", "File name or path").placeholder("invoice-*.csv or /in").text())
+        (form.field("name", "File name or path").placeholder("4711, invoice*.csv or /in").text())
+        (form.field("match", "Match").select(&[("", "Any part, in any case"), ("exact", "Exactly")]))
+        (form.field("group", "Changes of a group").text())
         (form.field("kind", "Kind").select(&kinds))
         (form.field("status", "Status").select(&STATUSES))
         (form.field("address", "Address").text())

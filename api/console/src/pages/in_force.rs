@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use flotilla_api::human::rules::display_access_times;
 use flotilla_model::merge::Inherited;
-use flotilla_model::{FilePatterns, LoginMethods, Name, RecordKind, Retention, Rules, State, User, UserSpec};
+use flotilla_model::{FilePatterns, LoginMethods, Name, RecordKind, Retention, State, User, UserSpec};
 use maud::{Markup, Render, html};
 use serde_json::Value;
 
@@ -202,21 +202,6 @@ fn retention(rule: &Retention) -> Markup {
         @if rule.hours == 0 { "Files are kept." }
         @else { "Files are deleted after " (age) @if rule.delete_empty_dirs { ", and empty folders too" } "." }
     }
-}
-
-/// Returns whether a change may delete files that were safe before. A removed exemption or a new mount can do that too.
-pub fn is_new_retention(before: &Rules, after: &Rules) -> bool {
-    let is_below = |rule: &Retention, mount: &flotilla_model::Mount| rule.path.starts_with(&mount.virtual_path);
-    let reaches_new_mount =
-        |rule| after.mounts.iter().any(|mount| is_below(rule, mount) && !before.mounts.contains(mount));
-    after
-        .retention
-        .iter()
-        .any(|rule| rule.hours > 0 && (before.retention != after.retention || reaches_new_mount(rule)))
-}
-
-pub fn retention_warning() -> Markup {
-    html! { p { b { "Retention deletes files for good." } " That includes old files that are there already." } }
 }
 
 /// Says how many of `count` items are not shown.

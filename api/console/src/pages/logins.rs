@@ -17,7 +17,7 @@ use flotilla_cluster::login_monitor::{FTP_CLIENT, RefusedLogin};
 use flotilla_model::{NodeId, State};
 use maud::{Markup, html};
 
-pub use self::causes::{cause, remedy_button};
+pub use self::causes::{address_button, cause, form_of, remedy_button};
 use super::history;
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
@@ -146,7 +146,7 @@ fn item(cx: &Context, Group { newest, times, addresses, last_login }: &Group) ->
                     @if addresses.len() > 1 { ". " (ui::count(addresses.len())) " addresses in all." }
                 }
             }
-            @if is_user { (remedy_button(cx, name, &newest.cause)) }
+            @if is_user { (remedy_button(cx, name, newest)) }
         }
     }
 }

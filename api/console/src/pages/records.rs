@@ -5,7 +5,10 @@ mod form;
 use std::sync::Arc;
 
 use flotilla_api::access::RecordAction::{Create, Get, Update};
+use flotilla_api::service::events::NamePart;
+use flotilla_api::service::preview::Preview;
 use flotilla_api::service::records::RecordPolicy;
+use flotilla_api::service::visibility::sees_record;
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{Name, Record, RecordKind, Referrer, State, User};
 use maud::{Markup, html};
@@ -45,10 +48,43 @@ pub trait RecordPages: RecordPolicy {
         settings: &Settings,
         stored: Option<&Self>,
     ) -> Result<Self, ApiError>;
-    /// Renders the form's sections. `about` has the inputs for the name and the description.
-    fn sections(form: &SettingsForm<'_>, about: Markup) -> Markup;
-    /// Returns what the admin must confirm before `after` is saved, if anything.
-    fn consequences(cx: &Context, state: &State, before: &Record<Self>, after: &Self) -> Option<Markup>;
+    /// Renders the form's sections. `name` is the input for a new record's name, or empty.
+    fn sections(form: &SettingsForm<'_>, name: Markup) -> Markup;
+    fn description(&self) -> &str;
+    /// Returns whether the admin must confirm a change.
+    fn needs_question(preview: &Preview) -> bool {
+        preview.is_risky()
+    }
+    /// Renders what a change would do.
+    fn consequences(preview: &Preview) -> Markup;
+}
+
+/// Returns the records that the caller may see and whose name or description has all the words, after the name `after`.
+pub fn find<'a, S: RecordPages>(
+    cx: &'a Context,
+    state: &'a State,
+    words: &str,
+    after: &str,
+) -> impl Iterator<Item = &'a Arc<Record<S>>> + use<'a, S> {
+    let words = NamePart::new(words);
+    let all = state.records_after::<S>(Name::parse(after).ok().as_ref());
+    all.filter(move |row| words.is_in(&format!("{} {}", row.name, row.spec.description())))
+        .filter(|row| sees_record(&cx.caller, state, S::KIND, &row.name))
+}
+
+pub fn table<S: RecordPages>(cx: &Context, state: &State, records: &[&Arc<Record<S>>]) -> Markup {
+    let rows = html! { @for record in records {
+        tr { th scope="row" { (link(cx, S::KIND, &record.name)) } (S::cells(cx, state, record)) }
+    } };
+    ui::table(S::TITLE, S::COLUMNS, rows)
+}
+
+/// Renders suggestions for an input that takes a user's name. `others` come first.
+pub async fn user_suggestions(cx: &Context, id: &str, others: Vec<String>) -> Markup {
+    const MAX_SUGGESTED: usize = 500;
+    let users = cx.service.users_after(&cx.caller, None, MAX_SUGGESTED, true).await.map(|(_, users)| users);
+    let names = others.into_iter().chain(users.into_iter().flatten().map(|user| user.username.to_string()));
+    html! { datalist id=(id) { @for name in names { option value=(name) {} } } }
 }
 
 /// Returns the address of a record's page, or of the page `below` it.
@@ -98,15 +134,8 @@ pub fn pager<'a>(cx: &Context, mut names: impl Iterator<Item = &'a str>) -> Mark
 }
 
 pub async fn list<S: RecordPages>(cx: Arc<Context>) -> Outcome {
-    let (state, word, wanted) = (cx.service.state(false).await?, S::KIND.word(), cx.query("q").trim().to_lowercase());
-    let all = state.records_after::<S>(Name::parse(cx.query("after")).ok().as_ref());
-    let named = all.filter(|row| row.name.as_str().to_lowercase().contains(&wanted));
-    let visible =
-        named.filter(|row| flotilla_api::service::visibility::sees_record(&cx.caller, &state, S::KIND, &row.name));
-    let records = Vec::from_iter(visible.take(PAGE_SIZE + 1));
-    let rows = html! { @for record in records.iter().take(PAGE_SIZE) {
-        tr { th scope="row" { (link(&cx, S::KIND, &record.name)) } (S::cells(&cx, &state, record)) }
-    } };
+    let (state, word, wanted) = (cx.service.state(false).await?, S::KIND.word(), cx.query("q").trim());
+    let records = Vec::from_iter(find::<S>(&cx, &state, wanted, cx.query("after")).take(PAGE_SIZE + 1));
     let clear = html! { a.button href=(list_url(S::KIND)) { "Clear the filter" } };
     let new = html! { @if cx.may(Verb::Record(Create, S::KIND)) {
         a.button.main href=(url(S::KIND, "/new", "")) { (Icon::Plus) "New " (word) }
@@ -115,10 +144,10 @@ pub async fn list<S: RecordPages>(cx: Arc<Context>) -> Outcome {
         (ui::heading(S::TITLE, S::PURPOSE, new))
         section.card.users aria-label="List" {
             form.user-filter role="search" aria-label=(S::TITLE) action=(list_url(S::KIND)) {
-                input name="q" value=(cx.query("q")) aria-label="Part of a name" placeholder="Part of a name";
+                input name="q" value=(cx.query("q")) aria-label="Filter" placeholder="Part of a name or a description";
                 button.button { "Filter" }
             }
-            @if !records.is_empty() { (ui::table(S::TITLE, S::COLUMNS, rows)) }
+            @if !records.is_empty() { (table(&cx, &state, &records[..records.len().min(PAGE_SIZE)])) }
             @else if wanted.is_empty() { (ui::empty(S::ICON, format!("No {word}s yet"), "", "")) }
             @else { (ui::empty(Icon::Find, "No match", "", clear)) }
             (pager(&cx, records.iter().map(|record| record.name.as_str())))

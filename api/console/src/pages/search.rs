@@ -1,4 +1,4 @@
-//! The top bar's search for a user, an address, a key or a file.
+//! The top bar's search for a user, a group, a folder, an address, a key or a file.
 
 mod address;
 
@@ -6,10 +6,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use flotilla_api::service::events::EventSearch;
-use flotilla_api::service::user_search::UserQuery;
+use flotilla_api::service::user_search::{UserQuery, quote};
 use flotilla_api::{ApiError, Verb};
+use flotilla_model::{FolderSpec, GroupSpec};
 use maud::{Markup, html};
 
+use super::records::{self, RecordPages};
 use super::users::table::Listing;
 use super::{history, users};
 use crate::context::Context;
@@ -27,7 +29,7 @@ pub fn routes() -> Vec<Route> {
 async fn show(cx: Arc<Context>) -> Outcome {
     let text = cx.query("q").trim();
     let mut cards = if text.is_empty() {
-        hint("Type a user's name or e-mail, an IP address, a key or its fingerprint, or a file's name or path.")
+        hint("Type a part of the name of a user, group, folder or file, an IP address, or a key or its fingerprint.")
     } else {
         results(&cx, text).await
     };
@@ -43,22 +45,40 @@ fn hint(text: &str) -> Markup {
 
 /// Renders the cards that fit the text and the caller's permissions.
 async fn results(cx: &Context, text: &str) -> Markup {
-    let query = UserQuery { filter: text.to_owned(), limit: MAX_ROWS, ..UserQuery::default() };
-    let listing = Listing::find(cx, &query).await;
-    let has_users = listing.as_ref().is_ok_and(|listing| !listing.found.users.is_empty());
-    let is_unfinished = listing.as_ref().is_ok_and(|listing| listing.found.incomplete);
+    let find = async |filter: &str| {
+        Listing::find(cx, &UserQuery { filter: filter.to_owned(), limit: MAX_ROWS, ..UserQuery::default() }).await
+    };
+    let has_users =
+        |listing: &Result<Listing, _>| listing.as_ref().is_ok_and(|listing| !listing.found.users.is_empty());
+    let (listing, described) = (find(text).await, format!("description:{}", quote(text)));
+    let by_description = if has_users(&listing) { None } else { Some(find(&described).await).filter(has_users) };
+    let (filter, listing) = by_description.map_or((text, listing), |listing| (&described, listing));
     let address = text.parse::<IpAddr>().or_else(|_| text.parse::<SocketAddr>().map(|socket| socket.ip())).ok();
     let is_key = text.contains("SHA256:") || text.contains(" AAAA");
-    let is_like_file = text.contains(['.', '/']) && !text.contains('@');
     let others = match address {
         Some(address) => address::cards(cx, address.to_canonical()).await,
-        None if is_key || !cx.may(Verb::ReadEvents) => html! {},
-        // The history can take seconds, so a search for a user does not wait for it.
-        None if (has_users || is_unfinished) && !is_like_file => html! { p { (similar_files_link(text)) } },
-        None => files_card(cx, text).await,
+        None if is_key => html! {},
+        None => {
+            let (groups, folders) =
+                (records_card::<GroupSpec>(cx, text).await, records_card::<FolderSpec>(cx, text).await);
+            let files = if cx.may(Verb::ReadEvents) {
+                files_card(cx, text).await
+            } else {
+                html! {}
+            };
+            html! { (groups) (folders) (files) }
+        }
     };
-    let shows_users = cx.may(Verb::ListUsers) && (has_users || (address.is_none() && !text.starts_with('/')));
-    html! { @if shows_users { (users_card(cx, text, &listing)) } (others) }
+    let shows_users = cx.may(Verb::ListUsers) && (has_users(&listing) || (address.is_none() && !text.starts_with('/')));
+    html! { @if shows_users { (users_card(cx, filter, &listing)) } (others) }
+}
+
+/// Renders the matching groups or folders, if there are any.
+async fn records_card<S: RecordPages>(cx: &Context, text: &str) -> Markup {
+    let Ok((state, _)) = cx.service.records_after::<S>(&cx.caller, None, 0, true).await else { return html! {} };
+    let found = Vec::from_iter(records::find::<S>(cx, &state, text, "").take(MAX_ROWS));
+    let link = html! { a href=(ui::url(&format!("/{}s", S::KIND.word()), &[("q", text)])) { "Open in " (S::TITLE) } };
+    html! { @if !found.is_empty() { (ui::card(S::TITLE, link, records::table(cx, &state, &found))) } }
 }
 
 fn users_card(cx: &Context, text: &str, listing: &Result<Listing, ApiError>) -> Markup {
@@ -85,14 +105,7 @@ fn users_card(cx: &Context, text: &str, listing: &Result<Listing, ApiError>) -> 
 }
 
 async fn files_card(cx: &Context, text: &str) -> Markup {
-    let (name, path) = if text.contains('/') { ("", text) } else { (text, "") };
-    let search = EventSearch { name: name.to_owned(), path: path.to_owned(), ..EventSearch::default() };
-    let timeline = history::timeline(cx, search, MAX_ROWS).await;
+    let search = EventSearch { name_part: text.to_owned(), ..EventSearch::default() };
     let link = html! { a href=(ui::url("/history", &[("name", text)])) { "Open in History" } };
-    ui::card("Files", link, html! { (timeline) @if !name.is_empty() { footer { (similar_files_link(name)) } } })
-}
-
-fn similar_files_link(text: &str) -> Markup {
-    let pattern = format!("*{}*", text.trim_matches('*'));
-    html! { a href=(ui::url("/history", &[("name", &pattern)])) { "Find files whose names contain " (ui::code(text)) } }
+    ui::card("Files", link, history::timeline(cx, search, MAX_ROWS).await)
 }

@@ -6,10 +6,12 @@ use std::sync::Arc;
 
 use flotilla_api::service::totp::enrolment_uri;
 use flotilla_api::{ApiError, Verb};
-use flotilla_model::{AdminSpec, TotpOwner};
+use flotilla_auth::totp;
+use flotilla_model::{AdminSpec, Name, TotpOwner};
 use maud::{Markup, html};
 use qrcode::{Color, QrCode};
 
+use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
 use crate::reply::{Outcome, Page, Reply};
@@ -32,22 +34,41 @@ pub fn link(path: &str, name: &str) -> Markup {
 }
 
 async fn show_user(cx: Arc<Context>) -> Outcome {
+    user_page(&cx, None).await
+}
+
+async fn user_page(cx: &Context, error: Option<&ApiError>) -> Outcome {
     let (state, user) = cx.service.user(&cx.caller, cx.query("name"), false).await?;
     let (name, enrolment) = (user.username.as_str(), state.totp(&TotpOwner::User(user.username.clone())));
     let mut values = cx.form.clone();
-    values.set("protocol", enrolment.filter(|row| row.protocols.len() == 1).map_or("", |row| &row.protocols[0]));
+    if values.all("protocol").is_empty() {
+        values.set("protocol", enrolment.filter(|row| row.protocols.len() == 1).map_or("", |row| &row.protocols[0]));
+    }
+    let form = Form::new(&values, error);
     let protocols = [("", "SSH and FTP"), ("SSH", "SSH"), ("FTP", "FTP")];
     let fields = html! {
-        (new_secret(&cx, name))
-        (Form::new(&values, None).field("protocol", "Needed over").select(&protocols))
+        (new_secret(cx, name))
+        (form.field("code", "Code from the app").hint("Optional. It proves that the app has this secret.").autocomplete("off").text())
+        (form.field("protocol", "Needed over").select(&protocols))
         small { "A change ends the user's sessions. Over FTP, the code follows the password without a space." }
-        (buttons(&cx, enrolment.is_some()))
+        (buttons(cx, enrolment.is_some()))
     };
-    Ok(page(&cx, name, enrolment.is_some(), fields).into())
+    Ok(page(cx, name, enrolment.is_some(), fields).with_error(error).into())
 }
 
 async fn set_user(cx: Arc<Context>) -> Outcome {
     let (name, secret) = (cx.query("name"), posted_secret(&cx));
+    if let Some(secret) = secret.filter(|_| cx.form.has("code") && !cx.is_confirmed(None)) {
+        let (code, now) = (cx.form.get("code").as_bytes(), flotilla_api::service::wall_ms() / 1_000);
+        if totp::decode(secret).ok().and_then(|secret| totp::matching_step(&secret, code, now)).is_none() {
+            return user_page(&cx, Some(&ApiError::field("code", "this code does not fit the new secret"))).await;
+        }
+    }
+    let (state, user) = cx.service.user(&cx.caller, name, false).await?;
+    let sessions = state.user_sessions(&user.username).count();
+    if let Some(question) = question(&cx, state.totp(&TotpOwner::User(user.username.clone())).is_some(), sessions) {
+        return Ok(question);
+    }
     let protocols = Vec::from_iter(cx.form.has("protocol").then(|| cx.form.get("protocol").to_owned()));
     let change = cx.service.set_user_totp(&cx.caller, cx.request_id(), name, secret, protocols).await?;
     Ok(cx.changed(&change, result(secret.is_some())).at(ui::url("/user", &[("name", name)])))
@@ -65,7 +86,11 @@ async fn show_admin(cx: Arc<Context>) -> Outcome {
 }
 
 async fn set_admin(cx: Arc<Context>) -> Outcome {
-    let secret = posted_secret(&cx);
+    let (secret, state) = (posted_secret(&cx), cx.service.state(false).await?);
+    let is_enrolled = Name::parse(cx.query("name")).is_ok_and(|name| state.totp(&TotpOwner::Admin(name)).is_some());
+    if let Some(question) = question(&cx, is_enrolled, 0) {
+        return Ok(question);
+    }
     let change = cx.service.set_admin_totp(&cx.caller, cx.request_id(), cx.query("name"), secret).await?;
     Ok(cx.changed(&change, result(secret.is_some())).at(ui::url("/admins", &[])))
 }
@@ -118,6 +143,25 @@ fn buttons(cx: &Context, is_enrolled: bool) -> Markup {
     }
 }
 
+/// Asks before a working secret is replaced or removed, or sessions end.
+fn question(cx: &Context, is_enrolled: bool, sessions: usize) -> Option<Reply> {
+    let (verb, effect) = match (cx.form.has("remove"), is_enrolled) {
+        (true, _) => {
+            ("Remove", "Logins then need no code, unless a rule demands one. The secret cannot be brought back.")
+        }
+        (false, true) => ("Replace", "Codes from the present secret stop working at once. It cannot be brought back."),
+        (false, false) => ("Set", "Logins then need a code."),
+    };
+    let question = Question {
+        title: format!("{verb} the secret of {}?", cx.query("name")),
+        consequences: html! { p { b { (effect) } @if sessions > 0 { " This ends " (ui::plural(sessions, "session")) "." } } },
+        button: format!("{verb} the secret"),
+        cancel: Some(cx.visit.target.clone()),
+        ..Question::default()
+    };
+    ((is_enrolled || sessions > 0) && !cx.is_confirmed(None)).then(|| cx.ask(question))
+}
+
 fn posted_secret(cx: &Context) -> Option<&str> {
     (!cx.form.has("remove")).then(|| cx.form.get("secret"))
 }
@@ -128,12 +172,11 @@ fn result(is_set: bool) -> &'static str {
 
 /// Renders a new secret, or the posted one, which the app has scanned already.
 fn new_secret(cx: &Context, name: &str) -> Markup {
-    let secret =
-        if cx.form.has("secret") { cx.form.get("secret").to_owned() } else { flotilla_auth::totp::new_secret() };
+    let secret = if cx.form.has("secret") { cx.form.get("secret").to_owned() } else { totp::new_secret() };
     html! {
         p { "Scan this new secret with an authenticator app, or type it in. It is not shown again." }
         @if let Ok(code) = QrCode::new(enrolment_uri(name, &secret)) { (qr_image(&code)) }
-        p { (ui::code(&secret)) }
+        div.row { span #secret { (ui::code(&secret)) } (ui::copy_button("secret")) }
         (ui::hidden([("secret", secret.as_str())]))
     }
 }

@@ -10,6 +10,7 @@ pub mod usage;
 use std::sync::Arc;
 
 use flotilla_api::Verb;
+use flotilla_api::service::preview::flaws_of_user;
 use flotilla_api::service::user_search::UserState;
 use flotilla_api::service::wall_ms;
 use flotilla_model::{Status, User};
@@ -26,6 +27,7 @@ use crate::ui::{self, Icon};
 pub fn routes() -> Vec<Route> {
     vec![
         Route::get("/user", Verb::GetUser, show),
+        Route::get("/user/sheet", Verb::GetUser, partner::sheet),
         Route::post("/user/enable", Verb::UpdateUser, actions::enable),
         Route::post("/user/disable", Verb::UpdateUser, actions::disable),
         Route::post("/user/delete", Verb::DeleteUser, actions::delete),
@@ -48,19 +50,20 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let heading = heading(&cx, user, UserState::of(&state, user, wall_ms()));
     let content = html! {
         (cx.live("heading", heading))
-        (cx.live("problem", activity.problem(&cx, user, &last_used)))
-        (cx.live("usage", usage.figures(user)))
-        div.split[cx.may(Verb::ListSessions) || cx.may(Verb::ReadEvents)] {
+        (cx.live("problem", activity.problem(&cx, &state, user, &last_used)))
+        (cx.live("flaws", ui::warnings(&flaws_of_user(&state, user), "")))
+        (cx.live("usage", usage.figures(&cx, user)))
+        div.loose.split[cx.may(Verb::ListSessions) || cx.may(Verb::ReadEvents)] {
             div.stack {
                 (cx.live("sessions", usage.sessions_card(&cx, name)))
                 (cx.live("timeline", activity.timeline_card(&cx, name)))
-            }
-            div.stack {
-                (cx.live("rights", settings::rights(&cx, &state, user, &values)))
-                (cx.live("credentials", settings::login(&cx, user, &values, &last_used)))
                 (cx.live("folder", settings::home(&cx, user, &values, &usage, &last_used)))
                 (rule_status::cards(&cx, &state, user))
+            }
+            div.stack {
                 (partner)
+                (cx.live("rights", settings::rights(&cx, &state, user, &values)))
+                (cx.live("credentials", settings::login(&cx, user, &values, &last_used)))
             }
         }
     };
@@ -97,16 +100,17 @@ fn lockout(why: &str) -> Markup {
 fn buttons(cx: &Context, user: &User) -> Markup {
     let (name, revision) = (user.username.as_str(), user.revision.to_string());
     let fields = [("name", name), ("revision", &revision)];
-    html! {
-        a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
-        @if cx.may(Verb::CreateUser) { a.button href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
-        @match user.spec().status {
-            Status::Enabled => (cx.post_button("/user/disable", &fields, "danger", "Disable…")),
-            Status::Disabled => (cx.post_button("/user/enable", &fields, "", "Enable")),
-        }
+    let others = html! {
+        @if cx.may(Verb::CreateUser) { a href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
+        @if cx.may(Verb::UpdateUser) { a href=(ui::url("/user/totp", &[("name", name)])) { "One-time codes" } }
+        @if user.spec().status == Status::Enabled { (cx.post_button("/user/disable", &fields, "", "Disable…")) }
         (cx.post_button("/user/delete", &fields, "danger", "Delete…"))
+    };
+    html! {
+        @if user.spec().status == Status::Disabled { (cx.post_button("/user/enable", &fields, "", "Enable")) }
+        a.button href=(ui::url("/user/access", &[("name", name)])) { (Icon::Ask) "Check access" }
+        @if !others.0.is_empty() { details #more .menu { summary.button { "More" (Icon::Open) } div.card { (others) } } }
         @if cx.may(Verb::UpdateUser) {
-            (super::totp::link("/user/totp", name))
             a.button.main href=(ui::url("/user/edit", &[("name", name)])) { (Icon::Edit) "Edit" }
         }
     }

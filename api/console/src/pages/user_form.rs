@@ -1,5 +1,7 @@
 //! The pages that create, duplicate and edit a user. They share one form, whose parts also serve groups and folders.
 
+pub mod amounts;
+pub mod conflict;
 mod create;
 mod edit;
 pub mod grid;
@@ -10,11 +12,19 @@ mod rows;
 mod rules;
 mod sections;
 pub mod settings;
+mod store;
+mod user_sections;
 pub mod view;
 
 use flotilla_api::Verb;
 
+use crate::context::Context;
 use crate::route::Route;
+
+/// Returns whether a form only asks to be shown again: with a further row, with a store's test, or after a question.
+pub fn stays_open(cx: &Context) -> bool {
+    cx.form.has(grid::ADD_ROW) || cx.form.has(store::TEST) || cx.went_back()
+}
 
 pub fn routes() -> Vec<Route> {
     vec![

@@ -1,6 +1,7 @@
 //! The list of users, with its filter line and its pages.
 
 mod bulk;
+mod export;
 mod filter;
 pub mod table;
 
@@ -23,6 +24,7 @@ const PAGE_SIZE: usize = 50;
 pub fn routes() -> Vec<Route> {
     vec![
         Route::get("/users", Verb::ListUsers, show),
+        Route::get("/users/export", Verb::ListUsers, export::download),
         Route::post(Action::Enable.path(), Action::Enable.verb(), |cx| bulk::run(cx, Action::Enable)),
         Route::post(Action::Disable.path(), Action::Disable.verb(), |cx| bulk::run(cx, Action::Disable)),
         Route::post(Action::Scan.path(), Action::Scan.verb(), |cx| bulk::run(cx, Action::Scan)),
@@ -34,7 +36,10 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let listing = Listing::find(&cx, &UserQuery { filter, sort, page_token, limit: PAGE_SIZE }).await;
     let (found, error) = (listing.as_ref().ok().map(|listing| &listing.found), listing.as_ref().err());
     let is_first_use = found.is_some_and(|found| found.total == 0);
-    let buttons = html! { @if !is_first_use { (new_user_button(&cx)) } };
+    let export = ui::url("/users/export", &[("q", cx.query("q"))]);
+    let buttons =
+        html! { @if !is_first_use { a.button href=(export) { (Icon::Down) "Export" } (new_user_button(&cx)) } };
+    let groups = super::user_form::view::names::<flotilla_model::GroupSpec>(&cx).await.unwrap_or_default();
     let content = html! {
         (ui::heading("Users", found.map(count_line).unwrap_or_default(), buttons))
         @if let Some(found) = found { (go_on(found, &cx.url_with(&[("after", &found.next_page_token)]))) }
@@ -43,7 +48,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
             @match &listing {
                 Err(error) => (failed(&cx, error)),
                 Ok(listing) if listing.found.users.is_empty() => (empty(&cx, &listing.found)),
-                Ok(listing) => { (bulk::form(&cx, listing.full_table(&cx))) (pager(&cx, &listing.found)) }
+                Ok(listing) => { (bulk::form(&cx, &groups, listing.full_table(&cx))) (pager(&cx, &listing.found)) }
             }
         }
     };

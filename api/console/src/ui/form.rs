@@ -58,6 +58,11 @@ impl<'a> Form<'a> {
         Some(sentence(error.message.strip_prefix(&format!("{field}: ")).unwrap_or(&error.message)))
     }
 
+    /// Like [`Self::error_at`], but the text keeps the name of the part.
+    pub fn error_within(&self, name: &str) -> Option<String> {
+        self.error_at(name).and(self.error).map(|error| sentence(error.message.trim_start_matches(&format!("{name}."))))
+    }
+
     pub fn field<'b>(&'b self, name: &'b str, label: &'b str) -> Field<'b> {
         let error = self.error_at(name);
         Field {
@@ -126,12 +131,32 @@ impl<'a> Field<'a> {
         Field { autocomplete: self.autocomplete.or(Some("new-password")), ..self }.input("password")
     }
 
+    /// Renders a text input that suggests the options of the `datalist` with this id.
+    pub fn suggesting(self, list: &str) -> Markup {
+        self.labelled(self.control("text", self.value, Some(list)))
+    }
+
     pub fn input(self, kind: &str) -> Markup {
-        self.labelled(html! {
-            input id=(self.id()) type=(kind) name=(self.name) value=(self.value) placeholder=[self.placeholder]
+        self.labelled(self.control(kind, self.value, None))
+    }
+
+    /// Renders a number with a choice of units, which is the field `NAME.unit`.
+    pub fn amount(self, number: &str, unit: &str, units: &[&str]) -> Markup {
+        let listed = units.iter().copied().chain((!units.contains(&unit)).then_some(unit));
+        self.labelled(html! { div.amount {
+            (self.control("text", number, None))
+            select name={ (self.name) ".unit" } aria-label={ "Unit of " (self.label) } {
+                @for one in listed { option value=(one) selected[one == unit] { (visible(one)) } }
+            }
+        } })
+    }
+
+    fn control(&self, kind: &str, value: &str, list: Option<&str>) -> Markup {
+        html! {
+            input id=(self.id()) type=(kind) name=(self.name) value=(value) placeholder=[self.placeholder] list=[list]
                 autocomplete=[self.autocomplete] autocapitalize="off" spellcheck="false" required[self.is_required]
                 autofocus[self.has_focus] aria-invalid=[self.invalid()] aria-describedby=(self.note_id());
-        })
+        }
     }
 
     pub fn textarea(self, rows: usize) -> Markup {

@@ -107,6 +107,13 @@ pub fn tabs<'a>(label: &str, links: impl IntoIterator<Item = (&'a str, String, b
     }
 }
 
+/// Renders the warnings of the service about a stored record, if there are any.
+pub fn warnings(warnings: &[String], button: impl Render) -> Markup {
+    let lines =
+        html! { @for (at, one) in warnings.iter().enumerate() { @if at > 0 { br; } (text(super::warning(one))) } };
+    html! { @if !warnings.is_empty() { (notice(Tone::Warn, lines, button)) } }
+}
+
 /// Quotes words for a shell, and joins them.
 pub fn shell_words(words: &[impl AsRef<str>]) -> String {
     let quote = |word: String| shlex::try_quote(&word).map(String::from).unwrap_or_default();

@@ -46,6 +46,14 @@ pub fn sentence(message: &str) -> String {
     sentence
 }
 
+/// Turns a warning of the service into a sentence that names its field by the label.
+pub fn warning(message: &str) -> String {
+    match message.split_once(": ") {
+        Some((field, rest)) => sentence(&format!("{}: {rest}", flotilla_api::human::settings::label(field))),
+        None => sentence(message),
+    }
+}
+
 /// Formats an unsigned number with commas, such as "12,480".
 pub fn count(number: impl Display) -> String {
     let mut digits = number.to_string();
@@ -53,6 +61,11 @@ pub fn count(number: impl Display) -> String {
         digits.insert(position, ',');
     }
     digits
+}
+
+/// Formats a share of a limit. One far beyond the limit says no more as a number.
+pub fn percent(percent: f64) -> String {
+    if percent >= 1_000.0 { "over 999 %".to_owned() } else { format!("{} %", percent.floor()) }
 }
 
 /// Formats a number with a noun whose plural ends in "s", such as "2 sessions".

@@ -47,8 +47,15 @@ impl Site {
         let storages = vec![(StorageName::parse("files").expect("a name"), "/srv/files".into())];
         let service = Arc::new(prepare(Service::new(cluster.clone(), storages)));
         let ftps = Some(FtpsListener { address: ([127, 0, 0, 1], 2121).into(), is_implicit: false });
-        let router =
-            flotilla_console::routes(service.clone(), Config { login_lifetime: Duration::from_secs(7_200), ftps });
+        let router = flotilla_console::routes(
+            service.clone(),
+            Config {
+                login_lifetime: Duration::from_secs(7_200),
+                ftps,
+                sftp_address: flotilla_console::PublicAddress::parse("files.example.com:22"),
+                ftp_address: None,
+            },
+        );
         let site = Site { cluster, service, router };
         site.apply(Command::RaiseFeatureLevel(FEATURE_LEVEL));
         site
@@ -178,6 +185,12 @@ impl Browser {
 
     pub async fn submit(&self, form: &Form) -> Answer {
         self.follow(self.request("POST", &form.action, &[("sec-fetch-site", "same-origin")], form.encode()).await).await
+    }
+
+    /// Submits a form, expects a question with `warning`, and confirms it.
+    pub async fn confirm(&self, form: &Form, warning: &str) -> Answer {
+        let question = self.submit(form).await.shows(warning).form(between(&form.action, BASE, "?"));
+        self.submit(&question).await
     }
 
     /// Builds a form that no page has to offer, with valid tokens.

@@ -18,7 +18,9 @@ async fn a_folder_is_created_edited_scanned_and_deleted_only_once_it_is_unmounte
     let site = Site::start();
     let root = site.root();
     let form = root.get("/folder/new").await.form("/folder/new").set("name", "inbox").set("description", HOSTILE);
-    let form = root.submit(&form).await.shows("Give either a path or store settings").form("/folder/new");
+    root.submit(&form.clone().set("name", "docs")).await.shows("/srv/files/shared/docs");
+    root.post("/folder/delete", &[("name", "docs"), ("typed_name", "docs"), ("confirmed", "yes")]).await;
+    let form = root.get("/folder/new").await.form("/folder/new").set("name", "inbox").set("description", HOSTILE);
     let form = form.set("mapped_path", "/srv/files/inbox").set("quota_size", "10 MiB");
     for _ in 0..2 {
         root.submit(&form).await.shows("inbox is created").shows("of 10 MiB").shows(HOSTILE_SHOWN);

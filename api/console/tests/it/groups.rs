@@ -45,7 +45,7 @@ async fn a_change_asks_first_and_then_reaches_the_members() {
     let home = || site.user("acme").unwrap().home.path().to_owned();
 
     let form = root.get("/group/edit?name=edi").await.form("/group/edit").set("home_dir", "/srv/files/new/%username%");
-    let answer = root.submit(&form).await.shows("reaches 1 member").shows("the files stay").form("/group/edit");
+    let answer = root.submit(&form).await.shows("reaches 1 member").shows("The files stay").form("/group/edit");
     assert_eq!(home(), "edi/acme");
     for _ in 0..2 {
         root.submit(&answer).await.shows("edi is saved").shows("acmePrimaryEnabled");
@@ -77,7 +77,7 @@ async fn a_dormant_group_comes_into_force_only_after_a_question() {
     put(&site, "edi", GroupSpec { is_active: false, ..three_sessions() });
     root.get("/groups").await.shows("ediDormant1 user");
     let edit = root.get("/group/edit?name=edi").await.form("/group/edit").set("description", "new");
-    root.submit(&edit).await.shows("All settings of the group come into force");
+    root.submit(&edit).await.shows("puts all its settings in force");
     let question = root.submit(&root.get("/group?name=edi").await.shows("not in force").form("/group/activate")).await;
     assert_eq!(site.user("acme").unwrap().max_sessions, 0);
     root.submit(&question.form("/group/activate")).await.shows("edi is active").lacks("Dormant");

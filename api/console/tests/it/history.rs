@@ -120,7 +120,7 @@ async fn a_change_is_shown_and_changed_back_without_undoing_a_later_one() {
     };
     update(&site, "acme", patch);
     let changes = root.get("/history?user=acme&kind=changes").await;
-    changes.shows("max_sessions 4 → 2").shows("permissions / * → list").shows("allowed_ip none → 192.0.2.0/24");
+    changes.shows("Sessions 4 → 2").shows("Permissions / * → list").shows("Allowed addresses none → 192.0.2.0/24");
     root.get("/history/user?user=acme&time=2999-01-01").await.shows("192.0.2.0/24");
     root.get("/history/user?user=acme&time=2001-01-01").await.shows("did not exist");
 

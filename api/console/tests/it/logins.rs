@@ -57,7 +57,8 @@ async fn a_range_is_blocked_found_by_an_address_and_removed() {
     let blocked = || ["SSH", "FTP"].map(|protocol| site.cluster.state().blocking_range(client, protocol).is_some());
     let form = root.get("/logins/ban").await.form("/logins/ban").set("protocols", "FTP").set("description", HOSTILE);
     let form = root.submit(&form.set("address", "here")).await.shows("Invalid address range").form("/logins/ban");
-    root.submit(&form.set("address", "203.0.113.9/24")).await.shows("203.0.113.0/24 is on the block list");
+    let form = form.set("address", "203.0.113.9/24");
+    root.confirm(&form, "means 203.0.113.0/24").await.shows("203.0.113.0/24 is on the block list");
     assert_eq!(blocked(), [false, true]);
 
     root.get("/logins?address=192.0.2.1").await.shows("No entry covers this address");

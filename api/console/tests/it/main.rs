@@ -13,6 +13,7 @@ mod logins;
 mod maintenance;
 mod monitor;
 mod outage;
+mod questions;
 mod rule_status;
 #[path = "../../../tests/it/cluster.rs"]
 mod switched;

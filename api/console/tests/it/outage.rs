@@ -15,7 +15,7 @@ async fn every_page_draws_without_a_quorum_after_one_wait() {
     let site = Site::start();
     site.add_user("partner", |_| {});
     let root = site.root();
-    for (_, path, _) in route_table().filter(|(method, ..)| *method == "GET") {
+    for (_, path, _) in route_table().filter(|(method, path, _)| *method == "GET" && *path != "/users/export") {
         let path = format!("{path}?name=partner");
         site.cluster.silent.store(false, Release);
         let status = root.get(&path).await.lacks("No quorum").status;
@@ -25,6 +25,7 @@ async fn every_page_draws_without_a_quorum_after_one_wait() {
         assert_eq!(root.get(&path).await.shows("No quorum").status, status, "{path}");
         assert!(start.elapsed() < Duration::from_secs(2), "{path}");
     }
+    root.get("/users/export").await.shows("an export could be out of date");
 }
 
 #[tokio::test]
@@ -88,6 +89,6 @@ async fn asking_again_after_a_lost_answer_changes_once() {
     let again = root.submit(&form).await.shows("Ask again").form("/user/new");
     let revision = site.user("partner").expect("created").revision;
     site.cluster.lose_answers.store(false, Release);
-    assert_eq!(root.submit(&again).await.location, "/user?name=partner");
+    assert_eq!(root.submit(&again).await.location, "/user/sheet?name=partner");
     assert_eq!(site.user("partner").expect("still there").revision, revision);
 }

@@ -57,7 +57,9 @@ async fn an_edit_and_a_duplicate_lose_and_round_nothing() {
     assert_eq!(spec(&site, "acme"), expected);
 
     let form = root.get("/user/new?copy=acme").await.form("/user/new");
-    root.submit(&form.set("username", "twin").set("public_keys", KEY)).await.shows("twin is created");
+    root.confirm(&form.set("username", "twin").set("public_keys", KEY), "ends with a space")
+        .await
+        .shows("twin is created");
     let (twin, (email, description)) = (spec(&site, "twin"), Default::default());
     assert_eq!(twin.home.path(), "twin");
     assert_eq!(
@@ -153,7 +155,8 @@ async fn the_form_sets_the_protocols_and_the_partner_is_told_only_those_that_wor
     root.get("/user?name=acme").await.shows("acme@").lacks("FTPS with");
     let form = edit(&root).await.set("password", PASSWORD).set("denied_protocols", "SSH");
     root.submit(&form).await.shows("FTPS with explicit TLS").shows("2121").lacks("acme@");
-    root.submit(&edit(&root).await.set("denied_protocols", "HTTP,FTP")).await.shows("acme@").lacks("FTPS with");
+    let form = edit(&root).await.set("denied_protocols", "HTTP,FTP");
+    root.confirm(&form, "SSH is no longer denied").await.shows("acme@").lacks("FTPS with");
     assert!(root.get("/user/edit?name=acme").await.html.contains(r#"value="HTTP,FTP" selected>SFTP only"#));
     root.get("/user/access?name=acme&protocol=FTP").await.shows("User may not use FTP");
 }

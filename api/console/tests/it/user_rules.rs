@@ -96,7 +96,7 @@ async fn a_member_shows_its_groups_values_and_never_stores_them() {
     assert_eq!(spec(&site, "acme"), expected);
 
     let form = root.get("/user/new?copy=acme").await.form("/user/new");
-    root.submit(&form.set("username", "twin")).await.shows("twin is created");
+    root.confirm(&form.set("username", "twin"), "cannot be fetched").await.shows("twin is created");
     assert_eq!(UserSpec { home: expected.home.clone(), ..spec(&site, "twin") }, expected);
 }
 
@@ -114,7 +114,7 @@ async fn rows_are_added_and_removed_and_a_half_filled_one_is_refused() {
     let form = edit(&root).await.add("file_patterns.remove", "0").add("add_row", "file_patterns");
     let form = fill_added(root.submit(&form).await.form("/user/edit"), "file_patterns.denied", "*.EXE");
     let form = root.submit(&form).await.shows("is not an absolute path").form("/user/edit");
-    root.submit(&fill_added(form, "file_patterns.path", "/new")).await.shows("acme is saved");
+    root.confirm(&fill_added(form, "file_patterns.path", "/new"), "no longer holds").await.shows("acme is saved");
     assert_eq!(spec(&site, "acme").rules.file_patterns, [odd, rule("/new")]);
 }
 

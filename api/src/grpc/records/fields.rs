@@ -49,11 +49,15 @@ impl GrpcAdapter {
         self.service.admin_spec(admin_input(request.admin.unwrap_or_default(), request.password)?).await
     }
 
-    pub(super) async fn new_group(&self, name: &Name, request: v1::CreateGroupRequest) -> Result<GroupSpec, ApiError> {
+    pub(in crate::grpc) async fn new_group(
+        &self,
+        name: &Name,
+        request: v1::CreateGroupRequest,
+    ) -> Result<GroupSpec, ApiError> {
         self.service.group_spec(&self.service.local_state(), name, group_input(request.group.unwrap_or_default())?)
     }
 
-    pub(super) async fn new_folder(
+    pub(in crate::grpc) async fn new_folder(
         &self,
         name: &Name,
         request: v1::CreateFolderRequest,
@@ -86,7 +90,7 @@ impl GrpcAdapter {
         }))
     }
 
-    pub(super) async fn group_edit<'a>(
+    pub(in crate::grpc) async fn group_edit<'a>(
         &'a self,
         name: &'a Name,
         request: v1::UpdateGroupRequest,
@@ -103,7 +107,7 @@ impl GrpcAdapter {
         Ok(Box::new(move |spec| self.service.patch_group(name, spec, &mask, &input, &omitted)))
     }
 
-    pub(super) async fn folder_edit<'a>(
+    pub(in crate::grpc) async fn folder_edit<'a>(
         &'a self,
         name: &'a Name,
         request: v1::UpdateFolderRequest,

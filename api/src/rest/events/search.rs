@@ -15,6 +15,10 @@ pub(crate) struct SearchQuery {
     path: Option<String>,
     /// Only events for files of this name, in any folder. `*`, `?` and `[a-z]` make it a pattern.
     name: Option<String>,
+    /// Only events for files whose name contains these words, in any case. A word with `/` is sought in the path.
+    name_part: Option<String>,
+    /// Only the changes of this group. With `username`, that user's events too.
+    group: Option<String>,
     /// Only events of these kinds, separated by commas. A kind such as `upload` includes its failures and refusals.
     /// With `name` or `path`, `upload` also finds the rename or hard link that brought a file there.
     kind: Option<String>,
@@ -44,6 +48,8 @@ impl SearchQuery {
             username: self.username.unwrap_or_default(),
             path: self.path.unwrap_or_default(),
             name: self.name.unwrap_or_default(),
+            name_part: self.name_part.unwrap_or_default(),
+            group: self.group.unwrap_or_default(),
             kinds: self.kind.unwrap_or_default().split_terminator(',').map(|kind| kind.trim().to_owned()).collect(),
             status: self.status.unwrap_or_default(),
             address: self.address.unwrap_or_default(),

@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ApiError;
-use crate::human::rules::parse_clock;
+use crate::human::rules::{parse_clock, parse_end};
 use crate::service::omitted::OmittedOfMount;
 use crate::service::rule_input::folder_name;
 
@@ -88,12 +88,14 @@ pub(super) struct AccessTimeJson {
 
 impl AccessTimeJson {
     pub(super) fn parse(self) -> Result<AccessTime, ApiError> {
-        let minute = |text: &str| {
-            parse_clock(text).ok_or_else(|| {
-                ApiError::field("filters.access_time", format_args!("{text:?} is not a time from 00:00 to 23:59"))
-            })
-        };
-        Ok(AccessTime { day_of_week: self.day_of_week, from_minute: minute(&self.from)?, to_minute: minute(&self.to)? })
+        let invalid = |why: String| ApiError::field("filters.access_time", why);
+        let no_time = |text: &str| invalid(format!("{text:?} is not a time from 00:00 to 23:59"));
+        let from_minute = parse_clock(&self.from).ok_or_else(|| no_time(&self.from))?;
+        let to_minute = parse_end(&self.to).ok_or_else(|| no_time(&self.to))?;
+        if to_minute < from_minute {
+            return Err(invalid(format!("{}-{} passes midnight: give a period for each day", self.from, self.to)));
+        }
+        Ok(AccessTime { day_of_week: self.day_of_week, from_minute, to_minute })
     }
 
     pub(super) fn of(period: &AccessTime) -> Self {

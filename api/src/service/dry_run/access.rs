@@ -2,20 +2,23 @@
 //! from the functions that sessions use.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
 
+use flotilla_model::Status::Disabled;
 use flotilla_model::command::OpenSession;
-use flotilla_model::{Amount, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, Refusal, State, User};
-use flotilla_session::login::filters::{LoginAttempt, LoginForbidden, check_login, matching_range};
-use flotilla_session::rules::{LocalTime, TimeZone, rights};
+use flotilla_model::{
+    Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, Refusal, State, User,
+};
+use flotilla_session::login::filters::{LoginAttempt, address_allowed, login_ruling};
+use flotilla_session::rules::{LocalTime, Operation, Ruling, Source, TimeZone};
 use flotilla_session::{HomeStorage, Protocol, VPath};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::apply_to_clone;
-use super::rules;
+use super::{apply_to_clone, limits};
 use crate::access::Verb;
 use crate::error::ApiError;
+use crate::service::login_methods::later_steps;
+use crate::service::preview::flaws_of_user;
 use crate::service::{Caller, Service, wall_ms};
 
 /// What to check. Each field may be empty.
@@ -34,6 +37,8 @@ pub struct AccessQuestion {
     pub protocol: String,
     /// A name in the folder, to check against the file patterns.
     pub file: String,
+    /// Checks FTP without TLS.
+    pub no_tls: bool,
 }
 
 /// The result of an access check.
@@ -42,6 +47,12 @@ pub struct AccessAnswer {
     /// Whether every finding allows it.
     pub allowed: bool,
     pub findings: Vec<Finding>,
+    /// The user's settings that have no effect, and a ban on its last address if no address was given.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// Whether one of the warnings is that ban.
+    #[serde(skip)]
+    pub is_barred_lately: bool,
     #[serde(skip)]
     pub log_index: LogIndex,
 }
@@ -49,15 +60,26 @@ pub struct AccessAnswer {
 /// The result of one step of an access check.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Finding {
-    /// `login`, `credential`, `session`, `storage`, `mount`, `permission`, `pattern` or `transfer`.
+    /// `listener`, `ban`, `login`, `credential`, `session`, `storage`, `mount`, `permission`, `pattern`, `quota` or
+    /// `transfer`.
     pub check: &'static str,
     pub allowed: bool,
     /// The rule that decides, in words.
     pub rule: String,
+    /// Where the rule is set: `user`, `group`, `ban`, `directory`, `listener` or `cluster`.
+    pub source: &'static str,
+    /// The name of that group or directory.
+    pub source_name: String,
 }
 
-/// The rule that allows a step, or the one that refuses it.
-pub(super) type Verdict = Result<String, String>;
+impl Finding {
+    fn of(check: &'static str, ruling: &Ruling) -> Finding {
+        let (source, name) = ruling.source.words();
+        Finding { check, allowed: ruling.allows, rule: ruling.to_string(), source, source_name: name.to_owned() }
+    }
+}
+
+type Rulings = Vec<(&'static str, Option<Ruling>)>;
 
 /// Returns the permissions that an operation can need. The others stand for several of these, or have no effect.
 pub fn operations() -> impl Iterator<Item = Permission> {
@@ -68,7 +90,7 @@ pub fn operations() -> impl Iterator<Item = Permission> {
 impl Service {
     /// Returns whether the user has a password and may use it over FTP. Its state and address rules are not checked.
     pub fn admits_over_ftp(&self, user: &User) -> bool {
-        credential(user, "password", self.home_storage(user)).is_ok()
+        credential(user, "password", self.home_storage(user)).allows
             && !user.filters.denied_login_methods.iter().any(|denied| denied == "password")
             && !user.filters.denied_protocols.iter().any(|denied| denied == Protocol::Ftp.filter_name())
     }
@@ -77,8 +99,8 @@ impl Service {
         self.core.as_ref().map(|core| core.home_storage(user)).unwrap_or_default()
     }
 
-    /// Checks a login and one operation. It touches no files, so it sees no symlinks or missing folders. It
-    /// does not check listeners, bans, storage quotas or hooks.
+    /// Checks a login and one operation. It touches no files, so it sees no symlinks or missing folders. It does not
+    /// ask hooks or directories.
     pub async fn check_access(
         &self,
         caller: &Caller,
@@ -87,34 +109,75 @@ impl Service {
     ) -> Result<AccessAnswer, ApiError> {
         caller.authorize(Verb::GetUser)?;
         let (state, user) = self.find(caller, username, false).await?;
-        let home = self.home_storage(&user);
+        let mut rulings = self.login_rulings(caller, &state, &user, question)?;
+        if let Some((wanted, folder)) = &question.operation()? {
+            let (storage, failure) = self.storage_at(&state, &user, folder);
+            let (name, case_folding) = (question.file.as_bytes(), storage.case_folding);
+            let operation = Operation { state: &state, user: &user, wanted: *wanted, folder, name, case_folding };
+            rulings.extend([
+                ("mount", failure.or_else(|| operation.mount())),
+                ("permission", Some(operation.permission())),
+                ("pattern", operation.pattern()),
+                ("quota", limits::quota(&operation)),
+                ("transfer", limits::transfer(&state, &user, *wanted)),
+            ]);
+        }
+        let findings =
+            Vec::from_iter(rulings.iter().filter_map(|(check, ruling)| Some(Finding::of(check, ruling.as_ref()?))));
+        let (mut warnings, mut is_barred_lately) = (flaws_of_user(&state, &user), false);
+        if question.address.trim().is_empty() {
+            let (addresses, protocol) = (self.last_addresses(caller, &user).await, question.protocol()?);
+            let barred = self.barred_address(caller, &state, addresses.into_iter().map(|address| (address, protocol)));
+            is_barred_lately = barred.is_some();
+            warnings.extend(
+                barred.map(|(_, ruling)| format!("the user last came from an address that is refused: {ruling}")),
+            );
+        }
+        let allowed = findings.iter().all(|one| one.allowed);
+        Ok(AccessAnswer { allowed, findings, warnings, is_barred_lately, log_index: state.applied_index() })
+    }
+
+    fn login_rulings(
+        &self,
+        caller: &Caller,
+        state: &State,
+        user: &User,
+        question: &AccessQuestion,
+    ) -> Result<Rulings, ApiError> {
+        let home = self.home_storage(user);
         let local_time = self.core.as_ref().map_or_else(|| LocalTime::now(&TimeZone::UTC), |core| core.local_time());
         let (address, protocol) = (question.address(&user.filters)?, question.protocol()?);
-        let login_by =
-            |method| login(&user, LoginAttempt { address, protocol, method, wall_ms: wall_ms(), local_time });
-        let merit = |method: &&'static str| (credential(&user, method, home).is_ok(), login_by(*method).is_ok());
+        let has_tls = !question.no_tls && self.ftp.is_none_or(|offer| offer.with_tls);
+        let attempt = |method| LoginAttempt { address, protocol, method, wall_ms: wall_ms(), local_time, has_tls };
+        let login_by = |method| login_ruling(state, user, attempt(method));
+        let merit = |method: &&'static str| (credential(user, method, home).allows, login_by(*method).allows);
         let method = question.methods(protocol).max_by_key(merit);
         let method = method.ok_or_else(|| ApiError::field("method", "it is neither password nor publickey"))?;
-
-        let operation = question.operation()?;
-        let operation = operation.as_ref();
-        let (storage, mount) = operation.and_then(|asked| self.check_mount(&state, &user, asked)).unzip();
-        let storage = storage.unwrap_or(home);
-        let verdicts = [
+        let is_given = !question.address.trim().is_empty();
+        let refused_storage = || Source::Cluster.refuses(format!("this node cannot use storage {}", user.home.storage));
+        Ok(vec![
+            ("listener", self.listener_ruling(protocol, has_tls)),
+            ("ban", self.address_ruling(caller, state, address, protocol).filter(|_| is_given)),
             ("login", Some(login_by(method))),
-            ("credential", Some(credential(&user, method, home))),
-            ("credential", crate::service::login_methods::later_steps(&state, &user, protocol, home)),
-            ("session", session(&state, &user, protocol, method)),
-            ("storage", home.is_refused.then(|| Err(format!("this node cannot use storage {}", user.home.storage)))),
-            ("mount", mount),
-            ("permission", operation.map(|(wanted, folder)| permission(&user, storage, *wanted, folder))),
-            ("pattern", operation.and_then(|it| rules::pattern(&user, storage.case_folding, it, &question.file))),
-            ("transfer", operation.and_then(|(wanted, _)| rules::transfer(&state, &user, *wanted))),
-        ];
-        let findings = Vec::from_iter(verdicts.into_iter().filter_map(|(check, verdict)| {
-            verdict.map(|verdict| Finding { check, allowed: verdict.is_ok(), rule: verdict.unwrap_or_else(|why| why) })
-        }));
-        Ok(AccessAnswer { allowed: findings.iter().all(|one| one.allowed), findings, log_index: state.applied_index() })
+            ("credential", Some(credential(user, method, home))),
+            ("credential", later_steps(state, user, protocol, home)),
+            ("session", session(state, user, protocol, method)),
+            ("storage", home.is_refused.then(refused_storage)),
+        ])
+    }
+
+    /// Returns the storage that holds a folder, and the reason if it is a mount that this node cannot open.
+    fn storage_at(&self, state: &State, user: &User, folder: &VPath) -> (HomeStorage, Option<Ruling>) {
+        let Some((mount, _)) = user.rules.mount_of(&folder.absolute()) else { return (self.home_storage(user), None) };
+        match state.resolve_mount(&user.username, user.role.as_ref(), mount) {
+            Err(refusal) => (HomeStorage::default(), Some(Source::User.refuses(refusal.to_string()))),
+            Ok(target) => {
+                let storage = self.core.as_ref().map(|core| core.storage_of(&target.root)).unwrap_or_default();
+                let (folder, at) = (&mount.folder, &mount.virtual_path);
+                let rule = format!("folder {folder} is mounted at {at}, and this node cannot use its storage");
+                (storage, storage.is_refused.then(|| Source::Cluster.refuses(rule)))
+            }
+        }
     }
 }
 
@@ -129,6 +192,7 @@ impl AccessQuestion {
 
     fn protocol(&self) -> Result<Protocol, ApiError> {
         match self.protocol.to_ascii_uppercase().as_str() {
+            "" | "SSH" | "SFTP" if self.no_tls => Err(ApiError::field("no_tls", "it needs the protocol FTP")),
             "" | "SSH" | "SFTP" => Ok(Protocol::Ssh),
             "FTP" | "FTPS" if self.method == "publickey" => Err(ApiError::field("method", "FTP has no login by key")),
             "FTP" | "FTPS" => Ok(Protocol::Ftp),
@@ -158,43 +222,49 @@ impl AccessQuestion {
     }
 }
 
-fn login(user: &User, attempt: LoginAttempt) -> Verdict {
-    let address = attempt.address;
-    let Filters { allowed_ip, denied_ip, .. } = &*user.filters;
-    let range = match (matching_range(denied_ip, address), matching_range(allowed_ip, address)) {
-        (Some(range), _) => format!("{range} is denied"),
-        (None, Some(range)) => format!("{range} is allowed"),
-        (None, None) if allowed_ip.is_empty() => "no address rule applies".to_owned(),
-        (None, None) => format!("the allowed addresses are {}", allowed_ip.join(", ")),
+/// Returns a rule that refuses an enabled user, if no method, protocol and address lets it in at any time of the week.
+pub(in crate::service) fn obstacle_to_all_logins(state: &State, user: &User) -> Option<Ruling> {
+    const SAMPLES: [[u8; 4]; 3] = [[9, 9, 9, 9], [10, 0, 0, 1], [203, 0, 113, 1]];
+    let allowed = user.filters.allowed_ip.iter().filter_map(|text| Some(text.parse::<Cidr>().ok()?.address()));
+    let mut addresses = allowed.chain(SAMPLES.map(IpAddr::from));
+    let address = addresses.find(|address| address_allowed(&user.filters, *address)).unwrap_or(SAMPLES[0].into());
+    let local_time = user.rules.access_times.first().map(LocalTime::start_of).unwrap_or_default();
+    let (home, wall_ms) = (HomeStorage::default(), wall_ms());
+    let obstacle = |(protocol, method)| {
+        let attempt = LoginAttempt { address, protocol, method, wall_ms, local_time, has_tls: true };
+        let rulings = [credential(user, method, home), login_ruling(state, user, attempt)];
+        let mut rulings = rulings.into_iter().chain(later_steps(state, user, protocol, home)).enumerate();
+        rulings.find(|(_, ruling)| !ruling.allows)
     };
-    match check_login(user, attempt) {
-        Ok(()) => Ok(format!("user is enabled, and {range}")),
-        Err(why @ LoginForbidden::Address(_)) => Err(format!("{why}: {range}")),
-        Err(why) => Err(why.to_string()),
-    }
+    let ways = [(Protocol::Ftp, "password"), (Protocol::Ssh, "password"), (Protocol::Ssh, "publickey")];
+    let obstacles: Vec<_> = ways.into_iter().map(obstacle).collect::<Option<_>>()?;
+    // The way that gets furthest is the one that the user has.
+    obstacles.into_iter().max_by_key(|(step, _)| *step).map(|(_, ruling)| ruling).filter(|_| user.status != Disabled)
 }
 
-fn credential(user: &User, method: &str, home: HomeStorage) -> Verdict {
-    let has_password = user.password_hash.is_some();
+fn credential(user: &User, method: &str, home: HomeStorage) -> Ruling {
+    let (has_password, directory) = (user.password_hash.is_some(), &user.rules.checked_by);
     match method {
-        _ if !user.rules.checked_by.is_empty() => {
-            Ok(format!("directory {} decides, and was not asked", user.rules.checked_by))
+        _ if !directory.is_empty() => {
+            Source::Directory(directory.clone()).allows(format!("directory {directory} decides, and was not asked"))
         }
-        "password" if home.checks_password => Ok("the user's store checks the password".into()),
-        "password" if has_password => Ok("user has a password".into()),
-        "password" => Err("user has no password".into()),
-        _ if !user.public_keys.is_empty() => Ok("user has a public key".into()),
-        _ if user.rules.allow_certificates => Ok("user may present a certificate".into()),
-        _ if has_password || home.checks_password => Err("user has no public key".into()),
-        _ => Err("user has neither a public key nor a password".into()),
+        "password" if home.checks_password => Source::User.allows("the user's store checks the password"),
+        "password" if has_password => Source::User.allows("user has a password"),
+        "password" => Source::User.refuses("user has no password"),
+        _ if !user.public_keys.is_empty() => Source::User.allows("user has a public key"),
+        _ if user.rules.allow_certificates => Source::User.allows("user may present a certificate"),
+        _ if has_password || home.checks_password => Source::User.refuses("user has no public key"),
+        _ => Source::User.refuses("user has neither a public key nor a password"),
     }
 }
 
-/// Opens a session in a clone of the state. Returns `None` for a refusal that [`login`] reports.
-fn session(state: &State, user: &User, protocol: Protocol, method: &str) -> Option<Verdict> {
+/// Opens a session in a clone of the state. Returns `None` for a refusal that the login's ruling reports.
+fn session(state: &State, user: &User, protocol: Protocol, method: &str) -> Option<Ruling> {
     /// A command number that no node has reached.
     const UNUSED: u64 = u64::MAX / 2;
-    let Some(node) = state.nodes().find(|node| node.alive) else { return Some(Err("no node has a lease".into())) };
+    let Some(node) = state.nodes().find(|node| node.alive) else {
+        return Some(Source::Cluster.refuses("no node has a lease"));
+    };
     let id = CommandId::Node { node: node.id, epoch: node.last_epoch, number: UNUSED, answered_below: UNUSED };
     let open = OpenSession {
         username: user.username.clone(),
@@ -210,17 +280,11 @@ fn session(state: &State, user: &User, protocol: Protocol, method: &str) -> Opti
         0 => "there is no session limit".to_owned(),
         limit => format!("{} of {limit} sessions are in use", state.slots_in_use(&user.username)),
     };
+    let source = Source::of(state, user, |spec| spec.max_sessions);
     match apply_to_clone(state, id, Command::OpenSession(open)) {
-        Ok(_) => Some(Ok(usage)),
+        Ok(_) => Some(source.allows(usage)),
         Err(Refusal::UserDisabled { .. } | Refusal::UserExpired { .. }) => None,
-        Err(Refusal::SessionLimitReached { .. }) => Some(Err(usage)),
-        Err(refusal) => Some(Err(refusal.to_string())),
-    }
-}
-
-fn permission(user: &Arc<User>, home: HomeStorage, wanted: Permission, folder: &VPath) -> Verdict {
-    match rights::explain(Arc::clone(user), home.case_folding, folder, wanted) {
-        (true, entry) => Ok(format!("the entry for {entry} allows {}", wanted.name())),
-        (false, entry) => Err(format!("the entry for {entry} does not allow {}", wanted.name())),
+        Err(Refusal::SessionLimitReached { .. }) => Some(source.refuses(usage)),
+        Err(refusal) => Some(Source::Cluster.refuses(refusal.to_string())),
     }
 }

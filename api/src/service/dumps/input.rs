@@ -56,6 +56,9 @@ impl DumpInput {
         if file.len() > MAX_DUMP_BYTES {
             return Err(ApiError::new(Code::TooLarge, format!("a dump has at most {} MiB", MAX_DUMP_BYTES >> 20)));
         }
+        if file.starts_with(b"flotilla-backup ") {
+            return Err(ApiError::invalid("this is a backup, not a dump: `flotilla backup restore` takes it"));
+        }
         parse_body(file)
     }
 

@@ -28,6 +28,7 @@ pub struct PageOptions {
     pub allow_short_page: bool,
     pub allow_missing: bool,
     pub with_proof: bool,
+    pub with_groups: bool,
     /// Reads what this node knows, without a quorum.
     pub stale: bool,
 }
@@ -59,7 +60,7 @@ impl Service {
         search: EventSearch,
         options: PageOptions,
     ) -> Result<(LogIndex, EventPage), ApiError> {
-        let filter = caller.event_filter(search, from.changes_only)?;
+        let mut filter = caller.event_filter(search, from.changes_only)?;
         let PageOptions { limit, newest_first, before, .. } = options;
         if before != 0 && !newest_first {
             return Err(ApiError::field("before", "it needs newest_first"));
@@ -72,6 +73,9 @@ impl Service {
         };
         let state = self.state(options.stale).await?;
         let read = async {
+            if options.with_groups && !filter.username.is_empty() {
+                filter.newer.groups.extend(self.past_groups(&state, &filter.username).await);
+            }
             let end = state.last_event_number().min(before.checked_sub(1).unwrap_or(u64::MAX));
             let numbers = self.start_of(&state, &from, gaps).await? + 1..=end;
             let mut search = Search { filter, numbers: numbers.clone(), newest_first, limit };

@@ -60,13 +60,20 @@ impl ExportFormat {
         if self == ExportFormat::JsonLines {
             return lines.map(|line| json(&line) + "\n").collect::<String>().into();
         }
-        let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::NonNumeric).from_writer(Vec::new());
-        for mut cells in lines.map(cells) {
-            let row = COLUMNS.split(',').map(|column| as_text(cells.remove(column).unwrap_or_default()));
-            writer.write_record(row).expect("rows of equal length can be written to memory");
-        }
-        writer.into_inner().expect("memory can be flushed")
+        let row = |mut cells: BTreeMap<_, _>| {
+            COLUMNS.split(',').map(|column| cells.remove(column).unwrap_or_default()).collect()
+        };
+        csv_rows(lines.map(cells).map(row))
     }
+}
+
+/// Writes rows of equal length as CSV, such that a spreadsheet takes no cell for a formula.
+pub fn csv_rows(rows: impl Iterator<Item = Vec<String>>) -> Vec<u8> {
+    let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::NonNumeric).from_writer(Vec::new());
+    for row in rows {
+        writer.write_record(row.into_iter().map(as_text)).expect("rows of equal length can be written to memory");
+    }
+    writer.into_inner().expect("memory can be flushed")
 }
 
 /// Returns a row's cells by column.

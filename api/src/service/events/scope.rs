@@ -40,6 +40,10 @@ pub struct ExportFilter {
     pub until_time: u64,
     #[serde(skip_serializing_if = "is_default")]
     pub changes_only: bool,
+    #[serde(skip_serializing_if = "is_default")]
+    name_part: String,
+    #[serde(skip_serializing_if = "is_default")]
+    group: String,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -49,14 +53,30 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 impl ExportFilter {
     /// Describes a search and the filter that it was turned into.
     pub(super) fn of(search: EventSearch, filter: &EventFilter) -> ExportFilter {
-        let EventSearch { username, path, from_time, until_time, name, kinds: _, status, address } = search;
+        let EventSearch { username, path, from_time, until_time, name, kinds: _, status, address, name_part, group } =
+            search;
         let (role, kinds, changes_only) = (filter.role.clone(), filter.kinds.clone(), filter.changes_only);
-        ExportFilter { username, role, path, name, kinds, status, address, from_time, until_time, changes_only }
+        ExportFilter {
+            username,
+            role,
+            path,
+            name,
+            kinds,
+            status,
+            address,
+            from_time,
+            until_time,
+            changes_only,
+            name_part,
+            group,
+        }
     }
 
     pub fn search(&self) -> EventSearch {
-        let ExportFilter { username, path, name, kinds, status, address, from_time, until_time, .. } = self.clone();
-        EventSearch { username, path, from_time, until_time, name, kinds, status, address }
+        let ExportFilter {
+            username, path, name, kinds, status, address, from_time, until_time, name_part, group, ..
+        } = self.clone();
+        EventSearch { username, path, from_time, until_time, name, kinds, status, address, name_part, group }
     }
 
     /// Returns whether the filter selects by more than time, so that it skips events between those that it matches.

@@ -1,10 +1,11 @@
 //! Validates a client's search, and restricts it to the events that the caller may see.
 
-use flotilla_archive::{EventFilter, Outcome, text};
+use flotilla_archive::{EventFilter, NamePart, NewerConditions, Outcome, text};
 
 use crate::access::Verb;
 use crate::error::ApiError;
 use crate::service::Caller;
+use crate::service::checks::optional_name;
 
 const MAX_NAME_BYTES: usize = 1_024;
 const MAX_PATH_BYTES: usize = 16 << 10;
@@ -22,9 +23,17 @@ impl Caller {
     /// Authorizes a search, and returns its filter with the caller's role.
     pub(super) fn event_filter(&self, search: EventSearch, changes_only: bool) -> Result<EventFilter, ApiError> {
         self.authorize(Verb::ReadEvents)?;
-        let EventSearch { username, path, from_time, until_time, name, kinds, status, address } = search;
-        if name.len() > MAX_NAME_BYTES {
-            return Err(ApiError::field("name", format_args!("at most {MAX_NAME_BYTES} bytes")));
+        let EventSearch { username, path, from_time, until_time, name, kinds, status, address, name_part, group } =
+            search;
+        if let Some((field, _)) =
+            [("name", &name), ("name_part", &name_part)].iter().find(|(_, text)| text.len() > MAX_NAME_BYTES)
+        {
+            return Err(ApiError::field(*field, format_args!("at most {MAX_NAME_BYTES} bytes")));
+        }
+        let groups = Vec::from_iter(optional_name("group", &group)?.map(|name| (name.to_string(), 0..=u64::MAX)));
+        let newer = NewerConditions { name_part: NamePart::new(&name_part), groups };
+        if newer.name_part.is_empty() && !name_part.is_empty() {
+            return Err(ApiError::field("name_part", "it has no letter to search for"));
         }
         if path.len() > MAX_PATH_BYTES {
             return Err(ApiError::field("path", format_args!("at most {MAX_PATH_BYTES} bytes")));
@@ -47,6 +56,7 @@ impl Caller {
             until_time,
             changes_only,
             places,
+            newer,
         })
     }
 

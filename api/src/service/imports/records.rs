@@ -141,7 +141,7 @@ const ON_NO_STORAGE: &str = "it lies in no storage: make it a [[storage]], or pa
 
 async fn try_on_members(state: &State, record: &ImportedRecord, revision: LogIndex) -> Result<(), ApiError> {
     let (Command::PutGroup(put), 1..) = (record.put(revision), revision) else { return Ok(()) };
-    group_members::try_on_members(state, put).await
+    group_members::try_on_members(state, put).await.map(drop)
 }
 
 /// Roots a folder in the home that lies `depth` components above it, although that home may not exist yet. A folder

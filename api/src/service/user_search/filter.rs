@@ -20,6 +20,8 @@ pub(super) enum Term {
     NameOrEmail(Part),
     Name(Part),
     Email(Part),
+    Description(Part),
+    Group(Name),
     /// The beginning of the name, in its exact case.
     Prefix(String),
     /// The beginning of a key's fingerprint, with its `SHA256:`.
@@ -38,6 +40,8 @@ impl Filter {
             Term::NameOrEmail(part) => part.is_in(user.username.as_str()) || part.is_in(&user.email),
             Term::Name(part) => part.is_in(user.username.as_str()),
             Term::Email(part) => part.is_in(&user.email),
+            Term::Description(part) => part.is_in(&user.description),
+            Term::Group(group) => user.groups.iter().any(|one| one.group == *group),
             Term::Prefix(prefix) => user.username.as_str().starts_with(prefix),
             Term::Key(prefix) => has_key(user, prefix),
             Term::Role(role) => user.role.as_ref() == Some(role),

@@ -17,7 +17,8 @@ const MAX_LINE_BYTES: usize = 4_096;
 const MAX_TERMS: usize = 16;
 const OPERATORS: [char; 4] = [':', '<', '>', '='];
 
-const UNKNOWN: &str = "use name:, email:, key:, role:, state:, quota, expires or login, or put the text in quotes";
+const UNKNOWN: &str =
+    "use name:, email:, description:, key:, group:, role:, state:, quota, expires or login, or put the text in quotes";
 const STATE: &str = "the states are enabled, disabled, expired and moving";
 const QUOTA: &str = "write a percentage such as quota>90 or quota<=10, or quota:none";
 const EXPIRES: &str = "write expires<14d, expires>2027-01-31 or expires:never";
@@ -106,6 +107,8 @@ fn term(word: &str, now: u64) -> Result<Term, &'static str> {
             let digest = required(value.trim_start_matches("SHA256:").trim_end_matches('='))?;
             Ok(Term::Key(format!("SHA256:{digest}")))
         }
+        ("description", ":") => Ok(Term::Description(Part::new(required(&value)?))),
+        ("group", ":") => name::record_name(required(&value)?).map(Term::Group).map_err(|error| error.reason),
         ("role", ":") => name::record_name(required(&value)?).map(Term::Role).map_err(|error| error.reason),
         ("state", ":") => state(&value).ok_or(STATE),
         _ => Err(UNKNOWN),

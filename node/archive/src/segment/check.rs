@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use super::{SCHEMA, Segment, ensure, event_of};
+use super::{SCHEMA, Segment, ensure, event_of, names};
 use crate::error::{ArchiveError, Result};
 use crate::request::Found;
 use crate::term::{self, Term};
@@ -16,14 +16,22 @@ impl Segment {
         let structure: String = self.0.query_row("PRAGMA integrity_check(1)", (), |row| row.get(0))?;
         let tables: String =
             self.0.query_row("SELECT group_concat(sql || ';', ' ') FROM sqlite_schema", (), |row| row.get(0))?;
+        let tables = tables.strip_suffix(names::SCHEMA).unwrap_or(&tables);
         ensure(structure == "ok" && tables.split_whitespace().eq(SCHEMA.split_whitespace()), "its structure")?;
         // Each index row is hashed once from its event and once from the index, so the hashes cancel out.
         let (hasher, mut difference) = (RandomState::new(), 0);
-        let (mut runs, mut totals) = (Vec::new(), Totals::default());
+        let (mut runs, mut totals, mut listed) = (Vec::new(), Totals::default(), Vec::new());
+        self.check_names(|number, line| {
+            listed.push(number);
+            difference ^= hasher.hash_one((number, line));
+        })?;
         for event in self.0.prepare("SELECT * FROM events ORDER BY number")?.query_and_then((), event_of)? {
             let event = event?;
             verifier.add(&event)?;
             term::of_event(&event).into_iter().for_each(|term| difference ^= hasher.hash_one((term, event.number)));
+            if listed.binary_search(&event.number).is_ok() {
+                difference ^= hasher.hash_one((event.number, &names::line(&event)[..]));
+            }
             Run::of(&event).append_to(&mut runs);
             totals.count(&event);
         }

@@ -20,15 +20,21 @@ impl Segment {
         let Search { filter, numbers, .. } = search;
         let mut statement = self.0.prepare(&self.query(search)?)?;
         let times = [filter.from_time, filter.until_time.wrapping_sub(1)].map(|time| time.min(i64::MAX as u64));
-        let mut rows =
-            statement.query((numbers.start(), numbers.end(), times[0], times[1], filter.literal().as_bytes()))?;
         let (is_dense, mut expected) = (*filter == EventFilter::default(), numbers.clone());
-        while let Some(row) = rows.next()? {
-            let event = event_of(row)?;
-            let next = if search.newest_first { expected.next_back() } else { expected.next() };
-            ensure(!is_dense || next == Some(event.number), "the order of its events")?;
-            if filter.matches(&event) && !take(event) {
-                return Ok(());
+        let mut ranges = self.candidates(numbers, &filter.folded_literal());
+        if search.newest_first {
+            ranges.reverse();
+        }
+        for range in ranges {
+            let literal = filter.literal().as_bytes();
+            let mut rows = statement.query((range.start(), range.end(), times[0], times[1], literal))?;
+            while let Some(row) = rows.next()? {
+                let event = event_of(row)?;
+                let next = if search.newest_first { expected.next_back() } else { expected.next() };
+                ensure(!is_dense || next == Some(event.number), "the order of its events")?;
+                if filter.matches(&event) && !take(event) {
+                    return Ok(());
+                }
             }
         }
         ensure(!is_dense || expected.is_empty(), "the end of its events")

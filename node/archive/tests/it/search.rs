@@ -47,9 +47,11 @@ prop_compose! {
         (from_time, until_time) in (time(), time()),
         changes_only in prop::bool::weighted(0.05),
         places in rarely(Just(vec![b"files/bob/ann/in/a.csv".to_vec(), b"files/cy/out/b.csv".to_vec()])),
+        part in word(r"A.CSV csv IN/a ?.T [AB].c \xff"),
     ) -> EventFilter {
         let (kinds, address) = (kinds.into_iter().map(String::from).collect(), address.parse().ok());
-        EventFilter { username, role, path, name, kinds, outcome, address, from_time, until_time, changes_only, places }
+        let newer = flotilla_archive::NewerConditions { name_part: flotilla_archive::NamePart::new(&part), ..Default::default() };
+        EventFilter { username, role, path, name, kinds, outcome, address, from_time, until_time, changes_only, places, newer }
     }
 }
 
@@ -150,4 +152,25 @@ async fn after_the_deadline_no_peer_is_waited_for_and_its_events_are_named_as_mi
     let page = node.find(EventFilter::default()).await;
     assert!(gaps(&page.missing).contains(&(log.events[50].number, log.events[69].number)), "{:?}", page.missing);
     assert_eq!(page.events.last(), log.events.last());
+}
+
+#[tokio::test]
+async fn a_part_is_found_where_the_list_of_names_is_missing_or_damaged() {
+    let log = Log::new(1, 2).mixed(60, STEP);
+    let newer = NewerConditions { name_part: NamePart::new("A.CSV"), ..NewerConditions::default() };
+    let filter = EventFilter { newer, ..EventFilter::default() };
+    let expected = Vec::from_iter(log.events.iter().filter(|event| filter.matches(event)).cloned());
+    assert!(expected.len() > 3);
+    let damages = [
+        ("DROP TABLE names", true),
+        ("DELETE FROM names WHERE first = 21", true),
+        ("UPDATE names SET lines = zeroblob(length(lines)) WHERE first = 21", false),
+    ];
+    for (damage, is_intact) in damages {
+        let node = Node::new(&log, &log.events[..20]);
+        log.events[20..].chunks(20).for_each(|part| node.archive.store().append(part).unwrap());
+        rusqlite::Connection::open(node.path(SEGMENTS[0])).unwrap().execute_batch(damage).unwrap();
+        assert_eq!(node.find(filter.clone()).await.events, expected, "{damage}");
+        assert_eq!(Store::verify(&node.path(""), &mut Verifier::default()).is_ok(), is_intact, "{damage}");
+    }
 }

@@ -78,6 +78,6 @@ fn what_is_no_public_key_is_named() {
     assert_eq!(read("-----BEGIN OPENSSH PRIVATE KEY-----\nb3Bl\n"), Err(KeyFileError::Private));
     let named = format!("{ONE} not my PRIVATE KEY");
     assert_eq!(read(&named), Ok(vec![named.clone()]));
-    assert_eq!(read("PuTTY-User-Key-File-3: ssh-ed25519\n"), Err(KeyFileError::Private));
+    assert_eq!(read("PuTTY-User-Key-File-3: ssh-ed25519\nPrivate-Lines: 1\n"), Err(KeyFileError::Private));
     assert_eq!(read("-----BEGIN PUBLIC KEY-----\nMCow\n"), Err(KeyFileError::Pem));
 }

@@ -30,6 +30,12 @@ pub struct Filter {
     /// Only events of files with this name, in any folder. *, ? and [a-z] make it a pattern.
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub name: Option<String>,
+    /// Only events of files whose name contains these words, in any case. A word with / is sought in the path.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    pub name_part: Option<String>,
+    /// Only the changes of this group. With --user, that user's events too.
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    pub group: Option<String>,
     /// Only events of this kind, such as upload, download, delete or session_opened. Can be repeated. With --name
     /// or --path, upload also finds the rename that brought a file there.
     #[arg(long)]
@@ -72,6 +78,8 @@ impl Filter {
             from_time: self.times.from.unwrap_or_default(),
             until_time: self.times.until.unwrap_or_default(),
             name: self.name.clone().unwrap_or_default(),
+            name_part: self.name_part.clone().unwrap_or_default(),
+            group: self.group.clone().unwrap_or_default(),
             kinds: self.kind.clone(),
             status: self.status.clone().unwrap_or_default(),
             address: self.address.map(|address| address.to_string()).unwrap_or_default(),
@@ -88,8 +96,21 @@ impl Filter {
         self.since > Some(0) || !["", CHANGES].contains(&self.resume_token().as_str())
     }
 
+    /// Returns whether only a node that knows parts of names can answer.
+    pub(super) fn needs_parts(&self) -> bool {
+        self.name_part.is_some() || self.group.is_some()
+    }
+
     /// Returns the part of the filter that an older node applies. It ignores the rest.
     pub(super) fn on_old_node(&self) -> Filter {
-        Filter { name: None, kind: Vec::new(), status: None, address: None, ..self.clone() }
+        Filter {
+            name: None,
+            name_part: None,
+            group: None,
+            kind: Vec::new(),
+            status: None,
+            address: None,
+            ..self.clone()
+        }
     }
 }

@@ -23,8 +23,8 @@ pub struct ListArgs {
     /// Prints new events until interrupted, one per line (as JSON with -o json).
     #[arg(long, short)]
     pub follow: bool,
-    /// Begins with the newest event. This is the default if only --name, --kind, --status, --address or --limit are
-    /// given.
+    /// Begins with the newest event. This is the default if only --name, --name-part, --group, --kind, --status,
+    /// --address or --limit are given.
     #[arg(long, conflicts_with = "follow")]
     pub newest_first: bool,
     /// Stops after this many events. Default: all that match, but the last 100 without a filter or with --changes.
@@ -33,6 +33,9 @@ pub struct ListArgs {
     /// Reads the node's local state, which may be stale. Works without a quorum.
     #[arg(long, conflicts_with = "follow")]
     pub stale: bool,
+    /// Adds the changes of the groups that --user was a member of at the time.
+    #[arg(long, requires = "user", conflicts_with = "follow")]
+    pub with_groups: bool,
 }
 
 impl ListArgs {
@@ -88,7 +91,10 @@ pub(crate) async fn list(
 
 fn is_about_files(search: &v1::EventSearch) -> bool {
     let is_transfer = |kind: &String| kind.starts_with("upload") || kind.starts_with("download");
-    !search.name.is_empty() || !search.path.is_empty() || search.kinds.iter().any(is_transfer)
+    !search.name.is_empty()
+        || !search.name_part.is_empty()
+        || !search.path.is_empty()
+        || search.kinds.iter().any(is_transfer)
 }
 
 /// Prints events as they arrive, until the stream ends or stdout is closed (`| head`).
@@ -140,10 +146,18 @@ async fn probe(client: &Client, arguments: &ListArgs) -> Result<Probe, CliError>
     };
     let page = client.events().list_events(request).await?.into_inner();
     let is_old = !page.events.is_empty();
-    if is_old && arguments.needs_new_node() {
+    if is_old && arguments.needs_new_node() || !page.knows_parts && arguments.filter.needs_parts() {
         return Err(old_node_error());
     }
     Ok(Probe { is_old, last: page.last, compacted_through: page.compacted_through })
+}
+
+/// Fails if the node would ignore a part of an export's filter.
+pub(super) async fn require_known(client: &Client, filter: &Filter) -> Result<(), CliError> {
+    if filter.needs_parts() {
+        probe(client, &ListArgs { filter: filter.clone(), ..ListArgs::default() }).await?;
+    }
+    Ok(())
 }
 
 /// The pages of one search.
@@ -167,6 +181,7 @@ impl<'a> Pages<'a> {
             search: filter.search(),
             newest_first: arguments.is_newest_first(),
             allow_short_page: true,
+            with_groups: arguments.with_groups,
             allow_missing: !filter.is_resumed(),
             consistency: consistency(arguments.stale),
             ..Default::default()

@@ -1,10 +1,11 @@
 //! Shows an event as a row: whole in JSON, and with its main details and shortened values in a table.
 
-use flotilla_api::human::value;
+use flotilla_api::human::{date, value};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
-use crate::output::{self, Output};
+use super::sentence;
+use crate::output::{self, Output, terminal};
 
 const COLUMNS: &[&str] = &["number", "time", "kind", "object", "actor", "source", "details", "changes"];
 /// The details that only JSON and YAML show.
@@ -21,10 +22,18 @@ pub(super) fn output(events: &[v1::Event]) -> Output {
 }
 
 pub(super) fn table(events: &[v1::Event]) -> String {
+    if terminal::width().is_some() {
+        let row =
+            |event: &v1::Event| json!({"number": event.number, "time_utc": clock(event), "event": sentence::of(event)});
+        return output::table(&["number", "time_utc", "event"], &Vec::from_iter(events.iter().map(row)));
+    }
     output::table(COLUMNS, &Vec::from_iter(events.iter().map(to_cells)))
 }
 
 pub(super) fn line(event: &v1::Event) -> String {
+    if terminal::width().is_some() {
+        return format!("{}  {}", clock(event), value::sanitize(&sentence::of(event)));
+    }
     let row = to_cells(event);
     let texts = ["time", "kind", "object", "actor", "changes", "details"].map(|name| value::cell(name, &row[name]));
     format!("{:>8}  {}", event.number, texts.join("  "))
@@ -88,6 +97,10 @@ fn excerpt(text: &str, start: usize, length: usize) -> String {
 fn change_text(field: &str, before: &str, after: &str) -> String {
     let [before, after] = [before, after].map(|text| if text.is_empty() { "(none)" } else { text });
     format!("{field}: {before} -> {after}")
+}
+
+fn clock(event: &v1::Event) -> String {
+    date::display(event.timestamp).trim_end_matches(" UTC").to_owned()
 }
 
 fn time(ms: u64) -> String {

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -59,7 +58,7 @@ pub struct FolderFields {
     #[arg(long, value_name = "FILE", conflicts_with = "mapped_path")]
     filesystem_file: Option<PathBuf>,
     /// Size quota for all users together, in bytes or with a unit: 10MiB; 0 = unlimited.
-    #[arg(long, value_parser = size::parse)]
+    #[arg(long, value_parser = crate::values::size)]
     quota_size: Option<u64>,
     /// Maximum number of files and symlinks; 0 = unlimited.
     #[arg(long)]
@@ -67,6 +66,9 @@ pub struct FolderFields {
     /// Free-text description.
     #[arg(long)]
     description: Option<String>,
+    /// Shows the values that would change, the sessions that would end and the warnings. Changes nothing.
+    #[arg(long)]
+    pub(super) dry_run: bool,
 }
 
 impl FolderFields {
@@ -77,7 +79,7 @@ impl FolderFields {
         set.field("quota_size", self.quota_size, &mut folder.quota_size);
         set.field("quota_files", self.quota_files, &mut folder.quota_files);
         set.field("description", self.description, &mut folder.description);
-        if had_store && !(is_store(&folder.filesystem) && folder.mapped_path.is_empty()) {
+        if !self.dry_run && had_store && !(is_store(&folder.filesystem) && folder.mapped_path.is_empty()) {
             confirm_dropped_store(&folder.name)?;
         }
         Ok(())

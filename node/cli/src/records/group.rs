@@ -1,7 +1,11 @@
 //! The options, the output and the further verbs of `flotilla group`.
 
 use clap::{Args, Subcommand};
+use flotilla_api::service::groups::as_user;
+use flotilla_api::service::preview::flaws_of_settings;
+use flotilla_model::{GroupSettings, GroupSpec};
 use flotilla_proto::admin::v1;
+use flotilla_proto::convert;
 use serde_json::{Value, json};
 
 use super::{GroupVerb, Message, confirm_dropped_store, group_verb, is_store};
@@ -44,6 +48,9 @@ pub struct GroupFields {
     /// Days from a member's creation to its expiry; 0 = never.
     #[arg(long, value_name = "DAYS")]
     expires_in: Option<u32>,
+    /// Shows the values that would change, the sessions that would end and the warnings. Changes nothing.
+    #[arg(long)]
+    pub(super) dry_run: bool,
     #[arg(skip)]
     mount_verb: Option<MountCommand>,
     #[arg(skip)]
@@ -58,7 +65,8 @@ impl GroupFields {
         }
         let mut member = as_member(group);
         self.shared.apply(&mut member, mask)?;
-        if is_store(&group.filesystem) && !(is_store(&member.filesystem) && member.home_dir.is_empty()) {
+        if !self.dry_run && is_store(&group.filesystem) && !(is_store(&member.filesystem) && member.home_dir.is_empty())
+        {
             confirm_dropped_store(&group.name)?;
         }
         copy_settings(member, group);
@@ -139,6 +147,13 @@ impl Message for v1::Group {
         shown::shorten_rules(&mut cells["user_settings"], &as_member(self));
         cells["virtual_folders"] = shown::mount_lines(&self.virtual_folders);
         cells
+    }
+
+    fn flaws(&self) -> Vec<String> {
+        let member = as_member(self);
+        let (filters, rules) = (convert::filters_from(member.filters), convert::rules_from(member.rules));
+        let settings = GroupSettings { filters, ..GroupSettings::default() };
+        flaws_of_settings(&as_user(&GroupSpec { settings, rules, ..GroupSpec::default() }))
     }
 
     fn lacks(&self, sent: &Self) -> bool {

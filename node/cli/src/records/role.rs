@@ -1,7 +1,6 @@
 //! The options, the output and the further verb of `flotilla role`.
 
 use clap::{Args, Subcommand};
-use flotilla_api::human::size;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -47,13 +46,13 @@ pub struct RoleFields {
     #[arg(long)]
     description: Option<String>,
     /// Ceiling for the sum of the users' size quotas, in bytes or with a unit: 100GiB; 0 = none.
-    #[arg(long, value_parser = size::parse)]
+    #[arg(long, value_parser = crate::values::size)]
     total_quota_size: Option<u64>,
     /// Ceiling for the sum of the users' session limits; 0 = none.
     #[arg(long)]
     total_sessions: Option<u64>,
     /// Ceiling for the sum of the users' total transfer quotas, in bytes or with a unit: 1TiB; 0 = none.
-    #[arg(long, value_parser = size::parse)]
+    #[arg(long, value_parser = crate::values::size)]
     total_transfer_size: Option<u64>,
 }
 

@@ -30,6 +30,9 @@ pub struct CheckArgs {
     /// Name in the folder, to check against the file patterns.
     #[arg(long)]
     file: Option<String>,
+    /// Checks FTP without TLS.
+    #[arg(long)]
+    no_tls: bool,
 }
 
 pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Output, CliError> {
@@ -41,33 +44,21 @@ pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Outpu
         permission: arguments.permission.unwrap_or_default(),
         folder: arguments.folder.unwrap_or_default(),
         file: arguments.file.unwrap_or_default(),
+        no_tls: arguments.no_tls,
     };
     let answer = client.users().check_access(request).await?.into_inner();
-    let row = |one: &v1::AccessFinding| json!({"check": one.check, "allowed": one.allowed, "rule": one.rule});
+    if arguments.no_tls && answer.findings.iter().any(|one| one.source.is_empty()) {
+        return Err(CliError::other("this node is too old for --no-tls: ask an upgraded one"));
+    }
+    let row = |v1::AccessFinding { check, allowed, rule, source, source_name }: &_| json!({"check": check, "allowed": allowed, "rule": rule, "source": source, "source_name": source_name});
     let findings = Vec::from_iter(answer.findings.iter().map(row));
     let verdict = if answer.allowed { "allowed" } else { "refused" };
     let text = format!("{verdict}\n{}", table(&["check", "allowed", "rule"], &findings));
-    Ok(Output::preformatted(json!({"allowed": answer.allowed, "findings": findings}), text))
+    Ok(Output::preformatted(json!({"allowed": answer.allowed, "findings": findings}), text)
+        .with_warnings(&answer.warnings))
 }
 
 pub(super) async fn update(client: &Client, change: UserEdit) -> Result<Output, CliError> {
     let sets_retention = change.mask.iter().any(|field| field == "rules.retention");
-    let v1::UpdatePreview { open_sessions, ending_sessions, session_ids, retention, warnings, .. } =
-        client.users().preview_update(change.request(client)).await?.into_inner();
-    let mut text = format!("this would end {ending_sessions} of {open_sessions} sessions; nothing is changed\n");
-    text.extend(session_ids.iter().map(|id| format!("{id}\n")));
-    let mut value =
-        json!({"open_sessions": open_sessions, "ending_sessions": ending_sessions, "session_ids": session_ids});
-    match retention.map(crate::retention::describe) {
-        Some((removals, listing)) => {
-            value["retention"] = removals;
-            text += &listing;
-        }
-        None if sets_retention => {
-            text += "no files are listed: the rules are the same or remove nothing, or the node is too old\n"
-        }
-        None => {}
-    }
-    let output = Output::preformatted(value, text);
-    Ok(warnings.iter().fold(output, |output, warning| output.with_note(&format!("warning: {warning}"))))
+    crate::preview::output(client.users().preview_update(change.request(client)).await, sets_retention)
 }

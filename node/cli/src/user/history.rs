@@ -12,7 +12,8 @@ use crate::events::{self, Filter, ListArgs, Times};
 use crate::failure::CliError;
 use crate::output::{Format, Output};
 
-const KINDS: [&str; 5] = ["user_created", "user_updated", "user_deleted", "user_imported", "user_import_undone"];
+const KINDS: [&str; 6] =
+    ["user_created", "user_updated", "group_updated", "user_deleted", "user_imported", "user_import_undone"];
 
 #[derive(Args, Clone, Debug)]
 pub struct HistoryArgs {
@@ -35,7 +36,7 @@ pub(super) async fn list(client: &Client, arguments: HistoryArgs, format: Format
     let HistoryArgs { username, all, times, limit, stale } = arguments;
     let kind = if all { Vec::new() } else { KINDS.map(String::from).into() };
     let filter = Filter { user: Some(username), kind, times, ..Filter::default() };
-    let arguments = ListArgs { filter, follow: false, newest_first: true, limit, stale };
+    let arguments = ListArgs { filter, follow: false, newest_first: true, limit, stale, with_groups: true };
     events::list(client, &arguments, format, &mut std::io::stdout()).await
 }
 

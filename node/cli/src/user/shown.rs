@@ -26,7 +26,7 @@ pub(super) fn show(user: &v1::User) -> Output {
         text += "\n";
         text += &table(&["inherited", "from_group", "value"], &Vec::from_iter(inherited.iter().map(row)));
     }
-    Output::preformatted(value, text)
+    Output::preformatted(value, text).with_warnings(&user.warnings)
 }
 
 /// Converts a user with its own values. A member also gets `effective` and `inherited`.

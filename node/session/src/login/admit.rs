@@ -160,8 +160,8 @@ async fn finish(login: &Login<'_>, user: &User, proof: &Proof, open: GrantedSlot
     let Some(current) = current.filter(|now| now.incarnation == user.incarnation) else {
         return Admission::Rejected(unknown_user());
     };
-    if let Err(forbidden) = login.check(&current) {
-        return Admission::Rejected(forbidden.reason());
+    if let Err(why) = login.check(&current) {
+        return Admission::Rejected(why);
     }
     if !login.has_current_code(&current, proof) {
         return Admission::UserChanged;

@@ -10,7 +10,7 @@ use super::steps;
 use super::verify::{Login, LoginVerdict};
 use crate::connection::{Connection, Protocol};
 use crate::core::Core;
-use crate::login::{AdmittedSession, AuthOutcome, CodeError, Credential};
+use crate::login::{AdmittedSession, AuthOutcome, CodeError, Credential, NextStep, Prompt};
 use crate::login_monitor::{RefusalCause, RefusalReason, RefusedClient};
 use crate::text::bounded_text;
 
@@ -19,9 +19,6 @@ const MAX_ROUNDS: usize = 4;
 
 /// The refusal reason for a client that offers a valid key and never signs with it.
 const UNSIGNED: &str = "the client offered a key of the user's and gave no valid signature by it";
-
-/// The refusal reason for a client that leaves between two steps.
-const UNFINISHED: &str = "the first credential was right, but the client gave no password or one-time code after it";
 
 /// An [`AuthOutcome`] with the detailed reasons that only operators see.
 pub(super) enum Decision {
@@ -107,13 +104,17 @@ async fn decide_with_ftp_code(login: &Login<'_>) -> Decision {
     };
     let (password, code) = steps::split_code(both);
     let split = Login { credential: &password, code: Some(&code), ..*login };
-    let renamed = if code.expose().iter().all(u8::is_ascii_digit) { login.renamed_user().await } else { None };
+    let ends_in_code = code.expose().iter().all(u8::is_ascii_digit);
+    let renamed = if ends_in_code { login.renamed_user().await } else { None };
     let needs_code = || login.record().or_else(|| renamed.clone()).is_some_and(|user| login.needs_code(&user));
     let needed = needs_code();
     let (likely, other) = if needed { (&split, login) } else { (login, &split) };
     match decide(likely).await {
         // The rejection's read barrier has brought a changed enrolment.
         Decision::Rejected(_) if needs_code() != needed => decide(other).await,
+        Decision::Rejected(why) if needed && !ends_in_code && why.cause == RefusalCause::WrongCredential => {
+            Decision::Rejected(RefusalCause::CodeMissing.because("the password does not end in a one-time code"))
+        }
         decision => decision,
     }
 }
@@ -164,17 +165,21 @@ async fn decide(login: &Login<'_>) -> Decision {
 /// Reports the decision to the node's log, the login monitor and the metrics.
 fn record(login: &Login<'_>, decision: &Decision) {
     let offers = &login.connection.offers;
+    let note = |why, key| offers.note(login.username, login.record().is_some(), why, key);
     let result = match decision {
-        Decision::KeyAcceptable => {
-            return offers.note(login.username, true, RefusalCause::NoKeyTaken.because(UNSIGNED));
-        }
-        Decision::More => return offers.note(login.username, true, RefusalCause::NothingTried.because(UNFINISHED)),
-        Decision::Rejected(why) if is_invited(login) => {
+        Decision::KeyAcceptable => return note(RefusalCause::NoKeyTaken.because(UNSIGNED), None),
+        Decision::More => return note(missing_step(login), None),
+        Decision::Rejected(why) if matches!(login.credential, Credential::Certificate(_)) => {
             refused(login, why);
             return offers.forget();
         }
+        // The client may go on with its certificate or another key, so this is no refusal yet.
+        Decision::Rejected(why) if is_invited(login) => {
+            let cause = if why.cause == RefusalCause::WrongCredential { RefusalCause::NoKeyTaken } else { why.cause };
+            return note(RefusalReason { cause, ..why.clone() }, login.fingerprint());
+        }
         Decision::Rejected(why) if matches!(login.credential, Credential::PublicKeyOffer(_)) => {
-            return offers.note(login.username, login.record().is_some(), why.clone());
+            return note(why.clone(), login.fingerprint());
         }
         Decision::Accepted(admitted) => {
             log_success(login, admitted);
@@ -199,6 +204,17 @@ fn record(login: &Login<'_>, decision: &Decision) {
     };
     offers.forget();
     metrics::counter!("flotilla_logins_total", "result" => result, "method" => login.method).increment(1);
+}
+
+/// Returns the reason to record if the client leaves between two steps.
+fn missing_step(login: &Login<'_>) -> RefusalReason {
+    match login.connection.login.next_step() {
+        Some(NextStep { password: false, prompt: Some(Prompt::Code) }) => {
+            login.missing_code("the first credential was right, but the client gave no one-time code after it")
+        }
+        _ => RefusalCause::PasswordMissing
+            .because("the first credential was right, but the client gave no password after it"),
+    }
 }
 
 fn refused(login: &Login<'_>, why: &RefusalReason) {

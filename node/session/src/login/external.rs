@@ -107,7 +107,7 @@ impl Login<'_> {
     fn unless_forbidden(&self, user: Arc<User>) -> LoginVerdict {
         match filters::check_login(&user, self.attempt()) {
             Ok(()) => LoginVerdict::Valid(user),
-            Err(forbidden) => LoginVerdict::Rejected(forbidden.reason()),
+            Err(forbidden) => LoginVerdict::Rejected(forbidden.reason(&self.core.services.cluster.state(), &user)),
         }
     }
 

@@ -3,12 +3,15 @@
 use std::net::IpAddr;
 
 use flotilla_auth::Cidr;
-use flotilla_model::{Filters, LoginMethods, Status, User};
+use flotilla_model::{Filters, LoginMethods, State, Status, TotpOwner, User, UserSpec};
 
 use crate::connection::Protocol;
 use crate::login_monitor::{RefusalCause, RefusalReason};
-use crate::rules::LocalTime;
+use crate::rules::{LocalTime, Ruling, Source};
 use crate::text::utc;
+
+/// The most allowed ranges that a ruling lists.
+const MAX_LISTED: usize = 8;
 
 /// The reason why a user may not log in, even with a valid credential. Only operators see it. Clients get the same
 /// reply as for a wrong credential.
@@ -36,7 +39,31 @@ pub enum LoginForbidden {
 }
 
 impl LoginForbidden {
-    pub fn reason(self) -> RefusalReason {
+    /// Names the rule, and the group that sets it.
+    pub fn ruling(self, state: &State, user: &User) -> Ruling {
+        let source = |is_set: &dyn Fn(&UserSpec) -> bool| Source::of(state, user, is_set);
+        let source = match self {
+            LoginForbidden::Disabled => match user.lockout() {
+                Some(why) => return Source::User.refuses(format!("{self}, because its groups do not fit it: {why}")),
+                None => Source::User,
+            },
+            LoginForbidden::Expired(_) => source(&|spec| spec.expiration_date != 0),
+            LoginForbidden::AccessTime(_) => source(&|spec| !spec.rules.access_times.is_empty()),
+            LoginForbidden::Address(address) => {
+                let Ruling { rule, source, .. } = address_ruling(state, user, address);
+                return source.refuses(format!("{self}: {rule}"));
+            }
+            LoginForbidden::Method(_) | LoginForbidden::SshdOnly => {
+                Source::of(state, user, |spec| spec.filters.denied_login_methods.clone())
+            }
+            LoginForbidden::Protocol(protocol) => source(&|spec| denies_protocol(&spec.filters, protocol)),
+            LoginForbidden::Tls => source(&|spec| spec.rules.require_ftp_tls),
+            LoginForbidden::CodeBehindSshd => source(&|spec| !spec.rules.two_factor_protocols.is_empty()),
+        };
+        source.refuses(self.to_string())
+    }
+
+    pub(crate) fn reason(self, state: &State, user: &User) -> RefusalReason {
         let cause = match self {
             LoginForbidden::Disabled => RefusalCause::Disabled,
             LoginForbidden::Expired(_) => RefusalCause::Expired,
@@ -47,7 +74,7 @@ impl LoginForbidden {
             LoginForbidden::Tls => RefusalCause::Tls,
             LoginForbidden::CodeBehindSshd => RefusalCause::Code,
         };
-        cause.because(self.to_string())
+        cause.because(self.to_string()).explained(self.ruling(state, user))
     }
 }
 
@@ -60,6 +87,48 @@ pub struct LoginAttempt {
     /// Milliseconds since the Unix epoch. Expiry dates are set by people, so they use the wall clock.
     pub wall_ms: u64,
     pub local_time: LocalTime,
+    /// Whether an FTP client uses TLS.
+    pub has_tls: bool,
+}
+
+/// Returns the result of [`check_login`] with the rule that decides it.
+pub fn login_ruling(state: &State, user: &User, attempt: LoginAttempt) -> Ruling {
+    match check_login(user, attempt) {
+        Err(forbidden) => forbidden.ruling(state, user),
+        Ok(()) => {
+            let Ruling { rule, source, .. } = address_ruling(state, user, attempt.address);
+            source.allows(format!("user is enabled, and {rule}"))
+        }
+    }
+}
+
+/// Returns the refusal of a user who needs a one-time code and has no secret.
+pub fn missing_secret(state: &State, user: &User, protocol: Protocol) -> Option<Ruling> {
+    let has_secret = state.secret(&TotpOwner::User(user.username.clone()).secret_name()).is_some();
+    (state.needs_code(user, protocol.filter_name()) && !has_secret).then(|| {
+        code_source(state, user, protocol).refuses("a one-time code must follow, but user has no secret for it")
+    })
+}
+
+/// Returns who demands a one-time code.
+pub fn code_source(state: &State, user: &User, protocol: Protocol) -> Source {
+    Source::of(state, user, |spec| spec.rules.two_factor_protocols.iter().any(|it| it == protocol.filter_name()))
+}
+
+fn address_ruling(state: &State, user: &User, address: IpAddr) -> Ruling {
+    let Filters { allowed_ip, denied_ip, .. } = &*user.filters;
+    let source = |is_set: &dyn Fn(&Filters) -> bool| Source::of(state, user, |spec| is_set(&spec.filters));
+    let (source, rule) = match (matching_range(denied_ip, address), matching_range(allowed_ip, address)) {
+        (Some(range), _) => (source(&|filters| filters.denied_ip.contains(range)), format!("{range} is denied")),
+        (None, Some(range)) => (source(&|filters| filters.allowed_ip.contains(range)), format!("{range} is allowed")),
+        (None, None) if allowed_ip.is_empty() => (Source::User, "no address rule applies".to_owned()),
+        (None, None) => {
+            let listed = allowed_ip[..allowed_ip.len().min(MAX_LISTED)].join(", ");
+            let rest = if allowed_ip.len() > MAX_LISTED { " and others" } else { "" };
+            (source(&|filters| filters.allowed_ip.is_empty()), format!("the allowed addresses are {listed}{rest}"))
+        }
+    };
+    Ruling { allows: address_allowed(&user.filters, address), rule, source }
 }
 
 pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbidden> {
@@ -72,7 +141,9 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
     if !attempt.local_time.is_within(&user.rules.access_times) {
         return Err(LoginForbidden::AccessTime(attempt.local_time));
     }
-    check_origin(user, attempt)
+    check_origin(user, attempt)?;
+    let lacks_tls = attempt.protocol == Protocol::Ftp && !attempt.has_tls && user.rules.require_ftp_tls;
+    if lacks_tls { Err(LoginForbidden::Tls) } else { Ok(()) }
 }
 
 /// Checks the restrictions on a login's address, method and protocol.
@@ -84,14 +155,18 @@ pub(crate) fn check_origin(user: &User, attempt: LoginAttempt) -> Result<(), Log
         let denies_all = LoginMethods::denies_all(&user.filters.denied_login_methods);
         return Err(if denies_all { LoginForbidden::SshdOnly } else { LoginForbidden::Method(attempt.method) });
     }
-    if user.filters.denied_protocols.iter().any(|denied| denied == attempt.protocol.filter_name()) {
+    if denies_protocol(&user.filters, attempt.protocol) {
         return Err(LoginForbidden::Protocol(attempt.protocol));
     }
     Ok(())
 }
 
+fn denies_protocol(filters: &Filters, protocol: Protocol) -> bool {
+    filters.denied_protocols.iter().any(|denied| denied == protocol.filter_name())
+}
+
 /// Returns the first range that contains `address`. A range that does not parse matches no address.
-pub fn matching_range(ranges: &[String], address: IpAddr) -> Option<&String> {
+fn matching_range(ranges: &[String], address: IpAddr) -> Option<&String> {
     ranges.iter().find(|range| range.parse::<Cidr>().is_ok_and(|range| range.contains(address)))
 }
 
@@ -106,7 +181,7 @@ fn method_allowed(filters: &Filters, attempt: LoginAttempt) -> bool {
     }
 }
 
-fn address_allowed(filters: &Filters, address: IpAddr) -> bool {
+pub fn address_allowed(filters: &Filters, address: IpAddr) -> bool {
     let within = |ranges: &[String]| matching_range(ranges, address).is_some();
     !within(&filters.denied_ip) && (filters.allowed_ip.is_empty() || within(&filters.allowed_ip))
 }

@@ -14,26 +14,29 @@ impl Core {
     /// Records that the client has sent a username but no credential yet.
     pub fn begin_login(&self, connection: &Connection, username: &str) {
         let why = RefusalCause::NothingTried.because("the client tried neither a password nor a key");
-        let offer = KeyOffer { username: username.to_owned(), is_user: is_user(self, username), why, times: 0 };
+        let is_user = is_user(self, username);
+        let offer = KeyOffer { username: username.to_owned(), is_user, why, times: 0, keys: Vec::new() };
         connection.offers.slot().get_or_insert(offer);
     }
 
     /// Records the offer of a key or certificate that no user could log in with. `text` says why.
     pub fn refuse_kind_of_key(&self, connection: &Connection, username: &str, text: &str) {
         let text = bounded_text(text.to_owned());
-        connection.offers.note(username, is_user(self, username), RefusalCause::NoKeyTaken.because(text));
+        connection.offers.note(username, is_user(self, username), RefusalCause::NoKeyTaken.because(text), None);
     }
 
     /// Reports a connection that ended without a login, if its client only offered keys or tried nothing.
     pub fn left_without_login(&self, connection: &Connection) {
         let Some(offer) = connection.offers.slot().take() else { return };
+        let rejected = |text: &str| RefusalCause::NoKeyTaken.because(format!("{text}: {}", offer.keys.join(", ")));
         let why = match offer.why.cause {
             RefusalCause::WrongCredential if offer.times == 1 => {
-                RefusalCause::NoKeyTaken.because("the key that the client offered is none of the user's")
+                rejected("the key that the client offered is none of the user's")
             }
-            RefusalCause::WrongCredential => RefusalCause::NoKeyTaken
-                .because(format!("none of the {} keys that the client offered is the user's", offer.times)),
-            _ => offer.why,
+            RefusalCause::WrongCredential => {
+                rejected(&format!("none of the {} keys that the client offered is the user's", offer.times))
+            }
+            _ => offer.why.clone(),
         };
         let visitor = RefusedClient {
             address: connection.remote().ip(),

@@ -5,11 +5,12 @@ use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::{CERTIFICATE_METHOD, LogIndex, LoginMethods, TotpOwner, User, method_of_key};
 
 use super::authenticate::Decision;
+use super::filters::missing_secret;
 use super::verify::Login;
 use super::{CodeError, Credential};
 use crate::connection::Protocol;
 use crate::connection::login_progress::{NextStep, Prompt, Proof};
-use crate::login_monitor::RefusalCause;
+use crate::login_monitor::{RefusalCause, RefusalReason};
 
 /// The method name of a one-time code.
 pub(super) const CODE: &str = "totp";
@@ -36,7 +37,7 @@ pub(super) fn split_code(both: &Secret) -> (Credential, Secret) {
 impl Login<'_> {
     /// Adds the verified credential to the earlier ones. Returns them all if they are enough for a session.
     pub async fn complete(&self, user: &User) -> Result<Proof, Decision> {
-        self.check(user).map_err(|forbidden| Decision::Rejected(forbidden.reason()))?;
+        self.check(user).map_err(Decision::Rejected)?;
         let mut proof = self.before.cloned().unwrap_or_else(|| Proof::new(user));
         if !proof.is_for(user) {
             *self.connection.login.partial.lock() = None;
@@ -54,7 +55,17 @@ impl Login<'_> {
                 *self.connection.login.partial.lock() = Some((proof, next));
                 Err(Decision::More)
             }
-            Some(_) => Err(Decision::Rejected(RefusalCause::Code.because("the password lacks the one-time code"))),
+            Some(_) => Err(Decision::Rejected(self.missing_code("the password lacks the one-time code"))),
+        }
+    }
+
+    /// Returns the reason for a login without its code. The client is not to blame if the user has no secret.
+    pub fn missing_code(&self, text: &'static str) -> RefusalReason {
+        let state = self.core.services.cluster.state();
+        let lacks_secret = self.record().and_then(|user| missing_secret(&state, &user, self.connection.protocol()));
+        match lacks_secret {
+            Some(ruling) => RefusalCause::Code.because(text).explained(ruling),
+            None => RefusalCause::CodeMissing.because(text),
         }
     }
 

@@ -9,8 +9,8 @@ use flotilla_auth::{PublicKey, Secret, Verdict, name};
 use flotilla_model::{CertificateId, LogIndex, User};
 use tokio::time::Instant;
 
+use crate::connection::Connection;
 use crate::connection::login_progress::Proof;
-use crate::connection::{Connection, Protocol};
 use crate::core::Core;
 use crate::login::filters::{self, LoginAttempt, LoginForbidden};
 use crate::login::{Certificate, Credential};
@@ -50,21 +50,25 @@ impl Login<'_> {
             method: self.method,
             wall_ms: crate::rules::wall_time().0,
             local_time: self.core.local_time(),
+            has_tls: self.connection.login.has_tls.load(Ordering::Relaxed),
         }
     }
 
     /// Checks the user's restrictions, including those that depend on the connection.
-    pub fn check(&self, user: &User) -> Result<(), LoginForbidden> {
-        filters::check_login(user, self.attempt())?;
-        let is_plain_ftp =
-            self.connection.protocol() == Protocol::Ftp && !self.connection.login.has_tls.load(Ordering::Relaxed);
-        if is_plain_ftp && user.rules.require_ftp_tls {
-            return Err(LoginForbidden::Tls);
+    pub fn check(&self, user: &User) -> Result<(), RefusalReason> {
+        let checked = filters::check_login(user, self.attempt()).and_then(|()| {
+            let cannot_ask = matches!(self.credential, Credential::System) && self.needs_code(user);
+            if cannot_ask { Err(LoginForbidden::CodeBehindSshd) } else { Ok(()) }
+        });
+        checked.map_err(|forbidden| forbidden.reason(&self.core.services.cluster.state(), user))
+    }
+
+    /// Returns the fingerprint of the key that the client has offered or signed with.
+    pub fn fingerprint(&self) -> Option<String> {
+        match self.credential {
+            Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => Some(key.fingerprint()),
+            _ => None,
         }
-        if matches!(self.credential, Credential::System) && self.needs_code(user) {
-            return Err(LoginForbidden::CodeBehindSshd);
-        }
-        Ok(())
     }
 
     pub fn check_certificate(&self, user: &User, certificate: &Certificate) -> Result<CertificateId, RefusalReason> {
@@ -115,7 +119,7 @@ impl Login<'_> {
         let is_untimely = matches!(&forbidden, Some(Err(why)) if self.is_untimely(why));
         let why = match forbidden {
             None => unknown_user(),
-            Some(Ok(())) => RefusalCause::WrongCredential.because(self.rejection_text(record.as_deref())),
+            Some(Ok(())) => self.wrong_credential(record.as_deref()),
             Some(Err(why)) => why,
         };
         let verdict = self.verify(if is_untimely { record.as_deref() } else { usable.as_deref() }).await;
@@ -140,11 +144,17 @@ impl Login<'_> {
 
     /// Checks the user's restrictions and those of a certificate.
     fn check_terms(&self, user: &User) -> Result<(), RefusalReason> {
-        self.check(user).map_err(LoginForbidden::reason)?;
+        self.check(user)?;
         match self.credential {
             Credential::Certificate(certificate) => self.check_certificate(user, certificate).map(|_| ()),
             _ => Ok(()),
         }
+    }
+
+    fn wrong_credential(&self, user: Option<&User>) -> RefusalReason {
+        let text = self.rejection_text(user);
+        let explanation = self.fingerprint().map(|key| format!("{text}: the client offered {key}"));
+        RefusalReason { explanation, ..RefusalCause::WrongCredential.because(text) }
     }
 
     fn rejection_text(&self, user: Option<&User>) -> &'static str {

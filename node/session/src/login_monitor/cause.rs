@@ -14,8 +14,12 @@ pub enum RefusalCause {
     Protocol,
     UnknownUser,
     WrongCredential,
-    /// A one-time code was wrong, used before or missing.
+    /// A one-time code was wrong or used before, or the user cannot be asked for one.
     Code,
+    /// The client gave no one-time code where it needs one.
+    CodeMissing,
+    /// The client gave no password after its key.
+    PasswordMissing,
     /// The client offered only keys, and none was accepted.
     NoKeyTaken,
     /// The client sent a username, and then left or timed out.
@@ -47,6 +51,8 @@ impl RefusalCause {
             RefusalCause::UnknownUser => "unknown_user",
             RefusalCause::WrongCredential => "wrong_credential",
             RefusalCause::Code => "one_time_code",
+            RefusalCause::CodeMissing => "code_missing",
+            RefusalCause::PasswordMissing => "password_missing",
             RefusalCause::NoKeyTaken => "no_key_taken",
             RefusalCause::NothingTried => "nothing_tried",
             RefusalCause::SessionLimit => "session_limit",
@@ -62,7 +68,7 @@ impl RefusalCause {
     }
 
     pub fn because(self, text: impl Into<Cow<'static, str>>) -> RefusalReason {
-        RefusalReason { cause: self, text: text.into() }
+        RefusalReason { cause: self, text: text.into(), explanation: None }
     }
 }
 
@@ -70,10 +76,17 @@ impl RefusalCause {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusalReason {
     pub cause: RefusalCause,
+    /// The short reason. A client that has proven its identity may learn it.
     pub text: Cow<'static, str>,
+    /// The longer text that operators get instead.
+    pub explanation: Option<String>,
 }
 
 impl RefusalReason {
+    pub fn explained(self, explanation: impl ToString) -> RefusalReason {
+        RefusalReason { explanation: Some(explanation.to_string()), ..self }
+    }
+
     pub fn blocked(range: flotilla_model::Cidr) -> RefusalReason {
         RefusalCause::Blocked.because(format!("{range} is on the block list"))
     }

@@ -4,6 +4,9 @@ use parking_lot::Mutex;
 
 use super::cause::RefusalReason;
 
+/// The most fingerprints that one refusal names.
+const MAX_KEYS: usize = 6;
+
 /// The last unsuccessful key offer of a connection, with the number of such offers.
 #[derive(Default)]
 pub(crate) struct KeyOffers(Mutex<Option<KeyOffer>>);
@@ -13,6 +16,8 @@ pub(crate) struct KeyOffer {
     pub is_user: bool,
     pub why: RefusalReason,
     pub times: usize,
+    /// The fingerprints of the first keys that were rejected.
+    pub keys: Vec<String>,
 }
 
 impl KeyOffers {
@@ -20,10 +25,12 @@ impl KeyOffers {
         self.0.lock()
     }
 
-    pub fn note(&self, username: &str, is_user: bool, why: RefusalReason) {
+    pub fn note(&self, username: &str, is_user: bool, why: RefusalReason, key: Option<String>) {
         let mut slot = self.slot();
-        let times = slot.as_ref().map_or(0, |offer| offer.times) + 1;
-        *slot = Some(KeyOffer { username: username.to_owned(), is_user, why, times });
+        let (times, mut keys) = slot.take().map(|offer| (offer.times, offer.keys)).unwrap_or_default();
+        let is_new = |key: &String| keys.len() < MAX_KEYS && !keys.contains(key);
+        keys.extend(key.filter(is_new));
+        *slot = Some(KeyOffer { username: username.to_owned(), is_user, why, times: times + 1, keys });
     }
 
     /// Forgets the connection's public key offers. Call it once the client sends a password or a signature, because

@@ -19,6 +19,10 @@ impl LocalTime {
         Self::at(Timestamp::now(), zone)
     }
 
+    pub fn start_of(period: &AccessTime) -> Self {
+        LocalTime { day_of_week: period.day_of_week, minute: period.from_minute }
+    }
+
     fn at(moment: Timestamp, zone: &TimeZone) -> Self {
         let local = zone.to_datetime(moment);
         let minute = local.hour() as u16 * 60 + local.minute() as u16;

@@ -126,7 +126,7 @@ fn in_both(one: &[Permission], other: &[Permission]) -> Vec<Permission> {
     of_one.chain(other.iter().filter(|right| held(one, **right))).copied().collect()
 }
 
-fn is_change(right: Permission) -> bool {
+pub(super) fn is_change(right: Permission) -> bool {
     !matches!(right, Permission::List | Permission::Download)
 }
 
@@ -140,7 +140,7 @@ pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> 
 }
 
 /// Returns whether the user has a permission in `folder`, and the path of the entry that decides it.
-pub fn explain(user: Arc<User>, case_folding: bool, folder: &VPath, wanted: Permission) -> (bool, String) {
+pub(super) fn explain(user: Arc<User>, case_folding: bool, folder: &VPath, wanted: Permission) -> (bool, String) {
     let user = StorageUser::new(user, case_folding);
     let (entries, path) = user.normalized(folder);
     (allows(&user, folder, wanted), deciding_entry(&entries, &path).map_or("/", |(entry, _)| entry).to_owned())
@@ -159,7 +159,8 @@ pub(crate) fn require(user: &StorageUser, folder: &VPath, needed: &[Permission])
     }
 }
 
-pub(crate) fn covers(held: Permission, wanted: Permission) -> bool {
+/// Returns whether holding one permission gives another.
+pub fn covers(held: Permission, wanted: Permission) -> bool {
     use Permission::*;
     held == wanted
         || match held {

@@ -82,8 +82,10 @@ async fn a_key_that_is_merely_offered_is_no_failed_login_and_leaving_after_nothi
     let rows = refused(&house).await;
     assert_eq!((rows.len(), rows[0].cause.as_str()), (1, "nothing_tried"), "as from a job whose key file is missing");
 
+    let offered =
+        "none of the 2 keys that the client offered is the user's: SHA256:ROgaVMXGymxuDZx0+/8b3J4WSIBpb/0h3yzLupzouYg";
     let left = [
-        ("demo", &other, "no_key_taken", "none of the 2 keys that the client offered is the user's"),
+        ("demo", &other, "no_key_taken", offered),
         ("demo", &key, "no_key_taken", "the client offered a key of the user's and gave no valid signature by it"),
         ("off", &key, "disabled", "user is disabled"),
         ("nobody", &key, "unknown_user", "user does not exist"),

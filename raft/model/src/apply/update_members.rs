@@ -47,22 +47,23 @@ fn update_member(scope: &mut Scope<'_>, member: &User) -> u64 {
 }
 
 impl State {
-    /// Tries a change of a group on a copy of the state, and fails if it would lock out a member whose tenant is not
-    /// the cause. This takes time in proportion to the number of members.
-    pub fn try_group(&self, put: &Put<GroupSpec>, wall: WallTime) -> Result<(), Refusal> {
+    /// Tries a change of a group on a copy of the state, and returns that copy once all members have the change. Fails
+    /// if it would lock out a member whose tenant is not the cause. This takes time in proportion to their number.
+    pub fn try_group(&self, put: &Put<GroupSpec>, wall: WallTime) -> Result<State, Refusal> {
         let (mut copy, mut command) = (self.clone(), Some(Command::PutGroup(put.clone())));
         while let Some(next) = command {
             let commands = vec![Envelope { id: CommandId::Unnumbered, actor: String::new(), command: next }];
             copy.apply(copy.applied_index() + 1, &Entry { time: copy.meta.time, wall, commands });
             command = copy.group_update(&put.name).map(|_| Command::UpdateMembers(put.name.clone()));
         }
-        let mut members = self.members_after(&put.name, None).zip(copy.members_after(&put.name, None));
-        members.try_for_each(|(before, after)| match (before.lockout(), after.lockout()) {
-            (None, Some(why)) if !tenancy::is_tenants_doing(&copy, after, wall) => Err(validate::invalid(
-                "user_settings",
-                format_args!("they do not fit the member {}: {why}", after.username),
-            )),
-            _ => Ok(()),
-        })
+        for (before, after) in self.members_after(&put.name, None).zip(copy.members_after(&put.name, None)) {
+            if let (None, Some(why)) = (before.lockout(), after.lockout())
+                && !tenancy::is_tenants_doing(&copy, after, wall)
+            {
+                let why = format_args!("they do not fit the member {}: {why}", after.username);
+                return Err(validate::invalid("user_settings", why));
+            }
+        }
+        Ok(copy)
     }
 }

@@ -5,7 +5,7 @@ use std::mem::take;
 
 use super::Member;
 use crate::change::JsonText;
-use crate::{Name, State, User, UserSpec};
+use crate::{Membership, Name, State, User, UserSpec};
 
 /// A value, or one entry of a list, that a user has from a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,25 @@ impl State {
             }
         }
         inherited
+    }
+
+    /// Returns the user's primary group, if its permissions for `/` replace the user's own.
+    pub fn group_at_top(&self, user: &User) -> Option<Name> {
+        let (first, group) = self.active_groups(&user.groups).next()?;
+        let replaces = first.membership == Membership::Primary && group.settings.permissions.contains_key("/");
+        replaces.then(|| first.group.clone())
+    }
+
+    /// Returns the last group that changes `value` for a user. Without one, the user's own settings decide it.
+    pub fn deciding_group<T: PartialEq>(&self, user: &User, value: impl Fn(&UserSpec) -> T) -> Option<Name> {
+        user.own.as_ref().filter(|own| own.lockout.is_none())?;
+        let member = Member { username: &user.username, role: user.role.as_ref(), created_at: user.created_at };
+        let mut spec = user.spec();
+        let changing = self.active_groups(&user.groups).filter(|(membership, group)| {
+            let before = value(&spec);
+            member.inherit(&mut spec, membership, group).is_ok() && value(&spec) != before
+        });
+        changing.last().map(|(membership, _)| membership.group.clone())
     }
 }
 

@@ -1,17 +1,18 @@
 //! A folder's form and its row in the list.
 
 use flotilla_api::ApiError;
-use flotilla_api::human::size;
+use flotilla_api::service::preview::Preview;
 use flotilla_api::service::record_input::FolderInput;
 use flotilla_model::{Folder, FolderSpec, Name, State};
 use maud::{Markup, html};
 
 use super::{KIND, Usage, count_mounters, path};
 use crate::context::Context;
+use crate::pages::preview;
 use crate::pages::records::RecordPages;
-use crate::pages::user_form::input;
 use crate::pages::user_form::settings::{Settings, exact_size, number};
-use crate::pages::user_form::view::{SettingsForm, section};
+use crate::pages::user_form::view::SettingsForm;
+use crate::pages::user_form::{amounts, input};
 use crate::ui::{self, Icon, Tone};
 
 impl RecordPages for FolderSpec {
@@ -48,38 +49,52 @@ impl RecordPages for FolderSpec {
         stored: Option<&Self>,
     ) -> Result<Self, ApiError> {
         let form = settings.to_form();
-        let input = FolderInput {
+        let mut input = FolderInput {
             mapped_path: settings.exact_text("mapped_path", stored.map_or("", |folder| &folder.mapped_path)),
             filesystem: form.parse("filesystem", input::store)?.unwrap_or_default(),
             description: form.get("description").to_owned(),
-            quota_size: form.parse("quota_size", size::parse)?.unwrap_or(0),
+            quota_size: form.parse("quota_size", amounts::size)?.unwrap_or(0),
             quota_files: form.number("quota_files")?.unwrap_or(0),
         };
-        if input.mapped_path.is_empty() == input.filesystem.is_null() {
-            return Err(ApiError::field("mapped_path", "give either a path or store settings"));
+        match (input.mapped_path.is_empty(), input.filesystem.is_null()) {
+            (false, false) => return Err(ApiError::field("mapped_path", "give a path or a store, but not both")),
+            (true, true) if stored.is_none() => input.mapped_path = format!("{}/{name}", default_parent(cx)),
+            (true, true) => return Err(ApiError::field("mapped_path", "give a path or a store")),
+            _ => {}
         }
         cx.service.folder_spec(state, name, input)
     }
 
-    fn sections(form: &SettingsForm<'_>, about: Markup) -> Markup {
+    fn sections(form: &SettingsForm<'_>, name: Markup) -> Markup {
         let storages = Vec::from_iter(form.cx.service.storage_folders().iter().map(|(_, path)| path.to_string_lossy()));
         let hint = format!("A full path below {}. It may contain %username% and %role%.", storages.join(" or "));
-        let place = html! {
-            (form.field("mapped_path", &hint).text())
+        let default = if name.0.is_empty() { String::new() } else { format!("{}/NAME", default_parent(form.cx)) };
+        let basics = html! {
+            p.soft { (Self::PURPOSE) }
+            div.columns { (name) (form.field("description", "").textarea(1)) }
+            (form.field("mapped_path", &hint).placeholder(&default).text())
             div.columns {
-                (form.limit("quota_size", "For all users together, such as 50 GiB."))
+                (form.amount("quota_size", "For all users together.", &amounts::SIZES))
                 (form.limit("quota_files", "Folders do not count."))
             }
-            (form.store("The folder's own object store"))
         };
-        html! { div.halves { (section("about", "About", about)) (section("place", "Place and quota", place)) } }
+        html! { (form.card("place", basics)) div.card.folds { (form.store(form.cx.query("name"))) } }
     }
 
-    fn consequences(_: &Context, _: &State, before: &Folder, after: &Self) -> Option<Markup> {
-        let left = before.spec.location().filter(|place| after.location().as_ref() != Some(place))?;
-        Some(html! { p {
-            b { "The files stay in the old place." }
-            @if left.is_on_own_store() { " The old store's keys and passphrase are not kept." }
-        } })
+    fn description(&self) -> &str {
+        &self.description
     }
+
+    fn consequences(preview: &Preview) -> Markup {
+        html! {
+            @if preview.members > 0 { p { "This reaches " b { (ui::plural(preview.members, "user")) } " now." } }
+            (preview::render(preview, "place"))
+        }
+    }
+}
+
+/// Returns the folder that holds a new folder without a path.
+fn default_parent(cx: &Context) -> String {
+    let first = cx.service.storage_folders().first().map(|(_, path)| path.join("shared"));
+    first.unwrap_or_default().to_string_lossy().into_owned()
 }

@@ -1,16 +1,18 @@
 //! A group's form and its row in the list.
 
 use flotilla_api::ApiError;
+use flotilla_api::service::groups::as_user;
+use flotilla_api::service::preview::Preview;
 use flotilla_api::service::record_input::GroupInput;
-use flotilla_model::{Group, GroupSpec, Name, Root, Rule, State, StorageName, UserSpec};
+use flotilla_model::{Group, GroupSpec, Name, State};
 use maud::{Markup, html};
 
 use super::{KIND, state_pill};
 use crate::context::Context;
-use crate::pages::in_force::{is_new_retention, retention_warning};
+use crate::pages::preview;
 use crate::pages::records::{self, RecordPages};
 use crate::pages::user_form::settings::{Settings, number};
-use crate::pages::user_form::view::{SettingsForm, section};
+use crate::pages::user_form::view::SettingsForm;
 use crate::pages::user_form::{input, lists};
 use crate::ui::{self, Icon};
 
@@ -62,65 +64,41 @@ impl RecordPages for GroupSpec {
         cx.service.group_spec(state, name, group)
     }
 
-    fn sections(form: &SettingsForm<'_>, about: Markup) -> Markup {
+    fn sections(form: &SettingsForm<'_>, name: Markup) -> Markup {
         let hint = "A full path in a storage. %username% and %role% work in all paths of this form.";
-        let home = html! {
-            (form.field("home_dir", hint).placeholder("Each member's own").text())
-            (form.start_folder())
-            (form.store("The members' object store"))
+        let basics = html! {
+            p.soft { (Self::PURPOSE) }
+            div.columns { (name) (form.field("description", "").textarea(1)) }
         };
-        let expiry = form.field("expires_in", "From a member's creation.").placeholder("Never").text();
+        let expiry = || form.field("expires_in", "From a member's creation.").placeholder("Never").text();
+        let top = "A member's own row wins, but a primary group's row for / replaces it.";
         html! {
-            div.halves { (section("about", "About", about)) (section("home", "Home", home)) }
-            (form.permissions("A member's own row wins, but a primary group's row for / replaces it.", html! {}))
-            (form.list(&lists::MOUNTS))
-            div.halves { (form.limits_and_rules(expiry)) }
-        }
-    }
-
-    fn consequences(cx: &Context, state: &State, before: &Group, after: &Self) -> Option<Markup> {
-        let has_members = state.referrers(KIND, &before.name).next().is_some();
-        let is_passed_on = GroupSpec { description: before.spec.description.clone(), ..after.clone() } != before.spec;
-        let leaves_store =
-            before.spec.home.as_ref().is_some_and(Root::is_on_own_store) && before.spec.home != after.home;
-        (has_members && is_passed_on || leaves_store).then(|| effect_on_members(cx, state, before, after))
-    }
-}
-
-/// Says what it means for the members if `after` comes into force.
-pub fn effect_on_members(cx: &Context, state: &State, group: &Group, after: &GroupSpec) -> Markup {
-    let before = if group.spec.is_active { &group.spec } else { &GroupSpec::default() };
-    html! {
-        p {
-            @if group.spec.is_dormant() { "All settings of the group come into force. " }
-            "This reaches " b { (records::count_users(cx, state, KIND, &group.name, "member")) } " now."
-            " Sessions that lose access end, with any running transfers."
-        }
-        @if before.home != after.home || before.settings.home_dir != after.settings.home_dir { p {
-            b { "Primary members get another home, and the files stay in the old one." }
-            @if before.home.as_ref().is_some_and(Root::is_on_own_store) {
-                " The old store's keys and passphrase are not kept."
+            (form.card("about", basics))
+            div.card.folds {
+                (form.permissions(top, "Each member's own", html! {}))
+                (form.list(&lists::MOUNTS, "None"))
+                (form.limits_and_rules(expiry))
+                (form.fold("home", "Home", "Each member's own", html! { div.columns {
+                    (form.field("home_dir", hint).placeholder("Each member's own").text())
+                    (form.start_folder())
+                } }))
+                (form.store("%username%"))
             }
-        } }
-        @if is_new_retention(&as_user(before).rules, &as_user(after).rules) { (retention_warning()) }
+        }
     }
-}
 
-/// Returns a group's settings in a user's shape, for the parts that show both. Its home means nothing.
-pub fn as_user(group: &GroupSpec) -> UserSpec {
-    let GroupSpec { description, settings, virtual_folders, mut rules, .. } = group.clone();
-    let nowhere = StorageName::parse("none").and_then(|storage| Root::new(storage, "")).expect("a valid root");
-    rules.set(Rule::Mounts(virtual_folders));
-    UserSpec {
-        max_sessions: settings.max_sessions,
-        quota_size: settings.quota_size,
-        quota_files: settings.quota_files,
-        permissions: settings.permissions,
-        upload_bandwidth: settings.upload_bandwidth,
-        download_bandwidth: settings.download_bandwidth,
-        filters: settings.filters,
-        description,
-        rules,
-        ..UserSpec::new(nowhere)
+    fn description(&self) -> &str {
+        &self.description
+    }
+
+    fn needs_question(preview: &Preview) -> bool {
+        preview.is_risky() || preview.members > 0 && !preview.changes.is_empty()
+    }
+
+    fn consequences(preview: &Preview) -> Markup {
+        html! {
+            @if preview.members > 0 { p { "This reaches " b { (ui::plural(preview.members, "member")) } " now." } }
+            (preview::render(preview, "home"))
+        }
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_api::human::past_rules;
 use flotilla_api::service::events::{EventSearch, EventView};
 use flotilla_api::{ApiError, Verb};
 use flotilla_model::{FieldChange, Filters, Permission, Status, User, UserSpec};
 use maud::{Markup, html};
 use serde_json::{Value, from_str, from_value};
 
-use super::{Query, past_rules};
+use super::Query;
 use crate::context::Context;
 use crate::ui;
 

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use flotilla_api::human::event::{cut_reason, verb};
 use flotilla_api::human::size;
 use flotilla_api::service::events::EventView;
 use flotilla_cluster::login_monitor::RefusedLogin;
@@ -51,11 +52,10 @@ impl Entry {
 fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
     let from = origin(event).unwrap_or_default();
     let moved = |name| size::display(number(event, name));
-    let (tone, icon, verb, notes) = match event.kind.as_str() {
+    let (tone, icon, notes) = match event.kind.as_str() {
         "session_opened" => (
             Tone::Soft,
             Icon::Door,
-            "logged in",
             html! {
                 (from) (method(detail(event, "method")))
                 @if let Some(key) = event.details.get("key") { " " (short_fingerprint(key)) }
@@ -65,19 +65,18 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
                 }
             },
         ),
-        "session_refused" => (Tone::Bad, Icon::Bad, "could not log in", html! { (reason(event)) (from) }),
-        "session_cut" => (Tone::Warn, Icon::Warn, "lost a session", ui::text(cut_reason(detail(event, "reason")))),
+        "session_refused" => (Tone::Bad, Icon::Bad, html! { (reason(event)) (from) }),
+        "session_cut" => (Tone::Warn, Icon::Warn, ui::text(cut_reason(detail(event, "reason")))),
         _ => (
             Tone::Soft,
             Icon::Dash,
-            "disconnected",
             html! {
                 (reason(event)) (moved("bytes_uploaded")) " uploaded, " (moved("bytes_downloaded")) " downloaded."
             },
         ),
     };
     let sentence = html! {
-        (subject(cx, event, verb, names_user))
+        (subject(cx, event, verb(&event.kind), names_user))
         @if event.kind == "session_opened" { " on " (node(cx, &event.object_name)) }
     };
     Entry { at: event.timestamp, mark: ui::mark(tone, icon), sentence, notes: html! { small { (notes) } } }
@@ -104,21 +103,6 @@ pub fn negotiated<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<String
 /// Renders enough of a fingerprint to tell a user's keys apart.
 fn short_fingerprint(key: &str) -> Markup {
     html! { span title=(ui::visible(key)) { (ui::code(format_args!("{key:.17}…"))) } }
-}
-
-fn cut_reason(reason: &str) -> &str {
-    match reason {
-        "UserDisabled" => "The user was disabled.",
-        "UserDeleted" => "The user was deleted.",
-        "UserChanged" => "The user's settings changed.",
-        "CredentialChanged" => "The password or key changed.",
-        "SessionLimitLowered" => "The session limit was lowered.",
-        "QuotaLowered" => "The quota was lowered.",
-        "Killed" => "An admin ended it.",
-        "EpochEnded" => "Its node failed or restarted.",
-        "FilesMoving" => "The files are moving.",
-        other => other,
-    }
 }
 
 /// Begins a sentence with the event's user and a verb, or with the verb alone.

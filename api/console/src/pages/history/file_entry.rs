@@ -1,5 +1,6 @@
 //! Describes file operations, alone and in runs.
 
+use flotilla_api::human::event::verb;
 use flotilla_api::human::size;
 use flotilla_api::service::events::EventView;
 use maud::{Markup, html};
@@ -9,24 +10,10 @@ use super::time_input;
 use crate::context::Context;
 use crate::ui::{self, Icon, Tone};
 
-/// Each operation with its words for a success and for a failure.
-const VERBS: [(&str, &str, &str); 10] = [
-    ("upload", "uploaded", "could not upload"),
-    ("download", "downloaded", "could not download"),
-    ("delete", "deleted", "could not delete"),
-    ("rename", "renamed", "could not rename"),
-    ("truncate", "changed the size of", "could not change the size of"),
-    ("mkdir", "made the folder", "could not make the folder"),
-    ("rmdir", "removed the folder", "could not remove the folder"),
-    ("symlink", "linked", "could not link"),
-    ("hardlink", "hard-linked", "could not hard-link"),
-    ("ssh_cmd", "ran", "could not run"),
-];
-
 pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
     let target = event.details.get("target");
     let sentence = html! {
-        (subject(cx, event, verb(event), names_user)) " "
+        (subject(cx, event, verb(&event.kind), names_user)) " "
         @if event.kind.starts_with("ssh_cmd") { (ui::code(detail(event, "command"))) " " }
         (ui::code(&event.object_name))
         @if let Some(target) = target {
@@ -37,8 +24,10 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
         }
     };
     // The time selects this file, and not a later one of the same name.
-    let (path, until) = (target.unwrap_or(&event.object_name), (event.timestamp + 1).to_string());
-    let life = ui::url("/history/file", &[("user", username(event)), ("path", path), ("until", &until)]);
+    let until = time_input(event.timestamp + 1_000);
+    let (path, exact) = (target.unwrap_or(&event.object_name), (event.timestamp + 1).to_string());
+    let life =
+        ui::url("/history/file", &[("user", username(event)), ("path", path), ("until", &until), ("until_ms", &exact)]);
     let bytes = size::display(number(event, "size"));
     let notes = html! {
         small {
@@ -68,7 +57,7 @@ pub fn are_similar(one: &EventView, other: &EventView) -> bool {
 pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool) -> Entry {
     let (newest, oldest) = (&run[0], &run[run.len() - 1]);
     let sentence = html! {
-        (subject(cx, newest, verb(newest), names_user)) " " @if may_go_on { "at least " }
+        (subject(cx, newest, verb(&newest.kind), names_user)) " " @if may_go_on { "at least " }
         (ui::plural(run.len(), "file"))
         @match newest.kind.as_str() { "upload" => " to ", "rename" => " in ", _ => " from " }
         (ui::code(folder(newest)))
@@ -79,6 +68,7 @@ pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool
         ("user", username(newest)),
         ("kind", &newest.kind),
         ("name", folder(newest)),
+        ("match", "exact"),
         ("from", &from),
         ("until", &until),
     ];
@@ -102,11 +92,6 @@ fn is_about_one_file(event: &EventView) -> bool {
 
 fn folder(event: &EventView) -> &str {
     event.object_name.rsplit_once('/').map(|(folder, _)| folder).filter(|folder| !folder.is_empty()).unwrap_or("/")
-}
-
-fn verb(event: &EventView) -> &str {
-    let words = VERBS.into_iter().find(|(kind, ..)| event.kind.starts_with(kind));
-    words.map_or(&event.kind, |(kind, done, failed)| if event.kind == kind { done } else { failed })
 }
 
 fn mark(event: &EventView) -> Markup {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use flotilla_api::human::change;
 use flotilla_api::human::date;
 use flotilla_api::service::events::{DayTotal, EventSearch};
 use flotilla_api::service::wall_ms;
@@ -12,7 +13,7 @@ use maud::{Markup, Render, html};
 
 use super::coverage::Coverage;
 use super::search::doubt;
-use super::{Entry, TIME_EXAMPLES, Timeline, changes, page, parse_search};
+use super::{Entry, TIME_EXAMPLES, Timeline, page, parse_search};
 use crate::context::Context;
 use crate::reply::Outcome;
 use crate::ui::{self, Form, Icon};
@@ -39,7 +40,8 @@ async fn life(cx: &Context) -> Result<Markup, ApiError> {
             "You will see who sent the file, who fetched it and where it went.",
         ));
     }
-    let search = EventSearch { path: path.to_owned(), ..parse_search(cx)? };
+    let mut search = EventSearch { path: path.to_owned(), ..parse_search(cx)? };
+    search.until_time = cx.visit.query.number("until_ms")?.unwrap_or(search.until_time);
     let (_, life) = cx.service.file_life(&cx.caller, search, false).await?;
     // Any user who sees the file may have lost an event of it.
     let from_time = life.events.first().map_or(0, |event| event.timestamp);
@@ -90,7 +92,7 @@ async fn past_settings(cx: &Context) -> Result<Markup, ApiError> {
 fn comparison(then: &BTreeMap<String, String>, now: Option<&BTreeMap<String, String>>) -> Markup {
     let value = |fields: &BTreeMap<String, String>, field: &str| {
         let json = fields.get(field).filter(|json| *json != "0" || field == "status");
-        changes::display(field, &changes::parse(json.map_or("", String::as_str)))
+        change::display(field, &change::parse(json.map_or("", String::as_str)))
     };
     let rows = html! {
         @for field in BTreeSet::from_iter(then.keys().chain(now.into_iter().flat_map(BTreeMap::keys))) {

@@ -56,20 +56,29 @@ impl Query {
         if page.more {
             coverage.cut_at(page.events.last().map(|event| event.timestamp));
         }
-        Ok(Found { page, coverage, names_files: !self.search.name.is_empty() || !self.search.path.is_empty() })
+        let EventSearch { name, name_part, path, .. } = &self.search;
+        Ok(Found { page, coverage, names_files: [name, name_part, path].iter().any(|text| !text.is_empty()) })
     }
 
     pub async fn read(&self, cx: &Context) -> Result<EventPage, ApiError> {
         let from = EventCursor { changes_only: self.changes_only, position: Position::Beginning };
         let Query { limit, before, .. } = *self;
-        let options = PageOptions { limit, before, newest_first: true, allow_short_page: true, ..Default::default() };
+        let options = PageOptions {
+            limit,
+            before,
+            with_groups: self.search.kinds.is_empty(),
+            newest_first: true,
+            allow_short_page: true,
+            ..Default::default()
+        };
         Ok(cx.service.events(&cx.caller, from, self.search.clone(), options).await?.1)
     }
 
     /// Returns whether the search can match file events, but may skip the events that put them in doubt.
     fn hides_doubts(&self) -> bool {
-        let EventSearch { kinds, name, path, status, address, until_time, .. } = &self.search;
-        let is_narrowed = *until_time != 0 || [name, path, status, address].iter().any(|text| !text.is_empty());
+        let EventSearch { kinds, name, name_part, path, status, address, until_time, .. } = &self.search;
+        let is_narrowed =
+            *until_time != 0 || [name, name_part, path, status, address].iter().any(|text| !text.is_empty());
         let is_file_kind = |kind: &String| FILE_KINDS.split(',').any(|verb| kind.starts_with(verb));
         !self.changes_only && (kinds.is_empty() && is_narrowed || kinds.iter().any(is_file_kind))
     }

@@ -9,9 +9,11 @@ use flotilla_model::{Ban, BanMode, BanSpec, Cidr};
 use maud::{Markup, html};
 
 use super::MAX_ROWS;
+use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
 use crate::fields::Fields;
+use crate::pages::preview;
 use crate::reply::{Notice, Outcome, Page, Reply};
 use crate::ui::{self, Form, Icon, Tone};
 
@@ -90,6 +92,9 @@ fn form_page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
 }
 
 pub async fn add(cx: Arc<Context>) -> Outcome {
+    if cx.went_back() {
+        return Ok(form_page(&cx, &cx.form, None));
+    }
     try_add(&cx).await.or_else(|error| Ok(form_page(&cx, &cx.form, Some(&failure::for_form(error)?))))
 }
 
@@ -98,12 +103,28 @@ async fn try_add(cx: &Context) -> Outcome {
     let mode = if cx.form.get("mode") == "safe" { BanMode::Safe } else { BanMode::Block };
     let protocols = Vec::from_iter(cx.form.has("protocols").then(|| cx.form.get("protocols").to_owned()));
     let spec = BanSpec { mode, protocols, description: cx.form.get("description").to_owned() };
+    if !cx.is_confirmed(None) {
+        let preview = cx.service.preview_ban(&cx.caller, range, spec.clone(), true).await?;
+        if preview.is_risky() {
+            let (button, consequences) =
+                (format!("Put {range} on the {} list", mode.word()), preview::render(&preview, ""));
+            return Ok(cx.ask(Question { title: format!("{button}?"), consequences, button, ..Question::default() }));
+        }
+    }
     let change = cx.service.add_ban(&cx.caller, cx.request_id(), range, spec).await?;
     Ok(report(cx, &change, format!("{range} is on the {} list.", mode.word())))
 }
 
 pub async fn remove(cx: Arc<Context>) -> Outcome {
     let range = parse_range("address", cx.form.get("address"))?;
+    if !cx.is_confirmed(None)
+        && let Ok(preview) = cx.service.preview_unban(&cx.caller, range).await
+        && preview.is_risky()
+    {
+        let (title, consequences) = (format!("Remove the entry for {range}?"), preview::render(&preview, ""));
+        let cancel = Some(ui::url("/logins", &[]));
+        return Ok(cx.ask(Question { title, consequences, button: "Remove".into(), cancel, ..Question::default() }));
+    }
     let change = cx.service.delete_ban(&cx.caller, cx.request_id(), range, cx.form.number("revision")?).await?;
     Ok(report(&cx, &change, format!("The entry for {range} is removed.")))
 }

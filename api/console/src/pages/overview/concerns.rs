@@ -24,8 +24,32 @@ pub(super) fn of_reports(cx: &Context, facts: &Facts) -> [Finding; 2] {
 }
 
 /// Finds the concerns in the replicated state.
-pub(super) async fn of_records(cx: &Context) -> [Finding; 4] {
-    tokio::join!(watched_users(cx), hook(cx), scans(cx), moves(cx)).into()
+pub(super) async fn of_records(cx: &Context) -> [Finding; 6] {
+    tokio::join!(watched_users(cx), hook(cx), scans(cx), moves(cx), wide_blocks(cx), first_step(cx)).into()
+}
+
+async fn wide_blocks(cx: &Context) -> Finding {
+    let state = cx.service.ban_lists(&cx.caller, false).await?;
+    // Looking at all entries would take too long for a live page. A block of everybody is at one of these ranges.
+    let everybody = ["0.0.0.0/0", "0.0.0.0/1", "128.0.0.0/1", "::/0"]
+        .into_iter()
+        .filter_map(|text| state.list_entry(text.parse().ok()?));
+    let blocks = everybody.filter(|entry| entry.spec.mode == flotilla_model::BanMode::Block).map(|entry| {
+        let (title, range) = (html! { (ui::code(entry.range)) " is blocked" }, entry.range.to_string());
+        let button = ("See the list", ui::url("/logins", &[("address", &range)]));
+        Concern::new(Tone::Warn, title, "Only addresses on the safe list get in from there.", button)
+    });
+    Ok(blocks.collect())
+}
+
+async fn first_step(cx: &Context) -> Finding {
+    cx.caller.authorize(flotilla_api::Verb::CreateUser)?;
+    let is_empty = cx.service.users_after(&cx.caller, None, 1, true).await?.1.is_empty();
+    let button = ("New user", ui::url("/user/new", &[]));
+    let concern = || {
+        Concern::new(Tone::Soft, "There are no users yet", "A name and a key are enough for a first partner.", button)
+    };
+    Ok(Vec::from_iter(is_empty.then(concern)))
 }
 
 fn refusals(cx: &Context, users: &[RefusedUser]) -> Vec<Concern> {
@@ -53,8 +77,8 @@ async fn watched_users(cx: &Context) -> Finding {
 }
 
 fn full_home(cx: &Context, user: &UserSummary) -> Concern {
-    let percent = user.quota_percent.unwrap_or_default().floor();
-    let title = html! { (cx.user_link(user.username.as_str())) " is at " (percent) " % of its quota" };
+    let percent = user.quota_percent.unwrap_or_default();
+    let title = html! { (cx.user_link(user.username.as_str())) " is at " (ui::percent(percent)) " of its quota" };
     let bytes = (user.quota_size > 0).then(|| size::display(user.quota_size.saturating_sub(user.taken_size)));
     let files = (user.quota_files > 0).then(|| ui::plural(user.quota_files.saturating_sub(user.taken_files), "file"));
     let room = Vec::from_iter(bytes.into_iter().chain(files)).join(" and ");

@@ -3,15 +3,15 @@
 use flotilla_api::service::events::{EventSearch, EventView};
 use flotilla_api::service::logins::LoginFilter;
 use flotilla_api::service::wall_ms;
-use flotilla_api::{ApiError, Verb};
+use flotilla_api::{ApiError, Protocol, Verb};
 use flotilla_archive::DAY_MS;
 use flotilla_cluster::login_monitor::RefusedLogin;
-use flotilla_model::{Activity, FileStatus, User};
+use flotilla_model::{Activity, FileStatus, State, User};
 use maud::{Markup, html};
 
 use super::edit_url;
 use crate::context::Context;
-use crate::pages::history::{Found, KIND_GROUPS, Query, Timeline, detail};
+use crate::pages::history::{Found, KIND_GROUPS, Query, Timeline, address, detail};
 use crate::pages::logins;
 use crate::ui::{self, Tone};
 
@@ -51,7 +51,28 @@ impl RecentActivity {
     }
 
     /// Renders the newest problem with its remedy. One that a success has followed is grey, and goes after a day.
-    pub fn problem(&self, cx: &Context, user: &User, last: &Activity) -> Markup {
+    pub fn problem(&self, cx: &Context, state: &State, user: &User, last: &Activity) -> Markup {
+        html! { (self.ban(cx, state)) (self.last_problem(cx, user, last)) }
+    }
+
+    /// Renders a notice if an address that the user came from is refused now. Such a refusal bears no user's name.
+    fn ban(&self, cx: &Context, state: &State) -> Markup {
+        let protocol = |name: &str| if name == "FTP" { Protocol::Ftp } else { Protocol::Ssh };
+        let refused = self.refusals.first().map(|login| (login.address, protocol(login.protocol())));
+        let mut logins =
+            self.events.iter().flat_map(|found| &found.page.events).filter(|it| it.kind == "session_opened");
+        let login = logins.next().and_then(|event| Some((address(event)?, protocol(detail(event, "protocol")))));
+        let Some((address, ruling)) = cx.service.barred_address(&cx.caller, state, refused.into_iter().chain(login))
+        else {
+            return html! {};
+        };
+        let text = html! {
+            b { "The user's address is refused, whatever its key or password." } " " (ui::text(ui::sentence(&ruling.rule)))
+        };
+        ui::notice(Tone::Bad, text, logins::address_button(cx, address))
+    }
+
+    fn last_problem(&self, cx: &Context, user: &User, last: &Activity) -> Markup {
         let refusal = self.refusals.first().map(|login| Problem::of_refusal(cx, user, login, last));
         let upload = self.failed_upload.as_ref().map(|event| Problem::of_upload(cx, event, last));
         let problems = refusal.into_iter().chain(upload).filter(|one| one.at >= user.created_at);
@@ -70,7 +91,7 @@ impl RecentActivity {
         let content = match self.events {
             Ok(mut found) => {
                 found.coverage.warnings.extend(self.refusals_warning.filter(|_| has_logins));
-                let all = html! { a href=(ui::url("/history", &[("user", name), ("kind", kind)])) { "Whole history" } };
+                let all = html! { @if has_logins { span { "Refused logins are known since each node's start." } } a href=(ui::url("/history", &[("user", name), ("kind", kind)])) { "Whole history" } };
                 Timeline::of_user(cx, found, &refusals, MAX_ENTRIES).render(all)
             }
             Err(error) => ui::unavailable(&error),
@@ -98,7 +119,7 @@ impl<'a> Problem<'a> {
             title: html! { "A login from " (ui::text(login.address)) " was refused" },
             reason: &login.reason,
             remedy: logins::cause(&login.cause).remedy,
-            button: logins::remedy_button(cx, user.username.as_str(), &login.cause),
+            button: logins::remedy_button(cx, user.username.as_str(), login),
             success: (last.last_login > login.at).then_some("The user has logged in since."),
         }
     }
@@ -114,6 +135,7 @@ impl<'a> Problem<'a> {
                 ("Allow it, or ask the partner to use another folder.", Some("permissions"))
             }
             _ if reason.contains("hook") => ("Look at the hook's log.", None),
+            _ if reason.contains("permission denied") => ("Check access names the rule that refuses it.", None),
             _ if reason.contains("no such file") => ("Check that the folder exists.", None),
             _ => ("The partner can try again.", None),
         };

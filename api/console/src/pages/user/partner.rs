@@ -1,52 +1,166 @@
-//! The text that tells a partner how to connect and which host keys to expect.
+//! What a partner needs to know: a short card on the user's page, and a sheet to copy or print.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use flotilla_model::{State, User};
+use flotilla_api::human::permissions::{Level, display};
+use flotilla_api::human::rules::display_access_times;
+use flotilla_api::human::settings::login_methods;
+use flotilla_api::human::{date, size};
+use flotilla_model::{KeyFingerprint, State, User};
 use http::uri::Authority;
 use maud::{Markup, html};
 
 use crate::context::Context;
-use crate::{FtpsListener, ui};
+use crate::reply::{Outcome, Page};
+use crate::{PublicAddress, ui};
 
-pub async fn card(cx: &Context, state: &State, user: &User) -> Markup {
-    let name = user.username.as_str();
-    let keys = cx.service.list_host_keys(&cx.caller).await;
-    // The nodes' addresses need the same permission as the host keys.
-    let node = state.nodes().filter(|_| keys.is_ok()).min_by_key(|node| !node.alive);
-    let address = node.and_then(|node| node.sftp_address.parse().ok());
-    let has_ssh = !user.filters.denied_protocols.iter().any(|denied| denied == "SSH");
-    let ftps = cx.config.ftps.filter(|_| cx.service.admits_over_ftp(user));
-    let content = html! {
-        div.pad #partner {
-            @if has_ssh {
-                code.command { (command(name, address.as_ref(), &cx.visit.host)) }
-                @for key in keys.iter().flat_map(|(_, keys)| keys) {
-                    p.small.under {
-                        @if key.is_next { "Next host key: " } @else { "Host key: " }
-                        (key.algorithm) ", " (ui::code(&key.fingerprint))
-                    }
-                }
-            }
-            @if let Some(listener) = ftps { p.under[has_ssh] { (ftps_settings(cx, name, listener, keys.is_ok())) } }
-            @else if !has_ssh { p { "This user can use neither SFTP nor FTPS on this node." } }
-        }
-        p.small.pad {
-            @if address.is_some() { "This is one node's address. Behind a balancer, give the balancer's." }
-            @else { "Replace HOST with the service's address." }
-            @if let Err(error) = &keys { " The host keys are left out: " (ui::text(&error.message)) "." }
-        }
-    };
-    ui::card("For the partner", ui::copy_button("partner"), content)
+/// The ways in which a user can connect.
+struct Connection {
+    /// The host and the port for SFTP, if the user may use it.
+    sftp: Option<(String, u16)>,
+    /// The host, the port and the kind of TLS for FTPS.
+    ftps: Option<(String, u16, &'static str)>,
+    /// Each host key's label and fingerprint.
+    host_keys: Vec<(String, String)>,
+    /// What the admin must know about the address.
+    note: Markup,
 }
 
-fn ftps_settings(cx: &Context, name: &str, listener: FtpsListener, shows_host: bool) -> Markup {
-    let address = listener.address.to_string().parse().ok().filter(|_| shows_host);
-    html! {
-        "FTPS with " @if listener.is_implicit { "implicit" } @else { "explicit" } " TLS: host "
-        (ui::code(host(address.as_ref(), &cx.visit.host))) ", port " (ui::code(listener.address.port()))
-        ", user " (ui::code(name)) ", by password, in passive mode."
+impl Connection {
+    async fn read(cx: &Context, state: &State, user: &User) -> Connection {
+        let (keys, config) = (cx.service.list_host_keys(&cx.caller).await, &cx.config);
+        // The nodes' addresses need the same permission as the host keys.
+        let node = state.nodes().filter(|_| keys.is_ok()).min_by_key(|node| !node.alive);
+        let listener: Option<Authority> = node.and_then(|node| node.sftp_address.parse().ok());
+        let public = |address: &PublicAddress, port: u16| (address.host.clone(), address.port.unwrap_or(port));
+        let port = listener.as_ref().and_then(Authority::port_u16).unwrap_or(22);
+        let sftp = config
+            .sftp_address
+            .as_ref()
+            .map_or_else(|| (host(listener.as_ref(), &cx.visit.host), port), |it| public(it, port));
+        let ftps = config.ftps.filter(|_| cx.service.admits_over_ftp(user)).map(|listener| {
+            let (own, port) =
+                (listener.address.to_string().parse().ok().filter(|_| keys.is_ok()), listener.address.port());
+            let (host, port) = match (&config.ftp_address, &config.sftp_address) {
+                (Some(address), _) => public(address, port),
+                (None, Some(address)) => (address.host.clone(), port),
+                (None, None) => (host(own.as_ref(), &cx.visit.host), port),
+            };
+            (host, port, if listener.is_implicit { "implicit" } else { "explicit" })
+        });
+        let note = html! {
+            @if config.sftp_address.is_none() {
+                @if listener.is_some() { "This is one node's address. " } @else { "Replace HOST with the service's address. " }
+                "Set " code { "sftp.public_address" } " to name the balancer."
+            }
+            @if let Err(error) = &keys { " The host keys are left out: " (ui::text(&error.message)) "." }
+        };
+        let host_keys = keys.iter().flat_map(|(_, keys)| keys).map(|key| {
+            (
+                format!("{}, {}", if key.is_next { "Next host key" } else { "Host key" }, key.algorithm),
+                key.fingerprint.clone(),
+            )
+        });
+        let has_ssh = !user.filters.denied_protocols.iter().any(|denied| denied == "SSH");
+        Connection { sftp: has_ssh.then_some(sftp), ftps, host_keys: host_keys.collect(), note }
     }
+
+    fn ways(&self, name: &str) -> Markup {
+        html! {
+            @if let Some((host, port)) = &self.sftp { code.command { (command(name, host, *port)) } }
+            @if let Some((host, port, tls)) = &self.ftps { p.under[self.sftp.is_some()] {
+                "FTPS with " (tls) " TLS: host " (ui::code(host)) ", port " (ui::code(port)) ", user " (ui::code(name))
+                ", by password, in passive mode."
+            } } @else if self.sftp.is_none() { p { "This user can use neither SFTP nor FTPS on this node." } }
+        }
+    }
+}
+
+pub async fn card(cx: &Context, state: &State, user: &User) -> Markup {
+    let (name, connection) = (user.username.as_str(), Connection::read(cx, state, user).await);
+    let link = html! { a href=(ui::url("/user/sheet", &[("name", name)])) { "Whole sheet" } };
+    ui::card("For the partner", link, html! { div.pad { (connection.ways(name)) } })
+}
+
+pub async fn sheet(cx: Arc<Context>) -> Outcome {
+    let (state, user) = cx.service.user(&cx.caller, cx.query("name"), false).await?;
+    let (name, connection) = (user.username.as_str(), Connection::read(&cx, &state, &user).await);
+    let buttons = html! {
+        button.button.scripted type="button" data-copy="sheet" aria-live="polite" { "Copy" }
+        button.button.scripted type="button" data-print { "Print" }
+        a.button.main href=(ui::url("/user", &[("name", name)])) { "Open the user" }
+    };
+    let content = html! { div.form.settings {
+        (ui::heading(html! { "Sheet for " (ui::text(name)) }, "Send this to the partner. It holds no secret.", buttons))
+        article.card.sheet.form #sheet {
+            div { h2 { "Connection" } (connection.ways(name)) }
+            @if let Some((host, port)) = &connection.sftp { div {
+                (line("Protocol", "SFTP")) (line("Host", host)) (line("Port", port)) (line("User", name))
+                @for (label, fingerprint) in &connection.host_keys { (line(label, fingerprint)) }
+            } }
+            div { h2 { "Login" } (login(&state, &user)) }
+            div { h2 { "Folders" } (folders(&user)) }
+            (limits(&user))
+        }
+        p.small.unprinted { (connection.note) }
+    } };
+    Ok(Page::new(format!("Sheet for {name}"), content).into())
+}
+
+fn line(label: &str, value: impl ToString) -> Markup {
+    html! { div.line { span.soft { (ui::text(label)) ": " } (ui::text(value.to_string())) } }
+}
+
+fn login(state: &State, user: &User) -> Markup {
+    let (methods, times) = (&user.filters.denied_login_methods, display_access_times(&user.rules.access_times));
+    html! {
+        @for key in user.public_keys.iter().filter_map(|line| KeyFingerprint::of(line)) { (line("Your key", key)) }
+        @if user.password_hash.is_some() { (line("Password", "It is sent separately.")) }
+        @if !methods.is_empty() { (line("Logs in with", login_methods(methods))) }
+        @if ["SSH", "FTP"].iter().any(|it| state.needs_code(user, it)) { (line("One-time code", "It is asked for.")) }
+        @if !user.filters.allowed_ip.is_empty() { (line("Only from", user.filters.allowed_ip.join(", "))) }
+        @if !times.is_empty() { (line("Only at, in the server's time", times.join(", ").replace('=', " "))) }
+        @if user.expiration_date != 0 { (line("Valid until", date::display(user.expiration_date))) }
+    }
+}
+
+/// Lists the folders with an entry, and the mounts.
+fn folders(user: &User) -> Markup {
+    let mounts = user.rules.mounts.iter().map(|mount| &mount.virtual_path);
+    let allowed = |path: &str| {
+        let mut held = flotilla_model::rights::rights_in(&user.permissions, path.as_bytes()).to_vec();
+        if user.rules.mount_of(path.as_bytes()).is_some_and(|(mount, _)| mount.read_only) {
+            let reading = flotilla_api::human::permissions::READ.permissions;
+            held = reading
+                .iter()
+                .copied()
+                .filter(|one| held.contains(one) || held.contains(&flotilla_model::Permission::Any))
+                .collect();
+        }
+        Level::of(&held)
+            .map_or_else(|| display(&held).replace(',', ", ").replace('_', " "), |level| level.title.to_owned())
+    };
+    html! {
+        @for path in std::collections::BTreeSet::from_iter(user.permissions.keys().chain(mounts)) { (line(path, allowed(path))) }
+        @for rule in user.rules.file_patterns.iter().filter(|rule| !rule.hides) {
+            @let (label, names) = if rule.allowed.is_empty() { ("Refused", &rule.denied) } else { ("Accepted", &rule.allowed) };
+            (line(&format!("{label} in {}", rule.path), names.join(", ")))
+        }
+        @for rule in user.rules.retention.iter().filter(|rule| rule.hours > 0) {
+            (line(&format!("Deleted from {} after", rule.path), ui::duration(u64::from(rule.hours) * 3_600_000)))
+        }
+    }
+}
+
+fn limits(user: &User) -> Markup {
+    let sizes = [("Space", user.quota_size), ("Largest file", user.filters.max_upload_file_size)];
+    let counts = [("Files", user.quota_files), ("Connections at one time", user.max_sessions.into())];
+    let lines = html! {
+        @for (label, bytes) in sizes { @if bytes > 0 { (line(label, size::display(bytes))) } }
+        @for (label, count) in counts { @if count > 0 { (line(label, ui::count(count))) } }
+    };
+    html! { @if !lines.0.is_empty() { div { h2 { "Limits" } (lines) } } }
 }
 
 /// Returns a listener's host. One that listens on all addresses gets the host by which the browser came.
@@ -59,13 +173,8 @@ fn host(address: Option<&Authority>, console: &str) -> String {
 }
 
 /// Builds the `sftp` command.
-fn command(name: &str, address: Option<&Authority>, console: &str) -> String {
-    let port = address.and_then(Authority::port_u16).filter(|port| *port != 22).map(|port| format!("-P {port} "));
+fn command(name: &str, host: &str, port: u16) -> String {
+    let port = if port == 22 { String::new() } else { format!("-P {port} ") };
     let end_of_options = if name.starts_with('-') { "-- " } else { "" };
-    format!(
-        "sftp {}{end_of_options}{}@{}",
-        port.unwrap_or_default(),
-        ui::shell_words(&[name]),
-        ui::shell_words(&[host(address, console)])
-    )
+    format!("sftp {port}{end_of_options}{}@{}", ui::shell_words(&[name]), ui::shell_words(&[host]))
 }

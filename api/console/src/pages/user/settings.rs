@@ -1,6 +1,7 @@
 //! The cards with a user's groups, permissions, rules, login and home.
 
 use flotilla_api::Verb;
+use flotilla_api::human::settings::membership;
 use flotilla_model::{Activity, GroupSpec, KeyFingerprint, RecordKind, State, User};
 use maud::{Markup, html};
 
@@ -8,7 +9,6 @@ use super::edit_url;
 use super::usage::Usage;
 use crate::context::Context;
 use crate::pages::in_force::{InForce, MAX_ITEMS, rest};
-use crate::pages::user_form::lists;
 use crate::pages::{groups, records};
 use crate::ui;
 
@@ -35,7 +35,7 @@ fn memberships(cx: &Context, state: &State, user: &User) -> Markup {
             },
             None => div { (ui::text(&one.group)) },
         }
-        span.soft { (lists::kind(one.membership)) }
+        span.soft { (membership(one.membership)) }
     } } } }
 }
 
@@ -80,6 +80,7 @@ pub fn home(cx: &Context, user: &User, values: &InForce<'_>, usage: &Usage, last
         }
         div.row.pad {
             (cx.post_button("/background/scan", &name, "slim", "Count again"))
+            (cx.post_button("/user/folders", &name, "slim", "Make missing folders"))
             @if cx.may(Verb::StartMove) { a.button.slim href=(ui::url("/background/move", &name)) { "Move…" } }
         }
     };

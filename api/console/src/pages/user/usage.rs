@@ -42,10 +42,12 @@ impl Usage {
         }
     }
 
-    pub fn figures(&self, user: &User) -> Markup {
+    pub fn figures(&self, cx: &Context, user: &User) -> Markup {
+        let url = super::edit_url(user.username.as_str(), "limits");
+        let change = html! { @if cx.may(Verb::UpdateUser) { a href=(url) { "Change" span.unseen { " the limits" } } } };
         html! {
             section.card.figures aria-label="Usage" {
-                div { p.small { "Space" } (self.space(user.quota_size)) }
+                div { p.small.between { "Space" (change) } (self.space(user.quota_size)) }
                 div {
                     p.small { "Files" }
                     (counted(self.stored.map(|(_, files)| files), user.quota_files))

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use flotilla_api::service::presets::{PRESETS, Preset};
-use flotilla_api::service::users::CreatedUser;
-use flotilla_api::{ApiError, Code, Verb};
+use flotilla_api::{ApiError, Verb, WithSecret};
 use flotilla_auth::name;
-use flotilla_model::Username;
-use maud::html;
+use flotilla_model::{UserSpec, Username};
 
 use super::settings::Settings;
 use super::view::SettingsForm;
-use super::{grid, input};
+use super::{input, stays_open};
+use crate::confirm::Question;
 use crate::context::Context;
 use crate::fields::Fields;
+use crate::pages::admins::taken_at;
+use crate::pages::preview;
 use crate::reply::{Outcome, Page};
 use crate::{failure, ui};
 
@@ -25,8 +26,9 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
         "" => Fields::from_iter([("preset", PRESETS[0].name)]),
         original => {
             let (state, user) = cx.service.user(&cx.caller, original, false).await?;
-            let mut values =
-                Settings::of_user(&cx.service, &state, &user.username, &user.spec()).to_form().without(&NOT_COPIED);
+            let mut settings = Settings::of_user(&cx.service, &state, &user.username, &user.spec());
+            settings.0.retain(|key, _| !NOT_COPIED.contains(&key.as_str()));
+            let mut values = settings.to_form();
             if cx.service.storage_folders().iter().any(|(name, _)| *name == user.own_home().storage) {
                 values.set("storage", &user.own_home().storage);
             }
@@ -38,27 +40,38 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
 }
 
 pub async fn submit(cx: Arc<Context>) -> Outcome {
-    if cx.form.has(grid::ADD_ROW) {
+    if stays_open(&cx) {
         return page(&cx, &cx.form, None).await;
     }
-    let created = match create(&cx).await {
-        Ok(created) => created,
-        Err(error) if error.code == Code::AlreadyExists => {
-            return page(&cx, &cx.form, Some(&ApiError { field: Some("username".into()), ..error })).await;
-        }
-        Err(error) => return page(&cx, &cx.form, Some(&failure::for_form(error)?)).await,
-    };
+    match create(&cx).await {
+        Ok(reply) => Ok(reply),
+        Err(error) => page(&cx, &cx.form, Some(&taken_at("username", failure::for_form(error)?))).await,
+    }
+}
+
+async fn create(cx: &Context) -> Outcome {
+    let (username, spec) = parse(cx).await?;
+    if !cx.is_confirmed(None)
+        && let Some(preview) =
+            preview::if_current(cx.service.preview_creation(&cx.caller, username.clone(), spec.clone()).await)?
+        && preview.is_risky()
+    {
+        let (title, consequences) = (format!("Create {username} like this?"), preview::render(&preview, "home"));
+        return Ok(cx.ask(Question { title, consequences, button: "Create user".into(), ..Question::default() }));
+    }
+    let created = cx.service.create_user(&cx.caller, cx.request_id(), username, spec).await?;
     let name = created.user.username.as_str();
     let folders = match cx.form.has("make_folders") {
         false => "",
         true if cx.service.make_first_folders(&cx.caller, &created).await => ", and its folders are ready",
-        true => ", but lacks folders. Its Edit page can make them",
+        true => ", but lacks folders. Its page can make them",
     };
-    let next = if cx.may(Verb::GetUser) { ui::url("/user", &[("name", name)]) } else { ui::url("/user/new", &[]) };
+    let next =
+        if cx.may(Verb::GetUser) { ui::url("/user/sheet", &[("name", name)]) } else { ui::url("/user/new", &[]) };
     Ok(cx.changed(&created.changed, format!("{name} is created{folders}.")).at(next))
 }
 
-async fn create(cx: &Context) -> Result<CreatedUser, ApiError> {
+async fn parse(cx: &Context) -> Result<(Username, WithSecret<UserSpec>), ApiError> {
     let username = name::username(cx.form.get("username").trim());
     let username = username.map_err(|error| ApiError::field("username", error.reason))?;
     let original = match cx.query("copy") {
@@ -82,7 +95,7 @@ async fn create(cx: &Context) -> Result<CreatedUser, ApiError> {
         input.home_dir = home_in_storage(cx, &username)?;
     }
     let spec = cx.service.spec(&username, input).await?;
-    cx.service.create_user(&cx.caller, cx.request_id(), username, spec).await
+    Ok((username, spec))
 }
 
 fn home_in_storage(cx: &Context, username: &Username) -> Result<String, ApiError> {
@@ -93,13 +106,12 @@ fn home_in_storage(cx: &Context, username: &Username) -> Result<String, ApiError
 
 async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Outcome {
     let (title, subtitle) = match cx.query("copy") {
-        "" => ("New user".to_owned(), "A name, a key or a password, and a preset are enough."),
+        "" => ("New user".to_owned(), "A name and a key or a password are enough. All else is optional."),
         original => (
             format!("Duplicate {original}"),
             "Permissions, limits, rules, groups and mounts are copied. Keys, password, home and an own store are not.",
         ),
     };
-    let form = SettingsForm::new(cx, values, error).await.for_new_user();
-    let content = html! { (ui::heading(ui::text(&title), subtitle, "")) (form) };
+    let content = SettingsForm::new(cx, values, error).await.for_new_user(&title, subtitle);
     Ok(Page::new(title, content).with_error(error).into())
 }

@@ -6,19 +6,21 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flotilla_api::{ApiError, Code};
+use flotilla_api::ApiError;
+use flotilla_api::service::preview::inherited_rows;
 use flotilla_auth::name;
-use flotilla_model::{GroupSpec, State, User, UserPatch, UserSpec, merge};
+use flotilla_model::User;
 use maud::{Markup, html};
 
+use super::conflict::{ADVICE, Conflict};
 use super::settings::{Settings, is_folder};
 use super::view::{SettingsForm, StoredValues};
-use super::{grid, input, question};
+use super::{input, question, stays_open};
 use crate::context::Context;
 use crate::failure;
 use crate::fields::Fields;
-use crate::pages::history;
-use crate::pages::in_force::is_new_retention;
+use crate::pages::admins::is_outdated;
+use crate::pages::{history, preview};
 use crate::reply::{Notice, Outcome, Page};
 use crate::ui::{self, Tone};
 
@@ -29,8 +31,7 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
     values.set("make_folders", "yes");
     let differences = shown.differences(&current).into_iter();
     let stored: StoredValues = differences.map(|key| (key.to_owned(), current.0.get(key).cloned())).collect();
-
-    page(&cx, &values, None, stored).await
+    page(&cx, &values, None, |form| form.stored = stored).await
 }
 
 /// Returns the current settings without the change that `undo` names by its event number, if it names one.
@@ -42,20 +43,20 @@ async fn changed_back(cx: &Context, user: &User, current: &Settings) -> Result<S
 }
 
 pub async fn submit(cx: Arc<Context>) -> Outcome {
-    if cx.form.has(grid::ADD_ROW) || cx.went_back() {
-        return page(&cx, &cx.form, None, StoredValues::new()).await;
+    if stays_open(&cx) {
+        return page(&cx, &cx.form, None, |_| {}).await;
     }
     let error = match save(&cx).await {
         Ok(reply) => return Ok(reply),
         Err(error) => failure::for_form(error)?,
     };
-    if matches!(error.code, Code::RevisionMismatch | Code::RequestExpired | Code::RequestReused)
-        && let Ok((values, stored)) = rebase(&cx).await
+    if is_outdated(&error)
+        && let Ok((values, conflict)) = rebase(&cx).await
     {
-        let message = "the form now has your changes on top of the current settings. Review it and save again".into();
-        return page(&cx, &values, Some(&ApiError { message, ..error }), stored).await;
+        let error = ApiError { message: ADVICE.into(), ..error };
+        return page(&cx, &values, Some(&error), |form| form.show_conflict(&conflict)).await;
     }
-    page(&cx, &cx.form, Some(&error), StoredValues::new()).await
+    page(&cx, &cx.form, Some(&error), |_| {}).await
 }
 
 pub async fn make_folders(cx: Arc<Context>) -> Outcome {
@@ -103,24 +104,17 @@ async fn save(cx: &Context) -> Outcome {
     }
     let input = input::parse(&edited, cx.form.get("password"), Some(&user.spec()))?;
     let patch = cx.service.patch(name, &input::mask(&changed), input).await?;
-    if !cx.is_confirmed(None) {
-        let after = in_force_after(&*cx.service.state(false).await?, &user, &patch.record);
-        let (leaves_home, deletes_files) = (after.home != user.home, is_new_retention(&user.rules, &after.rules));
-        match cx.service.preview_update(&cx.caller, name.clone(), revision, patch.clone()).await {
-            Ok(preview) if preview.ending_sessions > 0 || leaves_home || deletes_files => {
-                let edit =
-                    question::Edit { base: &base, edited: &edited, changed: &changed, leaves_home, deletes_files };
-                return Ok(cx.ask(edit.question(cx, &preview)));
-            }
-            Err(error) if error.code != Code::RevisionMismatch => return Err(error),
-            // A mismatch may come from this same form, sent before. The request id tells.
-            _ => {}
-        }
+    if !cx.is_confirmed(None)
+        && let Some(preview) =
+            preview::if_current(cx.service.preview_update(&cx.caller, name.clone(), revision, patch.clone()).await)?
+        && preview.is_risky()
+    {
+        return Ok(cx.ask(question::Edit { edited: &edited, changed: &changed }.question(cx, &preview)));
     }
     let change = cx.service.update_user(&cx.caller, cx.request_id(), name.clone(), revision, patch).await?;
     let have_ended = cx.form.has(question::ENDS_SESSIONS) && change.unconfirmed.is_empty();
     let ended = if have_ended { " The affected sessions have ended on all nodes." } else { "" };
-    let mut notice = cx.changed(&change, format!("{name} is saved.{ended}"));
+    let mut notice = cx.saved(&change, &format!("{name} is saved.{ended}"));
     if cx.form.has("make_folders")
         && changed.iter().any(|key| is_folder(key) || ["home_dir", "filesystem", "groups"].contains(key))
         && let Err(error) = cx.service.make_folders(&cx.caller, name.as_str()).await
@@ -130,36 +124,29 @@ async fn save(cx: &Context) -> Outcome {
     Ok(notice.at(user_page))
 }
 
-/// Returns the values that would be in force after a patch. The service refuses a patch whose merge fails.
-fn in_force_after(state: &State, user: &User, patch: &UserPatch) -> UserSpec {
-    let mut own = user.spec();
-    patch.clone().apply(&mut own);
-    merge::merge(&user.username, user.created_at, &own, |name| Some(&state.record::<GroupSpec>(name)?.spec))
-        .unwrap_or(own)
-}
-
-/// Moves the posted form onto the current record. Also returns the stored value of all that either side changed.
-async fn rebase(cx: &Context) -> Result<(Fields, StoredValues), ApiError> {
+/// Moves the posted form onto the current record.
+async fn rebase(cx: &Context) -> Result<(Fields, Conflict), ApiError> {
     let ((user, current), (base, edited)) = (read(cx).await?, posted(cx)?);
-    let mut values = form_values(&edited.rebased(&base, &current), &current, &user);
+    let conflict = Conflict { base, edited, current };
+    let mut values = form_values(&conflict.merged(), &conflict.current, &user);
     for name in ["password", "remove_password", "make_folders"] {
         values.set(name, cx.form.get(name));
     }
-    let changed = current.differences(&base).into_iter().chain(edited.differences(&base));
-    Ok((values, changed.map(|key| (key.to_owned(), current.0.get(key).cloned())).collect()))
+    Ok((values, conflict))
 }
 
-async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: StoredValues) -> Outcome {
-    let name = cx.query("name");
-    let form = SettingsForm::new(cx, values, error).await.for_edit(name, stored);
-    let subtitle = html! {
-        "Only what you change is saved. If sessions would end, you are asked first."
-        @if values.has("groups.name") { " What the user has from its groups is not shown here." }
-    };
-    let button = cx.post_button("/user/folders", &[("name", name)], "", "Make missing folders");
-    let content =
-        html! { (ui::heading(html! { "Edit " (ui::text(name)) }, subtitle, button)) (undo_notice(cx)) (form) };
-    Ok(Page::new(format!("Edit {name}"), content).with_error(error).into())
+async fn page(
+    cx: &Context,
+    values: &Fields,
+    error: Option<&ApiError>,
+    prepare: impl FnOnce(&mut SettingsForm<'_>),
+) -> Outcome {
+    let (name, mut form) = (cx.query("name"), SettingsForm::new(cx, values, error).await);
+    if let Ok((state, user)) = cx.service.user(&cx.caller, name, true).await {
+        form.inherited = inherited_rows(&state, &user, |home| cx.service.home_dir(home));
+    }
+    prepare(&mut form);
+    Ok(Page::new(format!("Edit {name}"), form.for_edit(name, undo_notice(cx))).with_error(error).into())
 }
 
 fn undo_notice(cx: &Context) -> Markup {

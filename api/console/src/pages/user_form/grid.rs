@@ -1,8 +1,9 @@
-//! The grid of folders by permissions. Row N has the fields `folder_N` and `allow_N`.
+//! The folders and their permissions. Row N has the fields `folder_N` and `level_N`, and without a named level `allow_N`.
 
 use std::collections::BTreeMap;
 
 use flotilla_api::ApiError;
+use flotilla_api::human::permissions::{LEVELS, Level};
 use flotilla_model::Permission;
 use maud::{Markup, html};
 
@@ -15,13 +16,36 @@ pub const ADD_ROW: &str = "add_row";
 /// The maximum number of rows. Two merged sets of permissions fit.
 const MAX_ROWS: usize = 600;
 
+const CUSTOM: &str = "custom";
+
 fn field_names(row: usize) -> (String, String) {
     (format!("folder_{row}"), format!("allow_{row}"))
 }
 
-/// Returns the path and the ticked permissions of each row.
+fn names<'a>(level: Level) -> Vec<&'a str> {
+    level.permissions.iter().map(|one| one.name()).collect()
+}
+
+fn level_of(held: &[&str]) -> Option<Level> {
+    Level::of(&Vec::from_iter(held.iter().filter_map(|name| Permission::parse(name))))
+}
+
+/// Returns the path and the permissions of each row.
 fn rows(form: &Fields) -> impl Iterator<Item = (&str, Vec<&str>)> {
-    (0..MAX_ROWS).map(field_names).map_while(|(folder, allow)| Some((*form.all(&folder).first()?, form.all(&allow))))
+    (0..MAX_ROWS).map_while(|row| {
+        let ((folder, allow), chosen) = (field_names(row), form.get(&format!("level_{row}")));
+        let level = LEVELS.into_iter().find(|level| level.name == chosen);
+        Some((*form.all(&folder).first()?, level.map_or_else(|| form.all(&allow), names)))
+    })
+}
+
+/// Returns each row in a few words.
+pub fn summary(form: &Fields) -> Vec<String> {
+    let words = |(path, held): (&str, Vec<&str>)| match level_of(&held) {
+        Some(level) => format!("{path}: {}", level.title.to_lowercase()),
+        None => format!("{path}: {}", held.join(", ")),
+    };
+    rows(form).filter(|(path, _)| !path.is_empty()).map(words).collect()
 }
 
 /// Joins the names of permissions in the order of the columns.
@@ -63,33 +87,35 @@ pub fn render(form: &Form<'_>, note: Markup, option: Markup) -> Markup {
     }
     let error = form.error_at("permissions");
     let focus = if error.is_some() { Some(0) } else { is_added.then(|| rows.len() - 1) };
-    let titles = ["Folder"].into_iter().chain(Permission::NAMES.map(|(permission, _)| title(permission)));
-    let body = html! { @for (index, (path, held)) in rows.iter().enumerate() {
-        (row(index, path, held, focus == Some(index)))
-    } };
     html! {
-        div.rights.editable { (ui::table("Folders", &Vec::from_iter(titles.map(|title| (title, ""))), body)) }
-        footer.form {
-            div id="note-permissions" { @if let Some(error) = error { p { b.bad { (ui::text(error)) } } } (note) }
-            div.row {
-                button.button name=(ADD_ROW) value="yes" formnovalidate { (Icon::Plus) "Add a row" }
-                (option)
-            }
+        div.permissions { @for (index, (path, held)) in rows.iter().enumerate() { (row(index, path, held, focus == Some(index))) } }
+        div id="note-permissions" { @if let Some(error) = error { p { b.bad { (ui::text(error)) } } } (note) }
+        div.row {
+            button.button name=(ADD_ROW) value="yes" formnovalidate { (Icon::Plus) "Add a row" }
+            (option)
         }
     }
 }
 
 fn row(index: usize, path: &str, held: &[&str], has_focus: bool) -> Markup {
     let ((folder, allow), number) = (field_names(index), index + 1);
-    html! { tr {
-        td {
-            input type="text" name=(folder) value=(path) placeholder="/folder" aria-label={ "Folder " (number) }
-                autocapitalize="off" spellcheck="false" autofocus[has_focus] aria-describedby="note-permissions";
+    let is_new = path.is_empty() && held.is_empty();
+    let chosen = if is_new { "" } else { level_of(held).map_or(CUSTOM, |level| level.name) };
+    html! { div.permission {
+        input type="text" name=(folder) value=(path) placeholder="/folder" aria-label={ "Folder " (number) }
+            autocapitalize="off" spellcheck="false" autofocus[has_focus] aria-describedby="note-permissions";
+        select name={ "level_" (index) } aria-label={ "Allowed in folder " (number) } {
+            @if is_new { option value="" { "Choose…" } }
+            @for level in LEVELS {
+                option value=(level.name) data-allow=(names(level).join(" ")) selected[level.name == chosen] { (level.title) }
+            }
+            option value=(CUSTOM) selected[chosen == CUSTOM] { "Custom…" }
         }
-        @for (permission, name) in Permission::NAMES { td {
+        div.boxes { @for (permission, name) in Permission::NAMES { label.check {
             input type="checkbox" name=(allow) value=(name) checked[held.contains(&name)]
                 aria-label={ (title(permission)) " in folder " (number) };
-        } }
+            (title(permission))
+        } } }
     } }
 }
 

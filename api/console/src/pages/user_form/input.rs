@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_api::ApiError;
-use flotilla_api::human::{date, size};
+use flotilla_api::human::date;
 use flotilla_api::service::checks::PasswordKind;
 use flotilla_api::service::input::UserInput;
 use flotilla_model::{Filters, UserSpec};
 use serde_json::Value;
 
-use super::settings::{Settings, is_folder};
-use super::{grid, lists, rules};
+use super::settings::{Settings, date_text, is_folder};
+use super::{amounts, grid, lists, rules};
 use crate::fields::Fields;
 use crate::ui;
 
@@ -18,8 +18,8 @@ use crate::ui;
 pub fn parse(settings: &Settings, password: &str, stored: Option<&UserSpec>) -> Result<UserInput, ApiError> {
     let form = settings.to_form();
     let keys = |text: &str| flotilla_auth::key::file::read(text).map_err(|error| error.to_string());
-    // The API accepts times that are too early for `date::parse`.
-    let stored_expiry = |text: &str| stored.map(|user| user.expiration_date).filter(|ms| ms.to_string() == text);
+    // The form shows no milliseconds.
+    let stored_expiry = |text: &str| stored.map(|user| user.expiration_date).filter(|ms| date_text(*ms) == text);
     let expiry = |text: &str| stored_expiry(text).map_or_else(|| date::parse(text), Ok);
     if form.has("home_dir") && !form.get("filesystem").trim().is_empty() {
         return Err(ApiError::field("home_dir", "give a home folder or store settings, but not both"));
@@ -35,11 +35,11 @@ pub fn parse(settings: &Settings, password: &str, stored: Option<&UserSpec>) -> 
         uid: form.number("uid")?.unwrap_or(0),
         gid: form.number("gid")?.unwrap_or(0),
         max_sessions: form.number("max_sessions")?.unwrap_or(0),
-        quota_size: form.parse("quota_size", size::parse)?.unwrap_or(0),
+        quota_size: form.parse("quota_size", amounts::size)?.unwrap_or(0),
         quota_files: form.number("quota_files")?.unwrap_or(0),
         permissions: permissions(settings, stored)?,
-        upload_bandwidth: form.number("upload_bandwidth")?.unwrap_or(0),
-        download_bandwidth: form.number("download_bandwidth")?.unwrap_or(0),
+        upload_bandwidth: form.parse("upload_bandwidth", amounts::rate)?.unwrap_or(0),
+        download_bandwidth: form.parse("download_bandwidth", amounts::rate)?.unwrap_or(0),
         filters: filters(&form)?,
         email: form.get("email").trim().to_owned(),
         description: form.get("description").to_owned(),
@@ -63,9 +63,9 @@ pub fn mask(changed: &BTreeSet<&str>) -> Vec<String> {
     Vec::from_iter(BTreeSet::from_iter(fields.map(|field| rules::mask(field).unwrap_or_else(|| field.to_owned()))))
 }
 
-/// Splits a list at commas and white space.
+/// Splits a list at commas, semicolons and white space.
 pub fn words(text: &str) -> Vec<String> {
-    text.split(',').flat_map(str::split_whitespace).map(str::to_owned).collect()
+    text.split([',', ';']).flat_map(str::split_whitespace).map(str::to_owned).collect()
 }
 
 fn status(text: &str) -> Result<u32, String> {
@@ -86,7 +86,7 @@ fn filters(form: &Fields) -> Result<Filters, ApiError> {
         allowed_ip: words(form.get("allowed_ip")),
         denied_ip: words(form.get("denied_ip")),
         denied_login_methods: words(form.get("denied_login_methods")),
-        max_upload_file_size: form.parse("max_upload_file_size", size::parse)?.unwrap_or(0),
+        max_upload_file_size: form.parse("max_upload_file_size", amounts::size)?.unwrap_or(0),
         denied_protocols: words(form.get("denied_protocols")),
     })
 }

@@ -1,18 +1,18 @@
 //! The columns of each list setting, and the conversions between its rows and its values.
 
 use flotilla_api::ApiError;
+use flotilla_api::human::patterns::spell_out;
 use flotilla_api::human::rules::{display_access_times, display_retention, parse_access_times, parse_retention};
+use flotilla_api::human::settings::{MEMBERSHIPS, membership};
 use flotilla_auth::name::record_name;
-use flotilla_model::{AccessTime, FilePatterns, Membership, Mount, RecordKind, Retention, Rule, Rules, UserSpec};
+use flotilla_model::{AccessTime, FilePatterns, Mount, RecordKind, Retention, Rule, Rules, UserSpec};
 
-use super::rows::Cell::{Choice, Record, Text};
+use super::rows::Cell::{Choice, Record, Text, Time};
 use super::rows::{List, line};
 use super::settings::Settings;
 
 pub const ALL: [List; 5] = [GROUPS, MOUNTS, PATTERNS, RETENTION, ACCESS_TIMES];
 
-/// The kinds of membership, in the order of their numbers in the API.
-const KINDS: [&str; 3] = ["Primary", "Secondary", "No effect"];
 const ACCESS: [&str; 2] = ["Writable", "Read only"];
 const DENIED_FILES: [&str; 2] = ["Listed", "Hidden"];
 const EMPTY_FOLDERS: [&str; 2] = ["Kept", "Deleted"];
@@ -22,16 +22,16 @@ pub const GROUPS: List = List {
     noun: "group",
     hint: "The primary group gives the home, the permissions of / and the limits that are empty here. \
            Secondary ones add folders and rules.",
-    columns: &[("name", "Group", Record(RecordKind::Group)), ("type", "Kind", Choice(&KINDS))],
+    columns: &[("name", "Group", Record(RecordKind::Group)), ("type", "Kind", Choice(&MEMBERSHIPS))],
 };
 
 pub const MOUNTS: List = List {
     name: "virtual_folders",
     noun: "mount",
-    hint: "The permissions above apply in a mount too. Its files count in the folder's quota.",
+    hint: "The permissions apply in a mount too. Its files count in the folder's quota.",
     columns: &[
         ("name", "Folder", Record(RecordKind::Folder)),
-        ("virtual_path", "Appears at", Text("/path")),
+        ("virtual_path", "Appears at", Text("Its name")),
         ("subpath", "Subfolder", Text("All of it")),
         ("read_only", "Access", Choice(&ACCESS)),
     ],
@@ -55,7 +55,7 @@ pub const RETENTION: List = List {
     hint: "Older files are deleted for good. Write 30d or 12h, or keep to exempt a subfolder.",
     columns: &[
         ("path", "Folder", Text("/folder")),
-        ("age", "Delete after", Text("")),
+        ("age", "Delete after", Text("30d")),
         ("dirs", "Empty folders are", Choice(&EMPTY_FOLDERS)),
     ],
 };
@@ -64,12 +64,8 @@ pub const ACCESS_TIMES: List = List {
     name: "access_time",
     noun: "period",
     hint: "Days such as mon-fri or sat,sun. Times are in UTC, or in rules.time_zone. No row means any time.",
-    columns: &[("days", "Days", Text("")), ("from", "From", Text("HH:MM")), ("to", "To", Text("HH:MM"))],
+    columns: &[("days", "Days", Text("mon-fri")), ("from", "From", Time), ("to", "To", Time)],
 };
-
-pub fn kind(membership: Membership) -> &'static str {
-    KINDS[membership as usize]
-}
 
 /// Returns the text of each list by its name.
 pub fn texts(spec: &UserSpec) -> [(&'static str, String); 5] {
@@ -77,7 +73,7 @@ pub fn texts(spec: &UserSpec) -> [(&'static str, String); 5] {
     let period =
         |text: &String| text.split_once('=').map(|(days, hours)| format!("{days}\t{}", hours.replace('-', "\t")));
     let lists: [(_, Vec<String>); 5] = [
-        (GROUPS, spec.groups.iter().map(|one| line(&[one.group.as_str(), kind(one.membership)])).collect()),
+        (GROUPS, spec.groups.iter().map(|one| line(&[one.group.as_str(), membership(one.membership)])).collect()),
         (MOUNTS, rules.mounts.iter().map(mount_line).collect()),
         (PATTERNS, rules.file_patterns.iter().map(patterns_line).collect()),
         (RETENTION, rules.retention.iter().map(retention_line).collect()),
@@ -87,7 +83,8 @@ pub fn texts(spec: &UserSpec) -> [(&'static str, String); 5] {
 }
 
 pub fn groups(settings: &Settings) -> Vec<(String, u32)> {
-    let number = |kind| KINDS.into_iter().zip(1..).find(|(known, _)| *known == kind).map_or(0, |(_, number)| number);
+    let number =
+        |kind| MEMBERSHIPS.into_iter().zip(1..).find(|(known, _)| *known == kind).map_or(0, |(_, number)| number);
     settings.get(GROUPS.name).lines().map(cells).map(|[name, kind]| (name.to_owned(), number(kind))).collect()
 }
 
@@ -124,9 +121,10 @@ fn mount_line(mount: &Mount) -> String {
 }
 
 fn mount([folder, path, subpath, access]: [&str; 4]) -> Result<Mount, String> {
-    if folder.is_empty() || path.is_empty() {
-        return Err("a mount needs a folder, and the path at which it appears".into());
+    if folder.is_empty() {
+        return Err("a mount needs a folder".into());
     }
+    let path = if path.is_empty() { &format!("/{folder}") } else { path };
     let folder = record_name(folder).map_err(|error| error.to_string())?;
     Ok(Mount { subpath: subpath.into(), read_only: access != ACCESS[0], ..Mount::new(folder, path) })
 }
@@ -137,11 +135,10 @@ fn patterns_line(rule: &FilePatterns) -> String {
 }
 
 fn patterns([path, allowed, denied, policy]: [&str; 4]) -> Result<FilePatterns, String> {
-    // A cell has no tab, so a tab can stand for an escaped comma.
-    let split = |text: &str| {
-        let text = text.replace("\\,", "\t");
-        text.split(',').map(|one| one.trim_matches(' ').replace('\t', ",")).filter(|one| !one.is_empty()).collect()
-    };
+    let split = |text: &str| Vec::from_iter(spell_out(text).into_iter().map(|(_, one)| one.replace("\\,", ",")));
+    if spell_out(allowed).iter().any(|(is_denied, _)| *is_denied) {
+        return Err("a pattern with ! belongs under Denied, without the !".into());
+    }
     Ok(FilePatterns {
         path: path.into(),
         allowed: split(allowed),

@@ -1,15 +1,14 @@
-//! The question before an edit that ends sessions, leaves a home or deletes files.
+//! The question before a risky edit of a user, with the command that does the same.
 
 use std::collections::BTreeSet;
 
-use flotilla_api::service::dry_run::UpdatePreview;
-use maud::html;
+use flotilla_api::service::preview::Preview;
 
 use super::input::words;
-use super::settings::{Settings, is_folder, label};
+use super::settings::{Settings, is_folder};
 use crate::confirm::Question;
 use crate::context::Context;
-use crate::pages::in_force::retention_warning;
+use crate::pages::preview;
 use crate::ui;
 
 /// The field that an answer has if the question announced that sessions end.
@@ -17,43 +16,19 @@ pub const ENDS_SESSIONS: &str = "ends_sessions";
 
 /// An edit that is not saved yet.
 pub struct Edit<'a> {
-    pub base: &'a Settings,
     pub edited: &'a Settings,
     pub changed: &'a BTreeSet<&'a str>,
-    pub leaves_home: bool,
-    pub deletes_files: bool,
 }
 
 impl Edit<'_> {
-    pub fn question(&self, cx: &Context, preview: &UpdatePreview) -> Question {
-        let (ends_sessions, sessions) = (preview.ending_sessions > 0, ui::plural(preview.ending_sessions, "session"));
-        let labels = Vec::from_iter(self.changed.iter().copied().map(label)).join(", ");
-        let consequences = html! {
-            @if ends_sessions {
-                p { "This ends " b { (sessions) } " of " (preview.open_sessions) " now, with any running transfers." }
-            }
-            @if self.leaves_home { p {
-                b { "The files stay in the old home." } " Only a move brings them along."
-                @if !self.base.get("filesystem").is_empty() { " The old store's keys and passphrase are not kept." }
-            } }
-            @if self.deletes_files { (retention_warning()) }
-            @if let Some(removals) = &preview.retention { p {
-                "The next run would remove " @if !removals.error.is_empty() { "at least " }
-                b { (ui::plural(removals.files, "file")) } "."
-            } }
-            @for warning in &preview.warnings { p { (ui::text(ui::sentence(warning))) } }
-            p.soft { "Changed: " (ui::text(labels)) }
-        };
+    pub fn question(&self, cx: &Context, preview: &Preview) -> Question {
+        let ending = preview.ending_sessions.len();
         Question {
             title: format!("Change {}?", cx.query("name")),
-            consequences,
+            consequences: preview::render(preview, "home"),
             command: self.command(cx).unwrap_or_default(),
-            button: match (ends_sessions, self.leaves_home) {
-                (true, _) => format!("Save and end {sessions}"),
-                (_, true) => "Change the home".to_owned(),
-                _ => "Change the retention".to_owned(),
-            },
-            fields: Vec::from_iter(ends_sessions.then(|| (ENDS_SESSIONS, "yes".to_owned()))),
+            button: if ending > 0 { format!("Save and end {}", ui::plural(ending, "session")) } else { "Save".into() },
+            fields: Vec::from_iter((ending > 0).then(|| (ENDS_SESSIONS, "yes".to_owned()))),
             ..Question::default()
         }
     }

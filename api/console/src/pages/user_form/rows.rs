@@ -20,7 +20,9 @@ pub struct List {
 pub enum Cell {
     /// Text, with its placeholder.
     Text(&'static str),
-    /// The name of a record. The form suggests the existing ones.
+    /// A time of day.
+    Time,
+    /// The name of a record. The form offers the existing ones.
     Record(RecordKind),
     Choice(&'static [&'static str]),
 }
@@ -63,8 +65,27 @@ impl List {
         }
     }
 
+    /// Returns each row in a few words.
+    pub fn summary(&self, form: &Fields) -> Vec<String> {
+        let words = |line: &str| {
+            let cells = line.split('\t').zip(self.columns).filter(|(text, (.., cell))| match cell {
+                Cell::Choice(options) => *text != options[0],
+                _ => !text.is_empty(),
+            });
+            let word = |(text, (name, ..)): (&str, &(&str, &str, Cell))| match *name {
+                "denied" => format!("not {text}"),
+                "virtual_path" => format!("at {text}"),
+                "to" => format!("to {text}"),
+                "age" => format!("after {text}"),
+                _ => text.to_owned(),
+            };
+            Vec::from_iter(cells.map(word)).join(" ")
+        };
+        self.read(form).unwrap_or_default().lines().map(words).collect()
+    }
+
     /// Renders the rows, which end with an empty one. `note` stands below them.
-    pub fn render(&self, form: &Form<'_>, note: Markup) -> Markup {
+    pub fn render(&self, form: &Form<'_>, records: &Records, note: Markup) -> Markup {
         let (mut rows, is_added) = (self.rows(form.values), form.values.get(ADD_ROW) == self.name);
         if is_added || rows.last().is_none_or(|row| !self.is_blank(row)) {
             rows.push(vec![""; self.columns.len()]);
@@ -74,7 +95,7 @@ impl List {
         let remove = rows.iter().any(|row| !self.is_blank(row)).then_some(("Remove", "remove"));
         let titles = Vec::from_iter(self.columns.iter().map(|(_, title, _)| (*title, "")).chain(remove));
         let body = html! { @for (index, row) in rows.iter().enumerate() { tr {
-            (self.cells(index, row, focus == Some(index)))
+            (self.cells(index, row, records, focus == Some(index)))
             @if remove.is_some() { td.remove { @if !self.is_blank(row) {
                 input type="checkbox" name=(self.field("remove")) value=(index) checked[removed.contains(&index)]
                     aria-label={ "Remove " (self.noun) " " (index + 1) };
@@ -82,7 +103,7 @@ impl List {
         } } };
         html! {
             div.editable.rows { (ui::table(&format!("Each {}", self.noun), &titles, body)) }
-            footer.coverage {
+            div.coverage {
                 div id={ "note-" (self.name) } {
                     @if let Some(error) = error { p { b.bad { (ui::text(error)) } } }
                     p.small { (note) (self.hint) }
@@ -92,17 +113,24 @@ impl List {
         }
     }
 
-    fn cells(&self, index: usize, row: &[&str], has_focus: bool) -> Markup {
+    fn cells(&self, index: usize, row: &[&str], records: &Records, has_focus: bool) -> Markup {
         html! { @for (column, (text, (name, title, cell))) in row.iter().zip(self.columns).enumerate() { td {
             @let label = format!("{title}, {} {}", self.noun, index + 1);
             @if let Cell::Choice(options) = cell {
                 select name=(self.field(name)) aria-label=(label) {
                     @for word in *options { option value=(word) selected[word == text] { (word) } }
                 }
+            } @else if let Some(names) = cell.choices(records) {
+                select name=(self.field(name)) aria-label=(label) autofocus[has_focus && column == 0] {
+                    option value="" { "Choose…" }
+                    @for one in names.iter().map(String::as_str).chain(Some(*text).filter(|text| !text.is_empty() && names.iter().all(|one| one != text))) {
+                        option value=(one) selected[one == *text] { (ui::visible(one)) }
+                    }
+                }
             } @else {
-                input type="text" name=(self.field(name)) value=(text) aria-label=(label) autocomplete="off"
-                    placeholder=[cell.placeholder()] list=[cell.suggestions()] autocapitalize="off" spellcheck="false"
-                    autofocus[has_focus && column == 0] aria-describedby={ "note-" (self.name) };
+                input type=(if let Cell::Time = cell { "time" } else { "text" }) name=(self.field(name)) value=(text)
+                    aria-label=(label) autocomplete="off" placeholder=[cell.placeholder()] autocapitalize="off"
+                    spellcheck="false" autofocus[has_focus && column == 0] aria-describedby={ "note-" (self.name) };
             }
         } } }
     }
@@ -113,12 +141,18 @@ impl Cell {
         if let Cell::Text(placeholder) = self { Some(placeholder) } else { None }
     }
 
-    fn suggestions(&self) -> Option<String> {
-        if let Cell::Record(kind) = self { Some(suggestions_id(*kind)) } else { None }
+    fn choices<'a>(&self, records: &'a Records) -> Option<&'a [String]> {
+        match self {
+            Cell::Record(RecordKind::Group) => records.groups.as_deref(),
+            Cell::Record(_) => records.folders.as_deref(),
+            _ => None,
+        }
     }
 }
 
-/// Returns the id of the `datalist` with the names of one kind of record.
-pub fn suggestions_id(kind: RecordKind) -> String {
-    format!("known-{}s", kind.word())
+/// All names of each kind of record, if the caller may list them and they are few. Otherwise the admin types the name.
+pub struct Records {
+    pub groups: Option<Vec<String>>,
+    pub folders: Option<Vec<String>>,
+    pub roles: Option<Vec<String>>,
 }

@@ -1,41 +1,23 @@
 //! Converts between the rules of a user or a group and the texts of the form.
 
 use flotilla_api::ApiError;
-use flotilla_api::human::size;
 use flotilla_model::{Rule, Rules, TransferQuota};
 
 use super::input::words;
-use super::lists;
 use super::settings::{Settings, exact_size, number};
+use super::{amounts, lists};
 use crate::fields::Fields;
 use crate::ui;
 
-/// The name and label of each input that shows a rule, or a part of one.
-pub const INPUTS: [(&str, &str); 19] = [
-    ("virtual_folders", "Mounted folders"),
-    ("file_patterns", "File patterns"),
-    ("retention", "Retention"),
-    ("access_time", "Access times"),
-    ("start_directory", "Start folder"),
-    ("upload_data_transfer", "May upload"),
-    ("download_data_transfer", "May download"),
-    ("total_data_transfer", "Both together"),
-    ("data_transfer_monthly", "Counted"),
-    ("total_upload_bandwidth", "All uploads (KB/s)"),
-    ("total_download_bandwidth", "All downloads (KB/s)"),
-    ("two_factor_protocols", "One-time code"),
-    ("allow_certificates", "SSH certificates"),
-    ("ftp_security", "TLS for FTP"),
-    ("checked_by", "Checked by"),
-    ("external_auth_cache_time", "Directory cache (s)"),
-    ("ftp_upload_end", "End of an FTP upload"),
-    ("ftp_ascii", "FTP ASCII mode"),
-    ("ftp_data_addresses", "FTP data also from"),
-];
+/// The inputs that show a rule, or a part of one.
+pub const INPUTS: &str = "virtual_folders file_patterns retention access_time start_directory upload_data_transfer \
+    download_data_transfer total_data_transfer data_transfer_monthly total_upload_bandwidth total_download_bandwidth \
+    two_factor_protocols allow_certificates ftp_security checked_by external_auth_cache_time ftp_upload_end ftp_ascii \
+    ftp_data_addresses";
 
 /// Returns the API's update mask for an input, if it shows a rule.
 pub fn mask(input: &str) -> Option<String> {
-    INPUTS.iter().any(|(name, _)| *name == input).then(|| match input {
+    INPUTS.split(' ').any(|name| name == input).then(|| match input {
         "virtual_folders" => input.to_owned(),
         _ if input.contains("data_transfer") => "rules.data_transfer".to_owned(),
         _ => format!("rules.{input}"),
@@ -65,7 +47,7 @@ pub fn texts(rule: Rule) -> Vec<(&'static str, String)> {
 
 /// Parses the rules on top of the stored ones. `form` holds the same texts as `settings`.
 pub fn parse(settings: &Settings, form: &Fields, mut rules: Rules) -> Result<Rules, ApiError> {
-    let bytes = |name| form.parse(name, size::parse).map(Option::unwrap_or_default);
+    let bytes = |name| form.parse(name, amounts::size).map(Option::unwrap_or_default);
     let lists = lists::rules(settings, &rules)?;
     let others = [
         Rule::StartDirectory(settings.exact_text("start_directory", &rules.start_directory)),
@@ -76,8 +58,8 @@ pub fn parse(settings: &Settings, form: &Fields, mut rules: Rules) -> Result<Rul
             total_bytes: bytes("total_data_transfer")?,
             monthly: form.has("data_transfer_monthly"),
         }),
-        Rule::TotalUploadBandwidth(form.number("total_upload_bandwidth")?.unwrap_or(0)),
-        Rule::TotalDownloadBandwidth(form.number("total_download_bandwidth")?.unwrap_or(0)),
+        Rule::TotalUploadBandwidth(form.parse("total_upload_bandwidth", amounts::rate)?.unwrap_or(0)),
+        Rule::TotalDownloadBandwidth(form.parse("total_download_bandwidth", amounts::rate)?.unwrap_or(0)),
         Rule::TwoFactorProtocols(words(form.get("two_factor_protocols"))),
         Rule::AllowCertificates(form.has("allow_certificates")),
         Rule::RequireFtpTls(form.has("ftp_security")),

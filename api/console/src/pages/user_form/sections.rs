@@ -1,24 +1,28 @@
 //! The sections that the forms of users and groups share.
 
+use flotilla_api::human::settings::login_methods;
 use maud::{Markup, html};
 
+use super::amounts::{RATES, SIZES};
+use super::input::words;
 use super::rows::List;
 use super::settings::{is_folder, label};
-use super::view::{SettingsForm, section, stored_value};
+use super::view::{SettingsForm, stored_value};
 use super::{grid, lists};
 use crate::ui;
 
-const METHODS: [(&str, &str); 5] = [
-    ("", "Key or password"),
-    ("password", "Key only"),
-    ("publickey", "Password only"),
-    ("publickey,password,keyboard-interactive", "Key, then password"),
-    ("password,publickey,keyboard-interactive,publickey+password,publickey+keyboard-interactive", "Only behind sshd"),
+/// The usual lists of denied methods.
+const METHODS: [&str; 5] = [
+    "",
+    "password",
+    "publickey",
+    "publickey,password,keyboard-interactive",
+    "password,publickey,keyboard-interactive,publickey+password,publickey+keyboard-interactive",
 ];
 
 impl SettingsForm<'_> {
-    /// Renders the grid. `option` stands beside its button.
-    pub fn permissions(&self, hint: &str, option: Markup) -> Markup {
+    /// Renders the permissions. `option` stands beside their button.
+    pub fn permissions(&self, hint: &str, otherwise: &str, option: Markup) -> Markup {
         let note = html! { p.small {
             @for (path, held) in self.stored.iter().filter(|(key, _)| is_folder(key)) {
                 @match held.as_deref() {
@@ -27,75 +31,88 @@ impl SettingsForm<'_> {
                     Some(held) => { (stored_value(&format!("{path} allows {held}"))) }
                 }
             }
+            (self.notes("permissions"))
             "A row also covers the folders below it. The deepest row decides alone. " (hint)
         } };
-        let grid = grid::render(&self.form, note, option);
-        html! { section.card id="permissions" { header { h2 { "Permissions" } } (grid) } }
+        let replaces_top = self.inherited.iter().any(|(row, _)| (row.field, row.key.as_str()) == ("permissions", "/"));
+        let in_force =
+            grid::summary(self.form.values).into_iter().filter(|row| !(replaces_top && row.starts_with("/: ")));
+        in_force.for_each(|row| self.summarize(row));
+        self.summarize_inherited("permissions", "");
+        self.fold("permissions", "Permissions", otherwise, grid::render(&self.form, note, option))
     }
 
-    pub fn list(&self, list: &List) -> Markup {
-        let rows = list.render(&self.form, self.stored_note(list.name));
-        html! { section.card.tall id=(list.name) { header { h2 { (label(list.name)) } } (rows) } }
+    pub fn list(&self, list: &List, otherwise: &str) -> Markup {
+        list.summary(self.form.values).into_iter().for_each(|row| self.summarize(row));
+        self.summarize_inherited(list.name, "");
+        self.fold(list.name, label(list.name), otherwise, list.render(&self.form, &self.records, self.notes(list.name)))
     }
 
-    /// Renders six sections. `login` has the login rules that only a user or only a group has.
-    pub fn limits_and_rules(&self, login: Markup) -> Markup {
+    /// Renders seven sections. `login` renders the login rules that only a user or only a group has.
+    pub fn limits_and_rules(&self, login: impl Fn() -> Markup) -> Markup {
         html! {
-            (section("limits", "Limits", self.limits()))
-            (section("rules", "Login rules", self.login_rules(login)))
-            (section("transfer", "Transfer quota", self.transfer_quota()))
-            (self.list(&lists::ACCESS_TIMES))
-            (self.list(&lists::PATTERNS))
-            (self.list(&lists::RETENTION))
+            (self.fold("limits", "Limits", "None", self.limits()))
+            (self.fold("transfer", "Transfer quota", "None", self.transfer_quota()))
+            (self.fold("rules", "Login rules", "Any address, method and protocol", self.login_rules(login)))
+            (self.list(&lists::ACCESS_TIMES, "Any time"))
+            (self.list(&lists::PATTERNS, "Any name"))
+            (self.list(&lists::RETENTION, "Files are kept"))
+            (self.fold("ftp", "FTP", "As the listener says", self.ftp()))
         }
     }
 
-    pub fn limit(&self, name: &str, hint: &str) -> Markup {
-        let is_member = self.form.values.has("groups.name");
-        self.field(name, hint).placeholder(if is_member { "No limit of its own" } else { "No limit" }).text()
-    }
-
     fn limits(&self) -> Markup {
-        let limits = [
-            ("quota_size", "Such as 50 GiB."),
-            ("quota_files", "Folders do not count."),
-            ("upload_bandwidth", "For each connection."),
-            ("download_bandwidth", "For each connection."),
-            ("total_upload_bandwidth", "For a user's connections on all nodes."),
-            ("total_download_bandwidth", "For a user's connections on all nodes."),
-            ("max_sessions", "At one time, on all nodes together."),
-            ("max_upload_file_size", "Such as 500 MiB."),
-        ];
-        html! { div.columns { @for (name, hint) in limits { (self.limit(name, hint)) } } }
+        html! { div.columns {
+            (self.amount("quota_size", "", &SIZES))
+            (self.limit("quota_files", "Folders do not count."))
+            (self.amount("max_upload_file_size", "", &["MiB", "GiB", "KiB", "B"]))
+            (self.limit("max_sessions", "At one time, on all nodes together."))
+            (self.amount("upload_bandwidth", "For each connection.", &RATES))
+            (self.amount("download_bandwidth", "For each connection.", &RATES))
+            (self.amount("total_upload_bandwidth", "On all nodes together.", &RATES))
+            (self.amount("total_download_bandwidth", "On all nodes together.", &RATES))
+        } }
     }
 
     fn transfer_quota(&self) -> Markup {
         html! { div.columns {
-            (self.limit("upload_data_transfer", "Such as 100 GiB."))
-            (self.limit("download_data_transfer", ""))
-            (self.limit("total_data_transfer", "Instead of the other two."))
-            (self.field("data_transfer_monthly", "").select(&[("", "Until a reset"), ("yes", "Per month (UTC)")]))
+            (self.amount("upload_data_transfer", "", &SIZES[..3]))
+            (self.amount("download_data_transfer", "", &SIZES[..3]))
+            (self.amount("total_data_transfer", "Instead of the other two.", &SIZES[..3]))
+            (self.choice("data_transfer_monthly", "", &[("", "Until a reset"), ("yes", "Per month (UTC)")]))
         } }
     }
 
-    fn login_rules(&self, further: Markup) -> Markup {
+    fn login_rules(&self, further: impl Fn() -> Markup) -> Markup {
         let denied = ["SFTP and FTP", "FTP only", "SFTP only", "None"];
         let code = ["Not required", "Required for SFTP", "Required for FTP", "Required for both"];
         html! { div.columns {
-            (self.field("allowed_ip", "One per line, such as 192.0.2.0/24.").placeholder("All").textarea(2))
+            (self.field("allowed_ip", "One per line, such as 192.0.2.0/24.").placeholder("No list of its own").textarea(2))
             (self.field("denied_ip", "A denial wins.").placeholder("None").textarea(2))
-            (self.field("denied_login_methods", "").select(&METHODS))
-            (self.field("allow_certificates", "").select(&[("", "Not accepted"), ("yes", "Of trusted authorities")]))
-            (self.protocols("denied_protocols", "FTP includes FTPS. It needs a password and a listener.", denied))
-            (self.field("ftp_security", "").select(&[("", "As the listener says"), ("yes", "Required")]))
+            (self.methods())
+            (self.protocols("denied_protocols", "FTP includes FTPS. It needs a password.", denied))
             (self.protocols("two_factor_protocols", "Set it up on the user's page.", code))
-            (further)
+            (self.choice("allow_certificates", "", &[("", "Not accepted"), ("yes", "Of trusted authorities")]))
+            (further())
             (self.field("external_auth_cache_time", "How long a login is remembered.").placeholder("None").text())
-            (self.ftp_quirks())
         } }
     }
 
-    fn ftp_quirks(&self) -> Markup {
+    /// Renders the choice of login methods. Each list, also a stored one, gets the label of its effect.
+    fn methods(&self) -> Markup {
+        let current = self.form.values.get("denied_login_methods");
+        let effect = |list: &str| ui::sentence(&login_methods(&words(list))).trim_end_matches('.').to_owned();
+        let mut lists = Vec::from(METHODS.map(|list| if effect(list) == effect(current) { current } else { list }));
+        lists.extend((!lists.contains(&current)).then_some(current));
+        let labels = Vec::from_iter(lists.iter().map(|list| effect(list)));
+        self.choice(
+            "denied_login_methods",
+            "",
+            &Vec::from_iter(lists.into_iter().zip(labels.iter().map(String::as_str))),
+        )
+    }
+
+    fn ftp(&self) -> Markup {
         let ends = [("", "As a group or the node says"), ("careful", "Only a confirmed end"), ("any", "Any end")];
         let modes = [
             ("", "As a group says, or off"),
@@ -103,31 +120,23 @@ impl SettingsForm<'_> {
             ("on", "Converts line ends"),
             ("on-request", "Converts only after TYPE A"),
         ];
-        html! {
-            (self.field("ftp_upload_end", "With any end, a killed client stores a part. .NET needs it.").select(&ends))
-            (self.field("ftp_ascii", "").select(&modes))
+        html! { div.columns {
+            (self.choice("ftp_security", "", &[("", "As the listener says"), ("yes", "Required")]))
+            (self.choice("ftp_upload_end", "With any end, a killed client stores a part. .NET needs it.", &ends))
+            (self.choice("ftp_ascii", "", &modes))
             (self.field("ftp_data_addresses", "Ranges, for a client behind a NAT pool.").placeholder("None").textarea(2))
-        }
+        } }
     }
 
     /// Renders a choice of no protocol, SSH, FTP or both. A stored list gets the label of its effect.
     fn protocols(&self, name: &str, hint: &str, labels: [&str; 4]) -> Markup {
-        let (current, effect) = (self.form.values.get(name), |list: &str| ui::protocols(&super::input::words(list)));
+        let (current, effect) = (self.form.values.get(name), |list: &str| ui::protocols(&words(list)));
         let values =
             ["", "SSH", "FTP", "SSH,FTP"].map(|value| if effect(value) == effect(current) { current } else { value });
-        self.field(name, hint).select(&Vec::from_iter(values.into_iter().zip(labels)))
+        self.choice(name, hint, &Vec::from_iter(values.into_iter().zip(labels)))
     }
 
     pub fn start_folder(&self) -> Markup {
         self.field("start_directory", "Where a session begins, as the user sees it.").placeholder("/").text()
-    }
-
-    /// Renders the settings of an own store, folded away unless there are some.
-    pub fn store(&self, summary: &str) -> Markup {
-        let hint = "The JSON of the API's filesystem field, for S3, Swift or Tahoe-LAFS. It replaces the path.";
-        html! { details open[self.form.values.has("filesystem") || self.stored.contains_key("filesystem")] {
-            summary { (summary) }
-            div.under { (self.field("filesystem", hint).textarea(8)) }
-        } }
     }
 }

@@ -6,44 +6,26 @@ use flotilla_api::human::{date, size};
 use flotilla_api::{ApiError, Service};
 use flotilla_model::{State, Status, UserSpec, Username};
 
-use super::{grid, lists, rules};
+use super::{amounts, grid, lists, rules, store};
 use crate::fields::Fields;
 use crate::ui;
 
-/// The name and label of each input that shows a stored setting other than a rule.
-const INPUTS: [(&str, &str); 24] = [
-    ("public_keys", "Public keys"),
-    ("quota_size", "Space"),
-    ("quota_files", "Files"),
-    ("max_upload_file_size", "Largest file"),
-    ("upload_bandwidth", "Upload speed (KB/s)"),
-    ("download_bandwidth", "Download speed (KB/s)"),
-    ("max_sessions", "Sessions"),
-    ("status", "State"),
-    ("expiration_date", "Last day"),
-    ("denied_login_methods", "Logs in with"),
-    ("denied_protocols", "Protocols"),
-    ("allowed_ip", "Allowed addresses"),
-    ("denied_ip", "Denied addresses"),
-    ("home_dir", "Home folder"),
-    ("filesystem", "Store settings"),
-    ("uid", "Owner (uid)"),
-    ("gid", "Group (gid)"),
-    ("role", "Role"),
-    ("email", "E-mail"),
-    ("description", "Description"),
-    ("additional_info", "Notes"),
-    ("groups", "Groups"),
-    ("expires_in", "Expires after (days)"),
-    ("mapped_path", "Path"),
-];
+pub use flotilla_api::human::settings::label;
 
-fn inputs() -> impl Iterator<Item = (&'static str, &'static str)> {
-    INPUTS.into_iter().chain(rules::INPUTS)
+/// The inputs that show a stored setting other than a rule.
+const INPUTS: &str = "public_keys quota_size quota_files max_upload_file_size upload_bandwidth download_bandwidth \
+    max_sessions status expiration_date denied_login_methods denied_protocols allowed_ip denied_ip home_dir filesystem \
+    uid gid role email description additional_info groups expires_in mapped_path";
+/// The inputs with one address or range on each line.
+const ADDRESS_LISTS: [&str; 3] = ["allowed_ip", "denied_ip", "ftp_data_addresses"];
+
+fn inputs() -> impl Iterator<Item = &'static str> {
+    INPUTS.split(' ').chain(rules::INPUTS.split(' '))
 }
 
-pub fn label(name: &str) -> &str {
-    inputs().find(|(known, _)| *known == name).map_or(name, |(_, label)| label)
+/// Returns whether two admins' changes of a setting are merged line by line.
+pub fn merges_by_line(key: &str) -> bool {
+    key == "public_keys" || ADDRESS_LISTS.contains(&key) || lists::ALL.iter().any(|list| list.name == key)
 }
 
 /// Returns whether a key of [`Settings`] is a row of the grid.
@@ -87,7 +69,7 @@ impl Settings {
             ("download_bandwidth", number(user.download_bandwidth)),
             ("max_sessions", number(user.max_sessions.into())),
             ("status", if user.status == Status::Enabled { "enabled" } else { "disabled" }.to_owned()),
-            ("expiration_date", exact_date(user.expiration_date)),
+            ("expiration_date", date_text(user.expiration_date)),
             ("denied_login_methods", filters.denied_login_methods.join(",")),
             ("denied_protocols", filters.denied_protocols.join(",")),
             ("allowed_ip", filters.allowed_ip.join("\n")),
@@ -109,15 +91,27 @@ impl Settings {
     /// Reads a posted form. An input that it lacks has its text from `base`.
     pub fn of_form(form: &Fields, base: &Settings) -> Result<Settings, ApiError> {
         let mut texts = grid::read(form)?;
-        for (name, _) in inputs() {
-            texts.insert(name.to_owned(), form.all(name).first().copied().unwrap_or(base.get(name)).to_owned());
+        for name in inputs() {
+            let posted = form.all(name).first().map(|text| match ADDRESS_LISTS.contains(&name) {
+                true => super::input::words(text).join("\n"),
+                false => amounts::join(text, form.get(&format!("{name}.unit"))),
+            });
+            texts.insert(name.to_owned(), posted.unwrap_or_else(|| base.get(name).to_owned()));
         }
         texts.extend(lists::ALL.iter().filter_map(|list| Some((list.name.to_owned(), list.read(form)?))));
+        if let Some(store) = store::read(form, base.get("filesystem"))? {
+            // A new store takes the place of the path that the form came with.
+            for name in ["home_dir", "mapped_path"].into_iter().filter(|name| form.get(name) == base.get(name)) {
+                texts.extend((!store.is_empty()).then(|| (name.to_owned(), String::new())));
+            }
+            texts.insert("filesystem".into(), store);
+        }
         Ok(Settings(texts))
     }
 
     pub fn to_form(&self) -> Fields {
-        let mut form = Fields::from_iter(inputs().map(|(name, _)| (name, self.get(name))));
+        let mut form = Fields::from_iter(inputs().map(|name| (name, self.get(name))));
+        store::write(self.get("filesystem"), &mut form);
         lists::ALL.iter().for_each(|list| list.write(self.get(list.name), &mut form));
         grid::write(self.folders(), &mut form);
         form
@@ -152,12 +146,12 @@ impl Settings {
         keys.map(String::as_str).filter(|key| self.get(key) != other.get(key) || is_one_sided(key)).collect()
     }
 
-    /// Applies the changes from `base` to `self` on top of `current`. Folders, keys and rows merge one by one.
+    /// Applies the changes from `base` to `self` on top of `current`. Folders and lists merge one by one.
     pub fn rebased(&self, base: &Settings, current: &Settings) -> Settings {
         let mut merged = current.0.clone();
         for key in self.differences(base) {
             match self.0.get(key) {
-                Some(own) if key == "public_keys" || lists::ALL.iter().any(|list| list.name == key) => {
+                Some(own) if merges_by_line(key) => {
                     merged.insert(key.into(), merge_lines(own, base.get(key), current.get(key)))
                 }
                 Some(own) => merged.insert(key.into(), own.clone()),
@@ -188,16 +182,16 @@ pub fn number(value: u64) -> String {
 pub fn exact_size(bytes: u64) -> String {
     let decimal =
         [(12, "TB"), (9, "GB"), (6, "MB")].map(|(power, unit)| format!("{} {unit}", bytes / 10_u64.pow(power)));
-    exact(bytes, [size::display(bytes)].into_iter().chain(decimal), size::parse)
+    let texts = [size::display(bytes)].into_iter().chain(decimal).chain([format!("{bytes} B")]);
+    texts.filter(|_| bytes != 0).find(|text| size::parse(text) == Ok(bytes)).unwrap_or_default()
 }
 
-fn exact_date(ms: u64) -> String {
+/// Formats the end of a day as that day, and any other time to the second.
+pub fn date_text(ms: u64) -> String {
     let second = date::display(ms).replace(" UTC", "");
-    let day = second.split(' ').next().unwrap_or_default().to_owned();
-    exact(ms, [day, second], date::parse)
-}
-
-/// Returns the first text that parses back to `value`, or else the plain number.
-fn exact(value: u64, texts: impl IntoIterator<Item = String>, parse: fn(&str) -> Result<u64, String>) -> String {
-    texts.into_iter().find(|text| value != 0 && parse(text) == Ok(value)).unwrap_or_else(|| number(value))
+    match second.split(' ').next() {
+        _ if ms == 0 => String::new(),
+        Some(day) if date::parse(day) == Ok(ms) => day.to_owned(),
+        _ => second,
+    }
 }

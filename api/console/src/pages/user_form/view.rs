@@ -1,20 +1,24 @@
-//! Renders the form for a new or an existing user.
+//! Renders the inputs of a user's, a group's or a folder's form, and the folded sections that hold them.
 
 use std::collections::BTreeMap;
 
-use flotilla_api::service::presets::PRESETS;
+use flotilla_api::ApiError;
+use flotilla_api::human::settings::Row;
 use flotilla_api::service::records::RecordPolicy;
-use flotilla_api::{ApiError, Verb};
-use flotilla_model::{FolderSpec, GroupSpec, RoleSpec};
+use flotilla_model::{FolderSpec, GroupSpec, Name, RecordKind, RoleSpec};
 use maud::{Markup, html};
+use parking_lot::Mutex;
 
+use super::conflict::Conflict;
+use super::rows::Records;
 use super::settings::label;
-use super::{grid, lists, rows};
+use super::{amounts, store};
 use crate::context::Context;
 use crate::fields::Fields;
-use crate::ui::{self, Field, Form};
+use crate::pages::records;
+use crate::ui::{self, Field, Form, Icon};
 
-/// The most records of one kind that are offered as a list. With more, the admin types the name.
+/// The most records of one kind that are offered as a list.
 const MAX_LISTED: usize = 200;
 
 /// The stored values that stand beside their inputs. A folder without an entry has `None`.
@@ -23,159 +27,140 @@ pub type StoredValues = BTreeMap<String, Option<String>>;
 pub struct SettingsForm<'a> {
     pub cx: &'a Context,
     pub form: Form<'a>,
-    /// All roles, if the caller may list them and they are few.
-    roles: Option<Vec<String>>,
-    /// The names of groups and folders, for the inputs that take one.
-    suggestions: Markup,
+    pub(super) records: Records,
     pub stored: StoredValues,
+    /// The values that the user has from its groups.
+    pub inherited: Vec<(Row, Name)>,
+    pub(super) store_test: Markup,
+    conflict: Markup,
+    /// The values of the inputs that were rendered since the last section.
+    summary: Mutex<Vec<String>>,
 }
 
 impl<'a> SettingsForm<'a> {
     pub async fn new(cx: &'a Context, values: &'a Fields, error: Option<&'a ApiError>) -> SettingsForm<'a> {
-        let roles = names::<RoleSpec>(cx).await.filter(|roles| roles.len() <= MAX_LISTED);
-        let (groups, folders) = (suggestions::<GroupSpec>(cx).await, suggestions::<FolderSpec>(cx).await);
-        let suggestions = html! { (groups) (folders) };
-        SettingsForm { cx, form: Form::new(values, error), roles, suggestions, stored: StoredValues::new() }
+        let (groups, folders) = (names::<GroupSpec>(cx).await, names::<FolderSpec>(cx).await);
+        SettingsForm {
+            cx,
+            form: Form::new(values, error),
+            records: Records { groups, folders, roles: names::<RoleSpec>(cx).await },
+            stored: StoredValues::new(),
+            inherited: Vec::new(),
+            store_test: if cx.form.has(store::TEST) {
+                store::test(cx).await
+            } else {
+                html! {}
+            },
+            conflict: html! {},
+            summary: Mutex::default(),
+        }
     }
 
-    pub fn for_new_user(self) -> Markup {
-        let (cx, form) = (self.cx, &self.form);
-        let name = form.field("username", "Name").required().autocomplete("off");
-        let name = if form.values.has(grid::ADD_ROW) { name } else { name.autofocus() };
-        let mut presets = Vec::from(PRESETS.map(|preset| (preset.name, preset.title, preset.summary)));
-        presets.push(("", "Custom", "Only what the rows below allow. One of them must be for /."));
-        let storages =
-            Vec::from_iter(cx.service.storage_folders().iter().map(|(name, _)| (name.as_str(), name.as_str())));
-        let login = html! {
-            div.columns {
-                div.form {
-                    (name.text())
-                    (form.field("password", "Password").hint("It may stay empty if there is a key.").password())
-                }
-                (self.keys())
-            }
-            (form.choices("preset", "Preset", &presets))
-            div.row { (cx.submit("main", "Create user")) small { "All that follows is optional." } }
-        };
-        let home = html! { div.columns {
-            (form.field("storage", "Storage").select(&storages))
-            (self.field("home_dir", "Empty means the user's name in that storage. Else give a full path.").text())
-        } };
-        let back = ui::url(if cx.may(Verb::ListUsers) { "/users" } else { "/" }, &[]);
-        let content = html! {
-            (section("login", "Login", login))
-            (self.permissions("These rows are added to the preset, and win over it.", self.make_folders()))
-            (self.further_sections(home))
-            div.row { (cx.submit("", "Create with these settings")) a.button href=(back) { "Cancel" } }
-        };
-        self.wrap(ui::url(cx.path, &[("copy", cx.query("copy"))]), content)
+    pub fn show_conflict(&mut self, conflict: &Conflict) {
+        (self.stored, self.conflict) = (conflict.stored(), html! { (conflict) });
     }
 
-    pub fn for_edit(mut self, name: &str, stored: StoredValues) -> Markup {
-        self.stored = stored;
-        let (cx, form, has_password) = (self.cx, &self.form, self.form.values.has("has_password"));
-        let hint = if has_password { "Empty keeps the current one." } else { "The user has none." };
-        let login = html! { div.columns {
-            (self.keys())
-            div.form {
-                (form.field("password", "New password").hint(hint).password())
-                @if has_password { (form.checkbox("remove_password", "yes", "Remove the password")) }
+    /// Renders the form below a bar with its title and its buttons, which stays in view.
+    pub fn wrap(&self, action: String, title: &str, button: &str, cancel: String, content: Markup) -> Markup {
+        // Enter presses the form's first button, so that must be the one that saves.
+        html! { form.form.settings method="post" action=(action) {
+            div.savebar {
+                h1 { (ui::text(title)) }
+                div.row { (self.cx.submit("main", button)) a.button href=(cancel) { "Cancel" } }
             }
-        } };
-        let home = self.field("home_dir", "A full path in a storage. Changing it moves no files.").text();
-        // Enter presses the form's first button, so Save must come before "Add a row".
-        let content = html! {
-            (ui::hidden(["base", "revision", "has_password"].map(|name| (name, form.values.get(name)))))
-            div.row.savebar {
-                (cx.submit("main", "Save changes")) a.button href=(ui::url("/user", &[("name", name)])) { "Cancel" }
-            }
-            (section("login", "Login", login))
-            (self.permissions("Clear a path to remove its row.", self.make_folders()))
-            (self.further_sections(home))
-        };
-        self.wrap(ui::url(cx.path, &[("name", name)]), content)
-    }
-
-    pub fn wrap(&self, action: String, content: Markup) -> Markup {
-        html! { form.form method="post" action=(action) {
-            (self.cx.form_tokens()) (self.form.problem()) (content) (self.suggestions)
+            (self.cx.form_tokens()) (self.form.problem()) (self.conflict) (content)
         } }
     }
 
-    pub fn field<'b>(&'b self, name: &'b str, hint: &str) -> Field<'b> {
-        self.form.field(name, label(name)).autocomplete("off").hint(html! { (self.stored_note(name)) (hint) })
+    /// Renders a section that shows its values in one line until it is opened. `otherwise` stands for no value.
+    pub fn fold(&self, id: &str, title: &str, otherwise: &str, content: Markup) -> Markup {
+        let values = std::mem::take(&mut *self.summary.lock());
+        // An error, the focus and a stored value must be in view.
+        let is_open = [" autofocus", r#"class="stored""#].iter().any(|mark| content.0.contains(mark));
+        html! { details.fold open[is_open] {
+            summary {
+                b { (title) }
+                @if values.is_empty() { span.soft { (otherwise) } } @else { span { (ui::text(values.join(" · "))) } }
+                (Icon::Open)
+            }
+            div.pad.form id=(id) { (content) }
+        } }
     }
 
-    /// Renders the stored value of a setting, if it must stand beside the input.
-    pub(super) fn stored_note(&self, name: &str) -> Markup {
-        match (name, self.stored.get(name).map(|text| text.as_deref().unwrap_or_default())) {
+    /// Renders a card that is always open.
+    pub fn card(&self, id: &str, content: Markup) -> Markup {
+        self.summary.lock().clear();
+        html! { div.card.form.basics id=(id) { (content) } }
+    }
+
+    pub(super) fn summarize(&self, text: String) {
+        self.summary.lock().push(text);
+    }
+
+    /// Adds the values that an input or a list has from groups to the section's line.
+    pub(super) fn summarize_inherited(&self, name: &str, prefix: &str) {
+        self.inherited_of(name).for_each(|(row, group)| self.summarize(format!("{prefix}{} from {group}", row.text)));
+    }
+
+    fn inherited_of(&self, name: &str) -> impl Iterator<Item = &(Row, Name)> {
+        self.inherited.iter().filter(move |(row, _)| row.field == name)
+    }
+
+    /// Begins an input whose value reads as `shown` in the section's line.
+    fn field_shown_as<'b>(&'b self, name: &'b str, hint: &str, shown: &str) -> Field<'b> {
+        let prefix = format!("{}: ", label(name));
+        let is_replaced = name == "home_dir" && self.inherited_of(name).next().is_some();
+        if !shown.is_empty() && !is_replaced {
+            self.summarize(format!("{prefix}{}", shown.replace('\n', ", ")));
+        }
+        self.summarize_inherited(name, &prefix);
+        self.form.field(name, label(name)).autocomplete("off").hint(html! { (self.notes(name)) (hint) })
+    }
+
+    pub fn field<'b>(&'b self, name: &'b str, hint: &str) -> Field<'b> {
+        self.field_shown_as(name, hint, self.form.values.get(name))
+    }
+
+    /// Renders a choice. The section's line names any option but the first.
+    pub fn choice(&self, name: &str, hint: &str, options: &[(&str, &str)]) -> Markup {
+        let chosen = options.iter().skip(1).find(|(value, _)| *value == self.form.values.get(name));
+        self.field_shown_as(name, hint, chosen.map_or("", |(_, label)| label)).select(options)
+    }
+
+    pub fn limit(&self, name: &str, hint: &str) -> Markup {
+        self.field(name, hint).placeholder(self.no_limit(name)).text()
+    }
+
+    /// Renders a size or a rate. The first of the units is the default.
+    pub fn amount(&self, name: &str, hint: &str, units: &[&str]) -> Markup {
+        let chosen = self.form.values.all(&format!("{name}.unit")).first().copied().unwrap_or(units[0]);
+        let (number, unit) = amounts::split(self.form.values.get(name), chosen);
+        let shown = if number.is_empty() { String::new() } else { format!("{number} {unit}") };
+        self.field_shown_as(name, hint, &shown).placeholder(self.no_limit(name)).amount(number, unit, units)
+    }
+
+    fn no_limit(&self, name: &str) -> &'static str {
+        if self.inherited_of(name).next().is_some() { "As the group says" } else { "No limit" }
+    }
+
+    /// Renders the stored value of a setting if it must stand beside the input, and what the groups add to it.
+    pub(super) fn notes(&self, name: &str) -> Markup {
+        let stored = match (name, self.stored.get(name).map(|text| text.as_deref().unwrap_or_default())) {
             (_, None) => Markup::default(),
             (_, Some("")) => stored_value("not set"),
             ("denied_login_methods" | "denied_protocols", Some(denied)) => stored_value(&format!("not {denied}")),
             (_, Some(text)) => stored_value(&text.replace('\t', " · ")),
-        }
-    }
-
-    fn keys(&self) -> Markup {
-        self.field("public_keys", "One per line, as in a .pub file.").placeholder("ssh-ed25519 AAAA…").textarea(5)
-    }
-
-    fn make_folders(&self) -> Markup {
-        self.form.checkbox("make_folders", "yes", "Make these folders if they are missing")
-    }
-
-    fn further_sections(&self, home: Markup) -> Markup {
-        let is_tenant = self.cx.caller.role().is_some();
-        let login = html! {
-            (self.field("status", "").select(&[("enabled", "Enabled"), ("disabled", "Disabled")]))
-            (self.field("expiration_date", "In UTC, such as 2030-01-31.").placeholder("Never expires").text())
-            @if !is_tenant { (self.field("checked_by", "A directory's name.").placeholder("None").text()) }
         };
-        let home = html! {
-            (home)
-            (self.start_folder())
-            div.columns { @for name in ["uid", "gid"] { (self.field(name, "").placeholder("The service's").text()) } }
-            @if !is_tenant { (self.store("The user's own object store")) }
-        };
-        html! { div.halves {
-            (self.list(&lists::GROUPS))
-            (self.list(&lists::MOUNTS))
-            (self.limits_and_rules(login))
-            (section("home", "Home", home))
-            (section("about", "About", self.about()))
+        html! { (stored) @for (row, group) in self.inherited_of(name) {
+            span.inherited { @if row.key.is_empty() { "In force: " } @else { "Also in force: " } (ui::code(&row.text)) " from " (records::link(self.cx, RecordKind::Group, group)) }
         } }
-    }
-
-    fn about(&self) -> Markup {
-        html! { div.columns {
-            @if self.cx.caller.role().is_none() { (self.role()) }
-            (self.field("email", "No mail is sent.").text())
-            (self.field("description", "").textarea(2))
-            (self.field("additional_info", "").textarea(2))
-        } }
-    }
-
-    fn role(&self) -> Markup {
-        let field = self.field("role", "Admins of this role can see the user.");
-        let Some(roles) = &self.roles else { return field.text() };
-        let roles = roles.iter().map(|role| (role.as_str(), role.as_str()));
-        field.select(&Vec::from_iter([("", "None")].into_iter().chain(roles)))
     }
 }
 
-/// Returns the first names of one kind of record, if the caller may list them.
-async fn names<S: RecordPolicy>(cx: &Context) -> Option<Vec<String>> {
+/// Returns all names of one kind of record, if the caller may list them and they are few.
+pub async fn names<S: RecordPolicy>(cx: &Context) -> Option<Vec<String>> {
     let (_, records) = cx.service.records_after::<S>(&cx.caller, None, MAX_LISTED + 1, true).await.ok()?;
-    Some(records.iter().map(|record| record.name.to_string()).collect())
-}
-
-async fn suggestions<S: RecordPolicy>(cx: &Context) -> Markup {
-    let names = names::<S>(cx).await.unwrap_or_default();
-    html! { datalist id=(rows::suggestions_id(S::KIND)) { @for name in names { option value=(name) {} } } }
-}
-
-pub fn section(id: &str, title: &str, content: Markup) -> Markup {
-    html! { section.card id=(id) { header { h2 { (title) } } div.pad.form { (content) } } }
+    (records.len() <= MAX_LISTED).then(|| records.iter().map(|record| record.name.to_string()).collect())
 }
 
 pub(super) fn stored_value(text: &str) -> Markup {

@@ -13,6 +13,7 @@ use super::PAGE_SIZE;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
+use crate::pages::groups::members;
 use crate::reply::{Notice, Outcome, Page};
 use crate::ui::{self, Tone};
 
@@ -73,7 +74,7 @@ pub fn tick_all() -> Markup {
 }
 
 /// Wraps the table in a form with the buttons that the caller may use.
-pub fn form(cx: &Context, table: Markup) -> Markup {
+pub fn form(cx: &Context, groups: &[String], table: Markup) -> Markup {
     let buttons = Vec::from_iter(BUTTONS.into_iter().filter(|(action, _)| cx.may(action.verb())));
     let Some((first, _)) = buttons.first() else { return table };
     let has_quorum = cx.caller.has_quorum();
@@ -82,13 +83,18 @@ pub fn form(cx: &Context, table: Markup) -> Markup {
             (cx.form_tokens())
             // A disabled first button keeps Enter on a checkbox from sending the form.
             button hidden disabled {}
-            (table)
             div.row.user-actions {
                 span.small { @if has_quorum { "Selected users" } @else { "Nothing can be changed without a quorum." } }
                 @for (action, label) in &buttons {
                     button.button.slim formaction=(list_url(cx, action.path())) disabled[!has_quorum] { (label) }
                 }
+                @if !groups.is_empty() && cx.may(Verb::UpdateUser) {
+                    select name="name" aria-label="Group" { @for name in groups { option value=(name) { (ui::visible(name)) } } }
+                    select name="kind" aria-label="Kind of membership" { @for (kind, _) in members::kinds() { option value=(kind) { (kind) } } }
+                    button.button.slim formaction=(ui::url(members::PATH, &[])) disabled[!has_quorum] { "Add to group" }
+                }
             }
+            (table)
         }
     }
 }

@@ -30,7 +30,7 @@ pub fn line(cx: &Context, users: &[UserSummary], error: Option<&ApiError>) -> Ma
     html! {
         form.user-filter role="search" aria-label="Filter the users" action=(ui::url("/users", &[])) {
             input #filter name="q" value=(cx.query("q")) aria-label="Filter" aria-describedby="filter-note"
-                placeholder="Name, e-mail or key, or terms such as role:partners quota>90"
+                placeholder="Name, e-mail or key, or terms such as group:partners quota>90"
                 autocomplete="off" autocapitalize="off" spellcheck="false"
                 autofocus[problem.is_some()] aria-invalid=[problem.as_ref().map(|_| "true")];
             (ui::hidden(cx.visit.query.iter().filter(|(name, _)| *name == "sort")))

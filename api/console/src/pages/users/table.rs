@@ -2,6 +2,7 @@
 
 use flotilla_api::service::user_search::{FoundUsers, SortKey, UserOrder, UserQuery, UserState, UserSummary};
 use flotilla_api::{ApiError, Verb};
+use flotilla_model::Name;
 use maud::{Markup, html};
 
 use super::bulk;
@@ -37,12 +38,11 @@ impl Listing {
                 thead { tr {
                     @if with_ticks { th.tick scope="col" { (bulk::tick_all()) } }
                     (heading("Name", "", SortKey::Name))
-                    th scope="col" { "State" }
+                    th.wide scope="col" { "Groups and role" }
                     (heading("Quota", "", SortKey::Quota))
                     @if cx.may(Verb::ListSessions) { th.n.wide scope="col" { "Sessions" } }
                     (heading("Last login", "wide", SortKey::LastLogin))
                     (heading("Expires", "wide", SortKey::Expiry))
-                    th.wide scope="col" { "Role" }
                 } }
                 tbody { @for (user, sessions) in self.found.users.iter().zip(&self.sessions) {
                     tr { @if with_ticks { td.tick { (bulk::tick(user)) } } (cells(cx, user, *sessions)) }
@@ -72,18 +72,19 @@ fn cells(cx: &Context, user: &UserSummary, sessions: usize) -> Markup {
     html! {
         th scope="row" {
             (cx.user_link(user.username.as_str()))
+            @if user.state != UserState::Enabled { " " (state_pill(user.state)) }
             @if !user.email.is_empty() { " " small.wide { (ui::text(&user.email)) } }
         }
-        td { (state_pill(user.state)) }
+        td.wide.tags {
+            (ui::text(Vec::from_iter(user.groups.iter().map(Name::as_str)).join(", ")))
+            @if let Some(role) = &user.role { " " span.pill { "role: " (ui::text(role)) } }
+        }
         td { (quota(user)) }
         @if cx.may(Verb::ListSessions) {
-            td.n.wide.soft[sessions == 0] {
-                @if cx.caller.has_quorum() { (ui::count(sessions)) } @else { (ui::unknown()) }
-            }
+            td.n.wide { @if !cx.caller.has_quorum() { (ui::unknown()) } @else if sessions > 0 { (ui::count(sessions)) } }
         }
-        td.wide { @if user.last_login == 0 { span.soft { "None recorded" } } @else { (ui::time(user.last_login)) } }
-        td.wide { @if user.expiration_date == 0 { span.soft { "Never" } } @else { (ui::day(user.expiration_date)) } }
-        td.wide { @if let Some(role) = &user.role { (ui::text(role)) } @else { span.soft { "None" } } }
+        td.wide { @if user.last_login != 0 { (ui::time(user.last_login)) } }
+        td.wide { @if user.expiration_date != 0 { (ui::day(user.expiration_date)) } }
     }
 }
 
@@ -98,7 +99,7 @@ pub fn state_pill(state: UserState) -> Markup {
 
 /// Renders the use of the fuller limit.
 fn quota(user: &UserSummary) -> Markup {
-    let Some(percent) = user.quota_percent else { return html! { span.soft { "No limit" } } };
+    let Some(percent) = user.quota_percent else { return html! {} };
     let (taken, limit, label) = match user.is_limited_by_files() {
         true => (user.taken_files, user.quota_files, html! { (ui::plural(user.quota_files, "file")) }),
         false => (user.taken_size, user.quota_size, ui::bytes(user.quota_size)),
@@ -107,7 +108,7 @@ fn quota(user: &UserSummary) -> Markup {
         @if user.is_counted || taken > 0 {
             (ui::meter(taken, 0, limit))
             @if !user.is_counted { "At least " }
-            (ui::count(percent as u64)) " %" span.soft.wide { " of " (label) }
+            (ui::percent(percent)) span.soft.wide { " of " (label) }
         } @else {
             span.soft { "Not counted" span.wide { " yet, limit " (label) } }
         }

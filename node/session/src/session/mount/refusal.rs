@@ -4,12 +4,13 @@
 
 use flotilla_archive::text;
 use flotilla_model::event::Detail;
-use flotilla_model::{FileEvent, FileVerb};
+use flotilla_model::{FileEvent, FileVerb, Permission};
 use flotilla_vfs::VfsError;
 
 use super::Mount;
 use crate::files::FileError;
 use crate::files::path::VPath;
+use crate::rules::Operation;
 use crate::session::{RequestSource, Session};
 
 /// The length to which a path is cut in the log. A path that leads to no mount is also cut in the history.
@@ -45,9 +46,11 @@ impl Session {
         }
         let (mount, path) = self.locate_refused(path).await;
         let mut event = mount.failed_event(verb, &path, error);
+        let mut rule = mount.refusing_rule(verb, &event.path, error);
         if let Some(target) = target {
             let (other, target) = self.locate_refused(target).await;
             event.target = other.event_path(&target);
+            rule = rule.or_else(|| other.refusing_rule(verb, &event.target, error));
             event.mounts.extend(other.folder.clone().filter(|_| other.at != mount.at));
         }
         tracing::info!(
@@ -61,6 +64,7 @@ impl Session {
             connection_id = %self.id,
             protocol = self.protocol(RequestSource::current()),
             %error,
+            rule,
             "command refused"
         );
         let refused = (!may_have_had_effect(error)).then_some(Detail::Refused);
@@ -109,10 +113,31 @@ impl Mount {
             connection_id = %session.id,
             protocol = session.protocol(via),
             %error,
+            rule = self.refusing_rule(verb, &event.path, error),
             "open refused"
         );
         metrics::counter!("flotilla_opens_refused_total", "operation" => verb.name()).increment(1);
         session.record_refusal(event, vec![Detail::Refused, Detail::reason(error)]).await;
+    }
+
+    /// Returns the rule behind an error at a client's path, if a rule is the cause.
+    fn refusing_rule(&self, verb: FileVerb, path: &[u8], error: &FileError) -> Option<String> {
+        let named = match error {
+            FileError::NotAllowed(right) => Permission::parse(right),
+            // A name that the patterns hide seems to be missing.
+            FileError::NotFound => None,
+            _ => return None,
+        };
+        let wanted = named.unwrap_or(match verb {
+            FileVerb::Upload => Permission::Upload,
+            _ => Permission::Download,
+        });
+        let (state, user) = (self.session.services.cluster.state(), self.session.user_record().ok()?);
+        let path = VPath::parse(path).ok()?;
+        let (folder, name, case_folding) = (&path.parent(), path.name(), self.folds_case());
+        let operation = Operation { state: &state, user: &user, wanted, folder, name, case_folding };
+        let ruling = if named.is_some() { operation.refusal() } else { operation.pattern() };
+        ruling.filter(|ruling| !ruling.allows).map(|ruling| ruling.to_string())
     }
 
     fn failed_event(&self, verb: FileVerb, path: &RefusedPath, error: &FileError) -> FileEvent {

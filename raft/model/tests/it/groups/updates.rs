@@ -74,7 +74,7 @@ fn each_narrower_rule_ends_sessions_and_logins_in_progress_but_a_wider_one_does_
 fn a_member_whom_a_change_does_not_fit_fails_the_trial_or_is_locked_out() {
     let mut world = with_members(1);
     let (session, by_role) = (world.open(1, "user0").unwrap(), group(|group| group.home = Some(root("%role%"))));
-    assert_refused(world.state.try_group(&put(&world, "main", by_role.clone()), WallTime(0)), "member user0");
+    assert_refused(world.state.try_group(&put(&world, "main", by_role.clone()), WallTime(0)).map(drop), "member user0");
 
     save(&mut world, "main", by_role);
     assert!(user(&world, "user0").lockout().unwrap().contains("needs a role"));

@@ -73,7 +73,7 @@ fn a_group_changes_although_a_tenant_has_nested_a_user_in_a_member() {
         let nested = add("inner", of("east", "ann/inner", &[]));
         let added = if is_by_tenant { by_east(&mut world, nested) } else { by_operator(&mut world, nested) };
         added.unwrap();
-        assert_eq!(world.state.try_group(&put(&world, "main", quota()), WallTime(0)).is_ok(), is_by_tenant);
+        assert_eq!(world.state.try_group(&put(&world, "main", quota()), WallTime(0)).map(drop).is_ok(), is_by_tenant);
     }
 }
 

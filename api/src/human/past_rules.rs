@@ -1,10 +1,10 @@
 //! Reads rules and memberships back from the JSON in an event, which leaves out the empty fields.
 
-use flotilla_api::human::rules::{display_access_times, display_mount, display_patterns, display_retention};
 use flotilla_model::{AccessTime, FilePatterns, MemberOf, Membership, Mount, Retention, Rule, TransferQuota};
 use serde_json::{Result, Value, from_str, from_value};
 
-use crate::pages::user_form::lists;
+use super::rules::{display_access_times, display_mount, display_patterns, display_retention};
+use super::settings::membership;
 
 /// Returns the rule of the same kind as `rule`, with the value in `json`.
 pub fn rule(rule: &Rule, json: &str) -> Result<Rule> {
@@ -42,7 +42,7 @@ pub fn groups(json: &str) -> Result<Vec<MemberOf>> {
 /// Formats a list of rules as the command line does. Returns `None` for any other field, and for an empty list.
 pub fn display(field: &str, value: &Value) -> Option<String> {
     let json = value.as_array().filter(|items| !items.is_empty()).map(|_| value.to_string())?;
-    let member = |one: &MemberOf| format!("{} ({})", one.group, lists::kind(one.membership).to_lowercase());
+    let member = |one: &MemberOf| format!("{} ({})", one.group, membership(one.membership).to_lowercase());
     let lines: Vec<String> = match field {
         "groups" => groups(&json).ok()?.iter().map(member).collect(),
         "virtual_folders" => each(&json, mount).ok()?.iter().map(display_mount).collect(),

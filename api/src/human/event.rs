@@ -1,0 +1,125 @@
+//! The words for events, which the console and the command line share.
+
+/// The sentence for each kind. The caller fills in the words in braces.
+const TEMPLATES: &[(&str, &str)] = &[
+    ("user_created", "{actor} added {user}"),
+    ("user_updated", "{actor} {changed_how} {user}"),
+    ("user_deleted", "{actor} deleted the user {object}"),
+    ("user_imported", "{user} was imported from {source}"),
+    ("user_import_undone", "The import of {object} from {source} was undone"),
+    ("totp_set", "{actor} set a secret for the one-time codes of {object}"),
+    ("totp_removed", "{actor} removed the secret for the one-time codes of {object}"),
+    ("authority_added", "{actor} added the SSH authority {object}"),
+    ("authority_removed", "{actor} removed the SSH authority {object}"),
+    ("certificates_revoked", "{actor} revoked certificates of {object}: {certificates}"),
+    ("admin_logged_in", "{object} logged in as an admin"),
+    ("file_events_in_doubt", "{node} failed during a session of {user}. File events since {since} may be missing"),
+    ("file_events_lost", "A node may have lost file events: up to {count}"),
+    ("action_given_up", "The hook call for event {object} was given up"),
+    ("actions_resent", "{actor} sent {calls} again"),
+    ("actions_dismissed", "{actor} dismissed {calls}"),
+    ("upload_removed", "{actor} removed the interrupted upload {name} of {user}, with {size}"),
+    ("transfer_usage_set", "{actor} set the transfer counters of {user}"),
+    ("retention_requested", "{actor} asked for a retention run of {user}"),
+    ("retention_finished", "Retention removed {files} of {user}, with {bytes}"),
+    ("retention_failed", "Retention removed {files} of {user}, and had a problem"),
+    ("account_scanned", "A scan of the home {home} counted {files} with {bytes}"),
+    ("account_marked", "The home {home} needs a scan"),
+    ("account_removed", "The home {root} is no longer counted. Its files remain"),
+    ("scan_asked", "{actor} asked for a scan of {root}"),
+    ("scan_given_up", "The scan of the home {home} was given up"),
+    ("epoch_fenced", "A stopped node can no longer write to the home {home}"),
+    ("import_begun", "{actor} began an import from {object}"),
+    ("import_shown", "The import from {object} made its new users visible: {created}"),
+    ("import_finished", "The import from {object} finished: {created} added, {changed} changed"),
+    ("import_undone", "The import from {object} was undone: {undone} reverted, {left} left"),
+    ("dump_loaded", "{actor} loaded a dump with {records}"),
+    ("move_begun", "{actor} began to move {user} from {from} to {to}"),
+    ("move_paused", "{actor} paused the move of {user}"),
+    ("move_resumed", "{actor} resumed the move of {user}"),
+    ("move_cancelled", "{actor} cancelled the move of {user}"),
+    ("move_failed", "The move of {user} stopped at an error"),
+    ("move_switched", "{user} switched to the new home {to}"),
+    ("move_ended", "The move of {user} ended"),
+    ("cluster_initialised", "The cluster was created"),
+    ("cluster_restored", "The cluster was restored from a backup of {from}"),
+    ("cluster_recovered", "The cluster was recovered from a lost quorum"),
+    ("node_added", "{name} joined the cluster"),
+    ("node_removed", "{name} was removed from the cluster"),
+    ("node_up", "{node} came up"),
+    ("node_down", "{node} went down"),
+    ("join_token_made", "{actor} made a token for a new node"),
+    ("transfer_asked", "{actor} asked to hand the leadership to {node}"),
+    ("drain_asked", "{actor} asked {node} to drain"),
+    ("secret_changed", "{actor} set the secret {object}"),
+    ("storage_adopted", "The storage {object} came into use"),
+    ("marker_restored", "{actor} restored the marker of the storage {object}"),
+    ("ip_list_entry_created", "{actor} listed the address {object}"),
+    ("ip_list_entry_updated", "{actor} changed the list entry for {object}"),
+    ("ip_list_entry_deleted", "{actor} removed the list entry for {object}"),
+    ("address_released", "{actor} released {object}"),
+];
+
+/// Each operation with its words for a success and for a failure.
+const VERBS: [(&str, &str, &str); 10] = [
+    ("upload", "uploaded", "could not upload"),
+    ("download", "downloaded", "could not download"),
+    ("delete", "deleted", "could not delete"),
+    ("rename", "renamed", "could not rename"),
+    ("truncate", "changed the size of", "could not change the size of"),
+    ("mkdir", "made the folder", "could not make the folder"),
+    ("rmdir", "removed the folder", "could not remove the folder"),
+    ("symlink", "linked", "could not link"),
+    ("hardlink", "hard-linked", "could not hard-link"),
+    ("ssh_cmd", "ran", "could not run"),
+];
+
+/// Returns the sentence for an event that concerns neither a file nor a session.
+pub fn template(kind: &str) -> &'static str {
+    match (TEMPLATES.iter().find(|(known, _)| *known == kind), kind.rsplit('_').next()) {
+        (Some((_, template)), _) => template,
+        (_, Some("created")) => "{actor} added the {type} {object}",
+        (_, Some("updated")) => "{actor} changed the {type} {object}",
+        (_, Some("deleted")) => "{actor} deleted the {type} {object}",
+        _ => "{kind}: {type} {object}",
+    }
+}
+
+/// Returns what the user did, for an event of a file or a session.
+pub fn verb(kind: &str) -> &str {
+    match (kind, VERBS.into_iter().find(|(operation, ..)| kind.starts_with(operation))) {
+        (_, Some((operation, done, failed))) => {
+            if kind == operation {
+                done
+            } else {
+                failed
+            }
+        }
+        ("session_opened", _) => "logged in",
+        ("session_refused", _) => "could not log in",
+        ("session_cut", _) => "lost a session",
+        ("session_closed", _) => "disconnected",
+        _ => kind,
+    }
+}
+
+/// Returns who has acted, such as "ann" or "The token deploy".
+pub fn actor(actor: &str) -> String {
+    let actor = actor.strip_prefix("admin ").unwrap_or(actor);
+    actor.strip_prefix("token ").map_or_else(|| actor.to_owned(), |name| format!("The token “{name}”"))
+}
+
+pub fn cut_reason(reason: &str) -> &str {
+    match reason {
+        "UserDisabled" => "The user was disabled.",
+        "UserDeleted" => "The user was deleted.",
+        "UserChanged" => "The user's settings changed.",
+        "CredentialChanged" => "The password or key changed.",
+        "SessionLimitLowered" => "The session limit was lowered.",
+        "QuotaLowered" => "The quota was lowered.",
+        "Killed" => "An admin ended it.",
+        "EpochEnded" => "Its node failed or restarted.",
+        "FilesMoving" => "The files are moving.",
+        other => other,
+    }
+}
