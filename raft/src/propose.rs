@@ -1,5 +1,6 @@
 //! Proposals. This module carries a node's commands to the leader's log, and returns their replies.
 
+mod crowd;
 mod forward;
 mod inbox;
 mod leader;

@@ -16,6 +16,7 @@ pub struct Plan {
     ports: Option<Ports>,
     parent: PathBuf,
     binary: Option<PathBuf>,
+    files: Option<PathBuf>,
 }
 
 impl Plan {
@@ -28,12 +29,19 @@ impl Plan {
             ports: None,
             parent: Site::default_parent(),
             binary: None,
+            files: None,
         }
     }
 
     /// Puts the lab's folder into `parent`.
     pub fn under(mut self, parent: &Path) -> Plan {
         self.parent = parent.to_owned();
+        self
+    }
+
+    /// Puts the storage into another folder.
+    pub fn files_in(mut self, folder: &Path) -> Plan {
+        self.files = Some(folder.to_owned());
         self
     }
 
@@ -77,6 +85,9 @@ impl Plan {
     /// Starts the test cluster with `flotilla dev`, and waits until that command prints `ready`.
     pub async fn start(self) -> Result<Lab> {
         let mut site = Site::claim_in(&self.parent, self.ports)?;
+        if let Some(folder) = &self.files {
+            std::os::unix::fs::symlink(folder, site.files())?;
+        }
         let mut mounts = Vec::new();
         for (path, mib) in &self.mounts {
             mounts.push((path.clone(), Mount::at(&site.folder().join(path), *mib)?));

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use flotilla_net::GatedSocket;
 use flotilla_session::Connection;
+use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::SetOnce;
@@ -123,11 +124,23 @@ pub(crate) struct DataConnection {
 }
 
 impl DataConnection {
-    /// Appends the bytes that have arrived to `buffer`.
+    /// Appends the bytes that have arrived to `buffer`, also if it then fails. TLS gives only one record at a time, and
+    /// each write to a file has a fixed cost.
     pub async fn read(&mut self, buffer: &mut BytesMut) -> Outcome<Received> {
         if buffer.capacity() < CHUNK / 4 {
             buffer.reserve(CHUNK);
         }
+        let mut received = self.read_once(buffer).await?;
+        while received == Received::Data
+            && buffer.len() < buffer.capacity()
+            && let Some(next) = self.read_once(buffer).now_or_never()
+        {
+            received = next?;
+        }
+        Ok(received)
+    }
+
+    async fn read_once(&mut self, buffer: &mut BytesMut) -> Outcome<Received> {
         match self.abort.or(self.stream.read_buf(buffer)).await? {
             Ok(0) => Ok(Received::End),
             Ok(_) => Ok(Received::Data),

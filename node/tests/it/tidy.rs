@@ -168,6 +168,13 @@ fn crates_do_not_use_what_they_must_not_know() {
 }
 
 #[test]
+fn sled_is_built_without_the_memory_of_its_histograms() {
+    let sled = &manifest("")["workspace"]["dependencies"]["sled"];
+    assert!(sled["features"].as_array().unwrap().contains(&"miri_optimizations".into()), "each node needs 20 MiB more");
+    assert_eq!(sled["version"].as_str(), Some("=0.34.7"), "check that the feature still changes nothing else");
+}
+
+#[test]
 fn no_build_has_planted_bugs_by_default() {
     let mut sites = 0;
     for file in all_sources() {

@@ -252,6 +252,16 @@ pub trait Root: Send + Sync + 'static {
     /// Follows a symlink at `path` for at most 8 hops. Fails early if the destination is a directory or has no parent
     /// folder. An upload that replaces a file inherits that file's mode, owner and ACL.
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>>;
+    /// Like [`Self::stage`], for a name that the caller has just found free. Publishing judges what is there by then.
+    async fn stage_new(
+        &self,
+        path: &[u8],
+        mode: u32,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
+        self.stage(path, mode, epoch, guard).await
+    }
     /// Begins an upload with the initial content that the [`UploadStart`] selects. Call this only if
     /// [`Self::has_versions`] is `true`. A root on a file system supports only [`UploadStart::Version`].
     async fn stage_as(

@@ -12,6 +12,8 @@ use tokio::time::{Duration, Instant, timeout_at};
 
 /// After two logins within this time, a third is expected within it too.
 const LOGIN_GAP: Duration = Duration::from_millis(50);
+/// How long the settlement and the events of a session's end wait for each other.
+const END_GAP: Duration = Duration::from_millis(1);
 /// The number of waiting commands, or of file events in one command, that is worth a commit of its own.
 const WORTH_A_COMMIT: usize = 32;
 
@@ -68,8 +70,9 @@ impl<T> Inbox<T> {
         if self.ahead.is_empty() {
             self.ahead.push_back(self.queue.recv().await?);
         }
+        let until = self.expects_login_until.max(Instant::now() + END_GAP);
         while self.may_wait()
-            && let Ok(Some(next)) = timeout_at(self.expects_login_until, self.queue.recv()).await
+            && let Ok(Some(next)) = timeout_at(until, self.queue.recv()).await
         {
             self.ahead.push_back(next);
         }
@@ -82,12 +85,10 @@ impl<T> Inbox<T> {
     }
 
     fn may_wait(&self) -> bool {
-        self.ahead.len() < WORTH_A_COMMIT
-            && self.ahead.iter().all(|(urgency, _)| *urgency == Urgency::Later)
-            && Instant::now() < self.expects_login_until
+        self.ahead.len() < WORTH_A_COMMIT && self.ahead.iter().all(|(urgency, _)| *urgency == Urgency::Later)
     }
 
-    fn next_if(&mut self, fits: impl FnOnce(&T) -> bool) -> Option<T> {
+    pub fn next_if(&mut self, fits: impl FnOnce(&T) -> bool) -> Option<T> {
         if self.ahead.is_empty() {
             self.ahead.push_back(self.queue.try_recv().ok()?);
         }
@@ -155,11 +156,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_close_waits_only_for_an_expected_login() {
+    async fn a_close_waits_long_only_for_an_expected_login() {
         let (send, mut inbox) = inbox();
         for (item, urgency) in [AtOnce, Login, Later, Login].into_iter().enumerate() {
+            let sent = Instant::now();
             send(urgency, item);
-            assert_eq!(due(&mut inbox), [item]);
+            assert_eq!(inbox.first().await, Some(item));
+            assert_eq!(sent.elapsed(), if urgency == Later { END_GAP } else { Duration::ZERO });
         }
         send(Later, 4);
         assert!(due(&mut inbox).is_empty());

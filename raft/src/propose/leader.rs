@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flotilla_model::{Entry, Envelope, LogTime};
+use flotilla_model::{Command, Entry, Envelope, LogTime};
 use openraft::errors::ClientWriteError;
 use openraft::impls::ProgressResponder;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{Duration, Instant, timeout};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::Outcome;
+use super::crowd::{Crowd, HOLD};
 use super::inbox::{Inbox, Urgency};
 use super::split::EntrySize;
 use crate::metric;
@@ -77,10 +78,19 @@ struct EntryBatcher {
 
 impl EntryBatcher {
     async fn run(mut self) {
+        let logins = |group: &[Proposal]| {
+            group.iter().filter(|one| matches!(one.envelope.command, Command::OpenSession(_))).count()
+        };
+        let mut crowd = Crowd::default();
         while let Some(first) = self.inbox.first().await {
             let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await else { return };
             let mut size = EntrySize::of(&first.envelope);
-            let group = self.inbox.batch(first, |next| size.try_add(&next.envelope));
+            let mut group = self.inbox.batch(first, |next| size.try_add(&next.envelope));
+            if crowd.holds(logins(&group)) {
+                sleep(HOLD).await;
+                group.extend(std::iter::from_fn(|| self.inbox.next_if(|next| size.try_add(&next.envelope))));
+            }
+            crowd.note(logins(&group));
             let Some(base) = self.term_base().await else {
                 let leader = self.shared.leader().map_or("unknown".to_owned(), |node| node.to_string());
                 refuse(group, &format!("this node does not lead, the leader is {leader}"));

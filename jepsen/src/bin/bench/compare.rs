@@ -4,6 +4,7 @@ mod delay;
 mod logins;
 mod rows;
 mod server;
+mod share;
 mod table;
 mod transfer;
 
@@ -105,7 +106,7 @@ async fn measure(row: &Row, servers: &[Server], size: &Size) -> Result<Vec<Outco
                 // These transfers mostly wait, so they hardly disturb each other, and they vary little.
                 at_once(servers, &mut outcomes, run).await;
             } else {
-                if transfer.verb == Verb::Get && !transfer.is_large() {
+                if matches!(transfer.verb, Verb::Get | Verb::Replace) && !transfer.is_large() {
                     sleep(size.archive_time).await;
                 }
                 in_turns(servers, &mut outcomes, size, run).await;

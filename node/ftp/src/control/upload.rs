@@ -106,7 +106,7 @@ impl Sink<'_> {
     async fn write_all(&mut self, mut data: DataConnection) -> Outcome<()> {
         let (mut buffer, mut received) = (BytesMut::new(), Received::Data);
         while received == Received::Data {
-            received = data.read(&mut buffer).await?;
+            let read = data.read(&mut buffer).await;
             let piece = buffer.split().freeze();
             let piece = self.line_ends.as_mut().map(|ends| ends.decode(&piece).into()).unwrap_or(piece);
             let length = piece.len() as u64;
@@ -119,6 +119,7 @@ impl Sink<'_> {
                 // A fast client must not keep other tasks from this thread.
                 yield_now().await;
             }
+            received = read?;
         }
         if self.upload_end == UploadEnd::Careful && received == Received::UnconfirmedEnd {
             return Err(with_advice(Reply::new(

@@ -108,6 +108,16 @@ impl Root for EncryptedRoot {
         Ok(self.upload(self.inner.stage(path, mode, epoch, guard).await?, None))
     }
 
+    async fn stage_new(
+        &self,
+        path: &[u8],
+        mode: u32,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
+        Ok(self.upload(self.inner.stage_new(path, mode, epoch, guard).await?, None))
+    }
+
     async fn stage_as(
         &self,
         path: &[u8],

@@ -24,7 +24,7 @@ impl Shared {
         if !self.moves_by_link {
             return Err(VfsError::Unsupported("this storage can neither refuse to replace a name nor link"));
         }
-        self.fs_kind.link(guard, from, to)?;
+        self.fs_kind.link_from_staging(guard, from, to)?;
         // The file is in place, so remove the old link without checking the guard. A failure loses only a later credit.
         if let Err(errno) = rustix::fs::unlinkat(from.0, from.1, AtFlags::empty()) {
             tracing::warn!(error = %errno, "a second link of a placed file stays in staging");

@@ -14,7 +14,7 @@ use super::exchange::{UndoOutcome, undo};
 use super::resolve::open_path_at;
 use super::stage::Target;
 use super::staged::{Stage, StagedFile};
-use super::system::{attempt, guarded, identity, kind, lease_only, vfs_error};
+use super::system::{attempt, identity, kind, lease_only, vfs_error};
 
 /// The maximum number of attempts to move an upload to its destination. A retry happens only if another session changes
 /// the destination between two system calls.
@@ -40,9 +40,11 @@ impl StagedFile {
             return Err(VfsError::Invalid("the upload is published"));
         }
         let target = self.target();
-        let mut is_synced = false;
-        for _ in 0..TRIES {
-            let captured = match self.try_name(&file, &target, durability, &mut is_synced, guard)? {
+        // Where no move can replace a file by mistake, a name that was free needs a look only if it is taken by now.
+        let seems_free = target.was_free && (self.root.shared.capability.no_replace || self.root.shared.moves_by_link);
+        for tried in 0..TRIES {
+            let found = if seems_free && tried == 0 { None } else { self.stat_target(&target, guard)? };
+            let captured = match self.try_name(&file, &target, found.as_ref().map(kind), durability, guard)? {
                 PublishOutcome::Retry => continue,
                 PublishOutcome::Superseded | PublishOutcome::Done(None) => None,
                 PublishOutcome::Done(name) => Some(name),
@@ -87,14 +89,14 @@ impl StagedFile {
         &self,
         file: &OwnedFd,
         target: &Target,
+        found: Option<FileKind>,
         durability: Durability,
-        is_synced: &mut bool,
         guard: &GuardRef,
     ) -> VfsResult<PublishOutcome> {
-        match self.stat_target(target, guard)?.as_ref().map(kind) {
+        match found {
             None => {
                 if self.staging.fs_kind.needs_sync(durability) {
-                    sync_once(file, is_synced, guard)?;
+                    self.sync_changes(file, guard)?;
                 }
                 self.take_free_name(target, guard)
             }
@@ -102,8 +104,10 @@ impl StagedFile {
             Some(FileKind::Other) => Err(VfsError::SpecialFile),
             Some(old @ (FileKind::File | FileKind::Symlink)) => {
                 target.root.authorize(&target.folder, &target.name, NameUse::Replace(old), guard)?;
-                *is_synced &= !self.inherit_attributes(file, target, guard)?;
-                sync_once(file, is_synced, guard)?;
+                if self.inherit_attributes(file, target, guard)? {
+                    self.note_change();
+                }
+                self.sync_changes(file, guard)?;
                 self.replace(target, guard)
             }
         }
@@ -242,13 +246,4 @@ impl StagedFile {
             let _ = rustix::fs::unlinkat(&self.staging.folder, link, AtFlags::empty());
         }
     }
-}
-
-/// Syncs the file unless `is_synced` is already set, and then sets that flag.
-fn sync_once(file: &OwnedFd, is_synced: &mut bool, guard: &GuardRef) -> VfsResult<()> {
-    if !*is_synced {
-        guarded(guard, || rustix::fs::fsync(file))?;
-        *is_synced = true;
-    }
-    Ok(())
 }

@@ -7,7 +7,7 @@ use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 use super::make_dir::access;
 use super::resolve::ResolvedPath;
 use super::root::OpenRoot;
-use super::system::{guarded, identity, kind, lease_only, lstat_cached};
+use super::system::{guarded, identity, kind, lease_only, lstat_cached, stat_of};
 
 impl OpenRoot {
     pub(super) fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
@@ -61,7 +61,7 @@ impl OpenRoot {
         rename_plainly(from, to, guard)
     }
 
-    /// Syncs the parent folder of `to`, then that of `from`. With [`Durability::None`], skips both syncs and, if the
+    /// Syncs the parent folder of `to`, then that of `from` if it is another. With [`Durability::None`], skips both syncs and, if the
     /// renamed entry is a folder, records it for a later sync.
     pub(super) fn sync_rename(
         &self,
@@ -73,7 +73,10 @@ impl OpenRoot {
         match durability {
             Durability::Close => {
                 self.shared.sync_folder(&to.folder, guard)?;
-                self.shared.sync_folder(&from.folder, guard)
+                let [here, there] = [from, to].map(|end| stat_of(guard, &end.folder).map(|found| identity(&found)));
+                // Some shares do not tell their folders apart by inode.
+                let is_same = from.folder_path == to.folder_path && here? == there?;
+                if is_same { Ok(()) } else { self.shared.sync_folder(&from.folder, guard) }
             }
             Durability::None => match lstat_cached(guard, &to.folder, &to.name)? {
                 Some(moved) if kind(&moved) == FileKind::Directory => {

@@ -37,7 +37,7 @@ pub(super) struct ResolvedPath {
     pub name: Vec<u8>,
     pub fs_kind: FsKind,
     /// The path by which the folder was opened. It may contain symlinks, and `..` from a symlink's target.
-    folder_path: Vec<u8>,
+    pub folder_path: Vec<u8>,
 }
 
 /// A [`ResolvedPath`] after following symlinks, with its metadata if the entry exists.

@@ -34,15 +34,18 @@ impl FsKind {
 
     /// Creates `to` as a hard link of `from`.
     pub fn link(self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
-        let call = || rustix::fs::linkat(from.0, from.1, to.0, to.1, AtFlags::empty());
+        let is_taken = self.is_remote() && self.lstat(guard, to.0, to.1)?.is_some();
+        if is_taken { Err(VfsError::Exists) } else { self.link_from_staging(guard, from, to) }
+    }
+
+    /// Like [`Self::link`], for a file that cannot have had the name `to` before.
+    pub fn link_from_staging(self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
+        let done = guarded(guard, || rustix::fs::linkat(from.0, from.1, to.0, to.1, AtFlags::empty()));
         if !self.is_remote() {
-            return guarded(guard, call);
+            return done;
         }
-        let was_free = self.lstat(guard, to.0, to.1)?.is_none();
-        let (done, guard) = (guarded(guard, call), &lease_only(guard));
-        self.unless_done(done, || {
-            Ok(was_free && is_same(&self.lstat(guard, from.0, from.1)?, &self.lstat(guard, to.0, to.1)?))
-        })
+        let guard = &lease_only(guard);
+        self.unless_done(done, || Ok(is_same(&self.lstat(guard, from.0, from.1)?, &self.lstat(guard, to.0, to.1)?)))
     }
 
     fn unless_done(self, done: VfsResult<()>, is_done: impl FnOnce() -> VfsResult<bool>) -> VfsResult<()> {

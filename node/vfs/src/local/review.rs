@@ -39,6 +39,8 @@ impl StagedFile {
     /// Removes the link through which a hook inspected the upload, and moves any files that the hook created into the
     /// upload's destination folder.
     pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+        // The hook may have written to the file.
+        self.note_change();
         let (target, (folder, parent)) = (self.target(), self.review_folder(guard)?);
         let found = self.staging.fs_kind.lstat(guard, &folder, &target.name)?;
         let is_own = found.is_some_and(|found| identity(&found) == self.own);

@@ -46,6 +46,13 @@ impl OpenRoot {
         *self.staging.lock().expect("no holder of this lock panics") = Some((epoch, folder.clone()));
         Ok(folder)
     }
+
+    /// Returns the staging folder that this root has used last, if it is that of `epoch`. It may have been removed.
+    pub(super) fn known_staging(&self, epoch: u64) -> VfsResult<Option<Arc<StagingFolder>>> {
+        let is_known =
+            self.staging.lock().expect("no holder of this lock panics").as_ref().is_some_and(|it| it.0 == epoch);
+        if is_known { self.shared.staging.find(self.account, epoch) } else { Ok(None) }
+    }
 }
 
 /// A root on a file system. Each operation runs in the directory that has the root's path at that moment.
@@ -151,8 +158,20 @@ impl Root for LocalRoot {
 
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {
         let (root, path, guard) = owned_args(self, path, guard);
-        let staged = self.io().run(move || root.get(&guard)?.stage(&path, mode, epoch, &guard)).await?;
-        Ok(Arc::new(Upload(staged)))
+        let stage = move || root.get(&guard)?.target(&path, &guard)?.stage(mode, epoch, &guard);
+        Ok(Arc::new(Upload(self.io().run(stage).await?)))
+    }
+
+    async fn stage_new(
+        &self,
+        path: &[u8],
+        mode: u32,
+        epoch: u64,
+        guard: &GuardRef,
+    ) -> VfsResult<Arc<dyn StagedUpload>> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        let stage = move || root.get(&guard)?.free_target(&path, &guard)?.stage(mode, epoch, &guard);
+        Ok(Arc::new(Upload(self.io().run(stage).await?)))
     }
 
     async fn resume(&self, path: &[u8], file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {

@@ -11,7 +11,7 @@ use crate::{FileKind, GuardRef, InodeName, VfsError, VfsResult};
 use super::attributes::fix_mode;
 use super::owner::Ownership;
 use super::real_path::join;
-use super::resolve::{Access, UPLOAD_HOPS};
+use super::resolve::{Access, ResolvedPath, UPLOAD_HOPS};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::staging::StagingFolder;
@@ -27,32 +27,32 @@ pub(super) struct Target {
     pub name: Vec<u8>,
     /// The destination's canonical path below the root. It is not updated if a parent folder is moved.
     pub path: Vec<u8>,
+    /// Whether the name was free when the upload began.
+    pub was_free: bool,
 }
 
 impl Target {
     pub fn place(&self) -> (&OwnedFd, &[u8]) {
         (&self.folder, &self.name)
     }
-}
 
-impl OpenRoot {
-    pub(super) fn stage(
-        self: &Arc<Self>,
-        path: &[u8],
-        mode: u32,
-        epoch: u64,
-        guard: &GuardRef,
-    ) -> VfsResult<Arc<StagedFile>> {
-        let target = self.target(path, guard)?;
-        let staging = self.staging(epoch, guard)?;
-        let name = staging.fresh_name('u');
-        let (file, stat) = create(&staging, &name, self.shared.new_mode(mode), &self.ownership, guard)?;
-        let own = identity(&stat);
-        let staged = Arc::new(StagedFile::new(self.clone(), staging.clone(), name.clone(), own, file, target));
+    pub fn stage(self, mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagedFile>> {
+        let root = Arc::clone(&self.root);
+        let create_in = |staging: Arc<StagingFolder>| -> VfsResult<_> {
+            let name = staging.fresh_name('u');
+            let created = create(&staging, &name, root.shared.new_mode(mode), &root.ownership, guard)?;
+            Ok((staging, name, created))
+        };
+        // Only a failure is worth the look whether another program has removed the folder.
+        let first_try = root.known_staging(epoch)?.and_then(|staging| create_in(staging).ok());
+        let (staging, name, (file, stat)) = first_try.map_or_else(|| create_in(root.staging(epoch, guard)?), Ok)?;
+        let staged = Arc::new(StagedFile::new(root, staging.clone(), name.clone(), identity(&stat), file, self));
         staging.add(&name, &staged);
         Ok(staged)
     }
+}
 
+impl OpenRoot {
     /// Resolves an upload's destination, following symlinks. Fails if the destination exists and is not a regular file.
     pub(super) fn target(self: &Arc<Self>, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
         if path.is_empty() {
@@ -64,15 +64,18 @@ impl OpenRoot {
             Some(FileKind::Directory) => return Err(VfsError::IsDirectory),
             Some(FileKind::Symlink | FileKind::Other) => return Err(VfsError::SpecialFile),
         }
-        let folder_inode = inode_name(&stat_of(guard, &found.resolved.folder)?);
-        let path = join(self.path_below(&found.resolved.folder, guard)?, &found.resolved.name);
-        Ok(Target {
-            root: Arc::clone(self),
-            folder: found.resolved.folder,
-            folder_inode,
-            name: found.resolved.name,
-            path,
-        })
+        self.target_at(found.resolved, found.stat.is_none(), guard)
+    }
+
+    /// Like [`Self::target`], without another look at a name that was just found free.
+    pub(super) fn free_target(self: &Arc<Self>, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
+        self.target_at(self.resolve(path, Access::Sync, guard)?, true, guard)
+    }
+
+    fn target_at(self: &Arc<Self>, at: ResolvedPath, was_free: bool, guard: &GuardRef) -> VfsResult<Target> {
+        let folder_inode = inode_name(&stat_of(guard, &at.folder)?);
+        let path = join(self.path_below(&at.folder, guard)?, &at.name);
+        Ok(Target { root: Arc::clone(self), folder: at.folder, folder_inode, name: at.name, path, was_free })
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -50,6 +51,10 @@ pub(super) struct StagedFile {
     pub own: Identity,
     state: Mutex<State>,
     reader: Reader,
+    /// The number of finished changes, from 1.
+    changes: AtomicU64,
+    /// The number of changes that a successful sync has covered.
+    synced: AtomicU64,
     /// Held while the upload is published, retargeted or discarded.
     publish_lock: Mutex<()>,
     /// Held during a write to a local file. The kernel runs one at a time anyway, and further threads would spin there.
@@ -74,6 +79,8 @@ impl StagedFile {
             own,
             state: Mutex::new(state),
             reader: Reader::default(),
+            changes: AtomicU64::new(1),
+            synced: AtomicU64::new(0),
             publish_lock: Mutex::new(()),
             write_lock: Default::default(),
         }
@@ -105,6 +112,24 @@ impl StagedFile {
 
     pub fn chosen(&self) -> ExplicitAttributes {
         self.state.lock().chosen
+    }
+
+    /// Records that the file may have changed. Call it after the change.
+    pub fn note_change(&self) {
+        self.changes.fetch_add(1, Ordering::AcqRel);
+    }
+
+    /// Syncs the unpublished file, unless nothing has changed since its last sync.
+    pub fn sync_changes(&self, file: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+        let is_synced = self.synced.load(Ordering::Acquire) == self.changes.load(Ordering::Acquire);
+        if is_synced { Ok(()) } else { self.sync_now(file, guard) }
+    }
+
+    fn sync_now(&self, file: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+        let changes = self.changes.load(Ordering::Acquire);
+        guarded(guard, || rustix::fs::fsync(file))?;
+        self.synced.fetch_max(changes, Ordering::AcqRel);
+        Ok(())
     }
 
     /// Records whether the upload is at its destination. `false` means that the move was undone and the file is back in
@@ -168,7 +193,9 @@ impl StagedFile {
     }
 
     fn set_stat_now(&self, file: &OwnedFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-        set_file(file, wanted, guard)?;
+        let done = set_file(file, wanted, guard);
+        self.note_change();
+        done?;
         let mut state = self.state.lock();
         state.chosen.mode |= wanted.mode.is_some();
         state.chosen.owner |= wanted.owner.is_some();
@@ -209,9 +236,13 @@ impl File for Upload {
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
         let _turn = if self.0.staging.fs_kind.is_remote() { None } else { Some(self.0.write_lock.lock().await) };
         let (file, (staged, guard)) = (self.0.descriptor()?, self.0.owned_args(guard));
-        let write = move || match staged.stage() {
-            Stage::Published => write_in_place(staged.staging.fs_kind, &file, offset, &data, &guard),
-            _ => write_all(&file, offset, &data, &guard),
+        let write = move || {
+            let written = match staged.stage() {
+                Stage::Published => write_in_place(staged.staging.fs_kind, &file, offset, &data, &guard),
+                _ => write_all(&file, offset, &data, &guard),
+            };
+            staged.note_change();
+            written
         };
         self.0.root.shared.io.run(write).await
     }
@@ -231,8 +262,8 @@ impl File for Upload {
     }
 
     async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
-        let (file, guard) = (self.0.descriptor()?, guard.clone());
-        self.0.root.shared.io.run_blocking(move || guarded(&guard, || rustix::fs::fsync(&**file))).await
+        let (file, (staged, guard)) = (self.0.descriptor()?, self.0.owned_args(guard));
+        self.0.root.shared.io.run_blocking(move || staged.sync_now(&file, &guard)).await
     }
 
     async fn flush(&self, durability: Durability, guard: &GuardRef) -> VfsResult<()> {

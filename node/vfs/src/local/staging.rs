@@ -125,7 +125,7 @@ impl Registry {
         self.0.lock().expect("no holder of this lock panics")
     }
 
-    fn find(&self, account: u64, epoch: u64) -> VfsResult<Option<Arc<StagingFolder>>> {
+    pub(super) fn find(&self, account: u64, epoch: u64) -> VfsResult<Option<Arc<StagingFolder>>> {
         let table = self.table();
         if table.ended.contains(&(epoch, account)) {
             return Err(VfsError::Fenced);

@@ -23,5 +23,6 @@ mod power_cuts;
 mod publish_races;
 mod reading;
 mod scan;
+mod spared_calls;
 mod special_files;
 mod swaps;

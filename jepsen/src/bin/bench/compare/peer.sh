@@ -22,7 +22,7 @@ StrictModes no
 UsePAM no
 PidFile none
 MaxStartups 1000
-Subsystem sftp internal-sftp -d $PWD/home
+Subsystem sftp internal-sftp -d ${SHARE:-$PWD/home}
 END
   exec /usr/sbin/sshd -D -e -f "$PWD/config"
 }

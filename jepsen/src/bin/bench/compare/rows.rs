@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use flotilla_jepsen::launch::Site;
 
 use super::logins::Logins;
+use super::share;
 use super::transfer::{Transfer, Verb};
 use crate::load::SMALL_FILE_BYTES;
 use crate::{Size, TMPFS, WHOLE};
@@ -23,6 +24,8 @@ pub enum Setting {
     Disk,
     DistantClient,
     DistantNodes,
+    /// The files are on a share.
+    Share,
 }
 
 #[derive(Clone, Copy)]
@@ -34,9 +37,9 @@ pub enum Work {
 }
 
 pub fn all(size: &Size) -> Vec<Row> {
-    use Setting::{Disk, DistantClient, DistantNodes, Tmpfs};
-    use Verb::{Get, Put, PutAndSync};
-    let logins = |clients, stores| Work::Logins(Logins { clients, stores });
+    use Setting::{Disk, DistantClient, DistantNodes, Share, Tmpfs};
+    use Verb::{Get, Put, PutAndSync, Replace};
+    let logins = |clients, stores| Work::Logins(Logins { clients, stores, is_lone: false });
     let files = |verb, sessions, count, bytes| Work::Transfer(Transfer { verb, sessions, count, bytes });
     let small = |verb, sessions| files(verb, sessions, size.small_files / sessions, SMALL_FILE_BYTES);
     let few = |verb| files(verb, 1, size.distant_files, SMALL_FILE_BYTES);
@@ -47,7 +50,9 @@ pub fn all(size: &Size) -> Vec<Row> {
         ("logins-1", Tmpfs, logins(1, false)),
         ("logins-8", Tmpfs, logins(8, false)),
         ("logins-store", Tmpfs, logins(8, true)),
+        ("logins-lone", Tmpfs, Work::Logins(Logins { clients: 1, stores: true, is_lone: true })),
         ("small-up", Tmpfs, small(Put, 1)),
+        ("small-replace", Tmpfs, small(Replace, 1)),
         ("small-down", Tmpfs, small(Get, 1)),
         ("transfers-up", Tmpfs, large(Put)),
         ("transfers-down", Tmpfs, large(Get)),
@@ -56,6 +61,7 @@ pub fn all(size: &Size) -> Vec<Row> {
         ("disk-up-8", Disk, small(Put, 8)),
         ("disk-sync-1", Disk, small(PutAndSync, 1)),
         ("disk-sync-8", Disk, small(PutAndSync, 8)),
+        ("share-up", Share, few(Put)),
         ("delay-small-up", DistantClient, few(Put)),
         ("delay-small-down", DistantClient, few(Get)),
         ("delay-large-up", DistantClient, large(Put)),
@@ -77,6 +83,16 @@ impl Row {
         let name = self.name;
         name.match_indices('-').map(move |(end, _)| &name[..end]).chain([name, "compare"])
     }
+
+    /// Returns the unit of the samples' count, if it says something about this row.
+    pub fn count_unit(&self) -> Option<&'static str> {
+        match (self.setting, self.work) {
+            (Setting::Share, _) => Some("requests to the share/file"),
+            (Setting::Tmpfs, Work::Logins(_)) => Some("log entries/login"),
+            (_, Work::Transfer(Transfer { verb: Verb::Replace, .. })) => Some("log entries/file"),
+            _ => None,
+        }
+    }
 }
 
 impl Setting {
@@ -85,9 +101,13 @@ impl Setting {
         if self == Setting::Disk { Site::default_parent() } else { TMPFS.into() }
     }
 
+    pub async fn share(self) -> anyhow::Result<Option<share::Share>> {
+        Ok(if self == Setting::Share { Some(share::Share::mount().await?) } else { None })
+    }
+
     pub fn round_trip_ms(self) -> Option<u64> {
         match self {
-            Setting::Tmpfs | Setting::Disk => None,
+            Setting::Tmpfs | Setting::Disk | Setting::Share => None,
             Setting::DistantClient => Some(50),
             Setting::DistantNodes => Some(2),
         }
@@ -99,6 +119,7 @@ impl Setting {
             Setting::Disk => ", on disk",
             Setting::DistantClient => ", 50 ms away",
             Setting::DistantNodes => ", nodes 2 ms apart",
+            Setting::Share => ", on sshfs 1 ms away",
         }
     }
 }
@@ -108,8 +129,11 @@ impl Work {
         match self {
             Work::Memory("Rss") => "resident memory of an idle node".to_owned(),
             Work::Memory(kind) => format!("{} memory of an idle node", kind.to_lowercase()),
-            Work::Logins(Logins { clients, stores: false }) => format!("logins by key, {clients} at a time"),
-            Work::Logins(Logins { clients, stores: true }) => format!("logins that store 1 KiB, {clients} at a time"),
+            Work::Logins(Logins { is_lone: true, .. }) => "lone logins that store 1 KiB, without the pauses".to_owned(),
+            Work::Logins(Logins { clients, stores: false, .. }) => format!("logins by key, {clients} at a time"),
+            Work::Logins(Logins { clients, stores: true, .. }) => {
+                format!("logins that store 1 KiB, {clients} at a time")
+            }
             Work::Transfer(transfer) => transfer.title(),
         }
     }

@@ -14,6 +14,7 @@ use tokio::process::Command;
 use super::REFERENCE;
 use super::delay::Relays;
 use super::rows::Setting;
+use super::share::Share;
 use super::table::Sample;
 use crate::load::Key;
 use crate::peer::Peer;
@@ -34,6 +35,7 @@ pub struct Server {
     /// The SFTP port of each node.
     pub ports: Vec<u16>,
     program: Program,
+    share: Option<Share>,
 }
 
 enum Program {
@@ -52,26 +54,33 @@ impl Server {
             }
         }
         let plan = Lab::plan(NODES).binary(binary).under(&setting.parent()).on(ports, Vec::new());
+        let share = setting.share().await?;
+        let plan = if let Some(share) = &share { plan.files_in(&share.path()) } else { plan };
         let lab = plan.configure_all(&routes).start().await?;
         key.create_user(&lab.rest(1)?, USER).await?;
-        let (home, ports) = (lab.files().join(USER), (1..=NODES).map(|node| lab.sftp_port(node)).collect());
+        let files = share.as_ref().map_or_else(|| lab.files(), Share::stored);
+        let (home, ports) = (files.join(USER), (1..=NODES).map(|node| lab.sftp_port(node)).collect());
         let program = Program::Flotilla { lab: lab.into(), _relays: relays };
-        Server { title: title.into(), setting, user: USER.into(), key: key.clone(), home, ports, program }.warm().await
+        Server { title: title.into(), setting, user: USER.into(), key: key.clone(), home, ports, program, share }
+            .warm()
+            .await
     }
 
     pub async fn peer(name: &str, setting: Setting, key: &Key) -> Result<Server> {
         let (ports, folder) = (Ports::claim()?, tempfile::tempdir_in(setting.parent())?);
         let (port, mut record) = (port(ports.offset, Plane::Clients, 1), key.user(USER)?);
         record["home_dir"] = json!(folder.path().join(name).join("home"));
-        let variables = [("PUBLIC_KEY", key.public_line()?), ("USER_JSON", record.to_string())];
+        let share = setting.share().await?;
+        let mut variables = vec![("PUBLIC_KEY", key.public_line()?), ("USER_JSON", record.to_string())];
+        variables.extend(share.as_ref().map(|share| ("SHARE", share.path().display().to_string())));
         let peer = Peer::start(include_str!("peer.sh"), name, port, folder.path(), &variables).await?;
         let user = match name {
             REFERENCE => run(Command::new("id").arg("-un")).await?.ok()?.trim().to_owned(),
             _ => USER.to_owned(),
         };
-        let (title, home) = (peer.title.clone(), peer.home.clone());
+        let (title, home) = (peer.title.clone(), share.as_ref().map_or_else(|| peer.home.clone(), Share::stored));
         let program = Program::Peer { peer: peer.into(), _folder: folder, _ports: ports };
-        Server { title, setting, user, key: key.clone(), home, ports: vec![port], program }.warm().await
+        Server { title, setting, user, key: key.clone(), home, ports: vec![port], program, share }.warm().await
     }
 
     /// Logs in once on each node.
@@ -90,6 +99,7 @@ impl Server {
     pub async fn measure(&self, work: impl Future<Output = Result<f64>>) -> Result<Sample> {
         // No server shall pay for writing back the files of another.
         rustix::fs::syncfs(std::fs::File::open(self.setting.parent())?)?;
+        let count_before = self.count().await?;
         let (cpu_before, started) = (self.cpu_seconds()?, Instant::now());
         let units = work.await?;
         let value = units / started.elapsed().as_secs_f64();
@@ -99,9 +109,20 @@ impl Server {
         Ok(Sample {
             value,
             units,
-            cpu_ms: self.setting.round_trip_ms().is_none().then_some(cpu_ms),
+            cpu_ms: matches!(self.setting, Setting::Tmpfs | Setting::Disk).then_some(cpu_ms),
+            count: self.count().await?.zip(count_before).map(|(after, before)| (after - before) / units),
             note: String::new(),
         })
+    }
+
+    /// Returns the number of requests to the share. Without one, returns that of log entries without lease renewals.
+    async fn count(&self) -> Result<Option<f64>> {
+        let (None, Program::Flotilla { lab, .. }) = (&self.share, &self.program) else {
+            return Ok(self.share.as_ref().map(|share| share.requests() as f64));
+        };
+        let leader = lab.rest(lab.leader().await?)?;
+        let renewals = leader.metric("flotilla_raft_commands_total", "\"renew\"").await?;
+        Ok(Some(leader.metric("flotilla_raft_entries_total", "").await? - renewals))
     }
 
     fn cpu_seconds(&self) -> Result<f64> {

@@ -20,6 +20,8 @@ pub struct Sample {
     pub units: f64,
     /// The server's CPU time for each unit of work.
     pub cpu_ms: Option<f64>,
+    /// The log entries, or the requests to a share, for each unit of work.
+    pub count: Option<f64>,
     /// Details that are printed, but stay out of the table.
     pub note: String,
 }
@@ -55,6 +57,9 @@ impl Table {
         if outcomes.iter().flat_map(|(_, outcome)| outcome).flatten().any(|sample| sample.cpu_ms.is_some()) {
             self.lines.push((format!("| {cpu_unit}"), cells(&outcomes, |sample| sample.cpu_ms)));
         }
+        if let Some(unit) = row.count_unit() {
+            self.lines.push((format!("| {unit}"), cells(&outcomes, |sample| sample.count)));
+        }
     }
 
     pub fn markdown(&self) -> String {
@@ -83,7 +88,10 @@ fn cells(outcomes: &[(String, Outcome)], pick: fn(&Sample) -> Option<f64>) -> BT
     let reference = outcomes.iter().find(|(server, _)| server.starts_with(REFERENCE)).and_then(|(_, own)| middle(own));
     let cell = |server: &str, outcome: &Outcome| match (middle(outcome), reference) {
         (None, _) => "failed".to_owned(),
-        (Some(own), Some(base)) if !server.starts_with(REFERENCE) => format!("{} ({:.2})", figure(own), own / base),
+        (Some(own), _) if own.is_nan() => "–".to_owned(),
+        (Some(own), Some(base)) if !base.is_nan() && !server.starts_with(REFERENCE) => {
+            format!("{} ({:.2})", figure(own), own / base)
+        }
         (Some(own), _) => figure(own),
     };
     outcomes.iter().map(|(server, outcome)| (server.clone(), cell(server, outcome))).collect()

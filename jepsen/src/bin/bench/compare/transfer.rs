@@ -38,6 +38,8 @@ pub enum Verb {
     Put,
     /// Asks a peer to sync each file, which Flotilla does unasked.
     PutAndSync,
+    /// Uploads over stored files of the same names.
+    Replace,
     Get,
 }
 
@@ -62,6 +64,7 @@ impl Transfer {
         let verb = match self.verb {
             Verb::Put => "up",
             Verb::PutAndSync => "up, OpenSSH with `put -f`",
+            Verb::Replace => "up, over stored ones",
             Verb::Get => "down",
         };
         let sessions = if self.sessions > 1 { format!(", {} sessions", self.sessions) } else { String::new() };
@@ -72,9 +75,9 @@ impl Transfer {
         Ok(Source { local: random_files(Path::new(TMPFS), self.count, self.bytes)?, remote: new_name() })
     }
 
-    /// Uploads the files of a download, and checks that they come back unchanged.
+    /// Uploads the files that are then downloaded or replaced, and checks that they come back unchanged.
     pub async fn prepare(self, server: &Server, source: &Source) -> Result<()> {
-        if self.verb != Verb::Get {
+        if !matches!(self.verb, Verb::Get | Verb::Replace) {
             return Ok(());
         }
         let copy = tempfile::tempdir_in(TMPFS)?;
@@ -86,6 +89,7 @@ impl Transfer {
     pub async fn run(self, server: &Server, source: &Source, round: usize) -> Result<Sample> {
         match self.verb {
             Verb::Put | Verb::PutAndSync => self.upload(server, source.local.path(), round).await,
+            Verb::Replace => self.replace(server, &source.remote, round).await,
             Verb::Get => self.download(server, source, round).await,
         }
     }
@@ -102,6 +106,12 @@ impl Transfer {
             }
         }
         Ok(sample)
+    }
+
+    async fn replace(self, server: &Server, folder: &str, round: usize) -> Result<Sample> {
+        let new = self.source()?.local;
+        let sample = self.time(server, round, vec![format!("put {}/* {folder}/\n", new.path().display())]).await?;
+        ensure_same(new.path(), &server.home.join(folder)).await.map(|()| sample)
     }
 
     /// Times a download. A large file goes to `/dev/null`, so only [`Transfer::prepare`] compares it.

@@ -7,7 +7,7 @@ use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
 use super::resume;
-use super::stage::stage;
+use super::stage::{Begin, stage};
 use crate::files::path::VPath;
 use crate::files::{Continuation, FileError, OpenFile, OpenFlags};
 use crate::rules::rights::RightsGuard;
@@ -19,6 +19,8 @@ pub(super) struct TargetState {
     pub resume: Resume,
     /// Whether a file already exists at the opened path, so that the upload will replace it.
     pub replaces: bool,
+    /// Whether nothing has the name, not even a symlink.
+    pub is_free: bool,
 }
 
 /// Begins an upload, or resumes an interrupted one.
@@ -29,7 +31,7 @@ pub(super) async fn begin(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-    TargetState { resume, replaces }: TargetState,
+    TargetState { resume, replaces, is_free }: TargetState,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     let (handle, config) = (mount.session.take_handle()?, mount.config());
     let is_staged = !config.in_place || mount.root.has_versions();
@@ -47,7 +49,8 @@ pub(super) async fn begin(
                 Resume::FromStart => 1,
                 _ => 0,
             };
-            (stage(mount, change, rights, &path, attributes, None).await?, min_size)
+            let begin = if is_free { Begin::AtFreeName } else { Begin::Empty };
+            (stage(mount, change, rights, &path, attributes, begin).await?, min_size)
         }
     };
     upload.plan_review(mount, change, None, false).await;

@@ -44,7 +44,7 @@ pub(super) async fn run(
     let replaces = matches!(existing, Some(ExistingKind::File | ExistingKind::Link));
     let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags, replaces).await? };
     let is_resumed = !matches!(resume, Resume::No);
-    let start = TargetState { resume, replaces };
+    let start = TargetState { resume, replaces, is_free: existing.is_none() };
     match existing {
         None if !flags.create && !is_resumed => Err(FileError::NotFound),
         None => {

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, Guard, NameUse, SetStat, VfsError, Writers};
 
-use super::stage::stage;
+use super::stage::{Begin, stage};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
@@ -121,7 +121,7 @@ impl<'a> Side<'a> {
     /// Reserves the quota for a copy of `file`, and begins its upload.
     async fn stage(&self, file: &FileStat, replaces: bool) -> Result<Arc<Upload>, FileError> {
         let attributes = SetStat { size: Some(file.size), mode: Some(file.mode), ..SetStat::default() };
-        let upload = stage(self.mount, &self.change, &self.rights, self.path, attributes, None).await?;
+        let upload = stage(self.mount, &self.change, &self.rights, self.path, attributes, Begin::Empty).await?;
         upload.is_rename.store(true, Ordering::Release);
         upload.is_exclusive.store(!replaces, Ordering::Release);
         Ok(upload)

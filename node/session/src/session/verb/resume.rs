@@ -7,7 +7,7 @@ use flotilla_model::NotedUpload;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{SetStat, VfsError};
 
-use super::stage::stage;
+use super::stage::{Begin, stage};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
@@ -87,7 +87,7 @@ async fn copy(
     let part = mount.parts()?.open(&kept.file, &change.guard).await.map_err(failure)?;
     let mode = Some(part.stat(&change.guard).await.map_err(failure)?.mode);
     let attributes = SetStat { size: Some(kept.length), mode, ..SetStat::default() };
-    let upload = stage(mount, change, rights, path, attributes, None).await?;
+    let upload = stage(mount, change, rights, path, attributes, Begin::Empty).await?;
     let copied = async {
         upload.copy_from(mount, change, &*part, kept.length).await?;
         drop(part);

@@ -13,6 +13,13 @@ use crate::session::mount::{Change, Mount, ReadOnly};
 /// The default mode of a new file. The backend's umask applies.
 pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
+pub(super) enum Begin<'a> {
+    Empty,
+    /// The upload begins empty, and its name was just found free.
+    AtFreeName,
+    As(UploadStart<'a>),
+}
+
 /// Reserves quota for a new upload, and then creates its staging file.
 pub(super) async fn stage(
     mount: &Mount,
@@ -20,7 +27,7 @@ pub(super) async fn stage(
     rights: &Arc<RightsGuard>,
     path: &VPath,
     attributes: SetStat,
-    begin: Option<UploadStart<'_>>,
+    begin: Begin<'_>,
 ) -> Result<Arc<Upload>, FileError> {
     // A client may announce the size at OPEN, so that a lack of quota shows at once.
     let announced = attributes.size.unwrap_or(0);
@@ -31,8 +38,9 @@ pub(super) async fn stage(
         let mode = attributes.mode.unwrap_or(NEW_FILE_MODE) & 0o777;
         let (root, guard) = (change.root(), &rights.guard());
         let staged = match begin {
-            Some(begin) => root.stage_as(path.as_bytes(), begin, mount.session.epoch(), guard).await,
-            None => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
+            Begin::As(start) => root.stage_as(path.as_bytes(), start, mount.session.epoch(), guard).await,
+            Begin::AtFreeName => root.stage_new(path.as_bytes(), mode, mount.session.epoch(), guard).await,
+            Begin::Empty => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
         };
         let staged = ReadOnly::new(staged.map_err(|error| mount.failure(error))?);
         if room.fits(mount, change, PublishTarget::Staged(&staged)).await {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, SetStat, UploadStart};
 
-use super::stage::stage;
+use super::stage::{Begin, stage};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::rules::rights::RightsGuard;
@@ -40,7 +40,7 @@ pub(super) async fn open(
     let base = if let Some(empty) = made {
         empty
     } else if flags.create && flags.exclusive {
-        let empty = stage(mount, change, rights, &path, SetStat::default(), Some(UploadStart::Exclusive)).await?;
+        let empty = stage(mount, change, rights, &path, SetStat::default(), Begin::As(UploadStart::Exclusive)).await?;
         target.publish(&empty, SetStat::default()).await?;
         empty.stat(mount, change).await?
     } else {
@@ -111,7 +111,8 @@ impl Target<'_> {
     async fn version(&self, base: &FileStat) -> Result<Arc<Upload>, FileError> {
         let sized = SetStat { size: Some(base.size), ..SetStat::default() };
         let (mount, begin) = (self.mount, self.mount.root.has_versions().then_some(UploadStart::Version(base)));
-        let upload = stage(mount, self.change, self.rights, self.path, sized, begin).await?;
+        let upload =
+            stage(mount, self.change, self.rights, self.path, sized, begin.map_or(Begin::Empty, Begin::As)).await?;
         if begin.is_none() && base.size > 0 {
             upload.end_on_error(mount, self.copy_base(&upload, base).await).await?;
         }
