@@ -18,7 +18,7 @@ pub enum RecordAction {
 /// An admin operation, whether requested over gRPC or REST. It determines the permission that the caller needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
-    /// An operation on admins, groups, folders, roles or API keys.
+    /// An operation on admins, groups, folders, roles, automations or API keys.
     Record(RecordAction, RecordKind),
     CreateUser,
     GetUser,
@@ -92,6 +92,10 @@ pub enum Verb {
 }
 
 impl Verb {
+    pub const fn of_automation(act: RecordAction) -> Verb {
+        Verb::Record(act, RecordKind::Automation)
+    }
+
     /// Returns the admin permission that this operation requires, or `None` if any valid token is enough. The names are
     /// SFTPGo's, and `*` means full access.
     pub fn permission(self) -> Option<&'static str> {
@@ -119,6 +123,8 @@ impl Verb {
             Verb::ReleaseAddress => Some("manage_defender"),
             Verb::ScanQuota | Verb::ListScans => Some("quota_scans"),
             Verb::GetStatus => Some("view_status"),
+            Verb::Record(RecordAction::Get | RecordAction::List, RecordKind::Automation) => Some("view_events"),
+            Verb::Record(_, RecordKind::Automation) => Some("manage_automations"),
             Verb::Record(_, RecordKind::Group) => Some("manage_groups"),
             Verb::Record(_, RecordKind::Folder) => Some("manage_folders"),
             Verb::Record(..) | Verb::CreateToken | Verb::ListTokens | Verb::DeleteToken => Some("*"),
@@ -167,15 +173,16 @@ impl Verb {
         match self {
             Verb::GetUser | Verb::ListUsers | Verb::ListSessions | Verb::GetQuota => true,
             Verb::ReadEvents | Verb::ListRefusedLogins | Verb::ListHeldAddresses | Verb::ListBans => true,
+            Verb::Record(_, RecordKind::Automation) => false,
             Verb::Record(act, _) => matches!(act, RecordAction::Get | RecordAction::List),
             _ => false,
         }
     }
 }
 
-/// All valid admin permissions, named as in SFTPGo. Some control nothing here, and exist only so that SFTPGo's admins
+/// All valid admin permissions, named as in SFTPGo where it has them. Some control nothing here, and exist only so that SFTPGo's admins
 /// can be imported.
-pub const PERMISSIONS: [&str; 15] = [
+pub const PERMISSIONS: [&str; 16] = [
     "*",
     "add_users",
     "edit_users",
@@ -191,6 +198,7 @@ pub const PERMISSIONS: [&str; 15] = [
     "view_defender",
     "view_events",
     "disable_mfa",
+    "manage_automations",
 ];
 
 /// Maps each gRPC method path to the admin operation that it performs.
@@ -235,6 +243,16 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Actions/ListActions", Verb::ListActions),
     ("/flotilla.admin.v1.Actions/ResendActions", Verb::ResendActions),
     ("/flotilla.admin.v1.Actions/DismissActions", Verb::DismissActions),
+    ("/flotilla.admin.v1.Automations/CreateAutomation", Verb::of_automation(RecordAction::Create)),
+    ("/flotilla.admin.v1.Automations/UpdateAutomation", Verb::of_automation(RecordAction::Update)),
+    ("/flotilla.admin.v1.Automations/DeleteAutomation", Verb::of_automation(RecordAction::Delete)),
+    ("/flotilla.admin.v1.Automations/GetAutomation", Verb::of_automation(RecordAction::Get)),
+    ("/flotilla.admin.v1.Automations/ListAutomations", Verb::of_automation(RecordAction::List)),
+    ("/flotilla.admin.v1.Automations/PreviewAutomation", Verb::of_automation(RecordAction::Update)),
+    ("/flotilla.admin.v1.Automations/TestAutomation", Verb::of_automation(RecordAction::Get)),
+    ("/flotilla.admin.v1.Automations/ResendAutomationJobs", Verb::of_automation(RecordAction::Update)),
+    ("/flotilla.admin.v1.Automations/DismissAutomationJobs", Verb::of_automation(RecordAction::Update)),
+    ("/flotilla.admin.v1.Automations/ListExpectedFiles", Verb::of_automation(RecordAction::List)),
     ("/flotilla.admin.v1.Credentials/SetUserTotp", Verb::SetUserTotp),
     ("/flotilla.admin.v1.Credentials/SetAdminTotp", Verb::SetAdminTotp),
     ("/flotilla.admin.v1.Credentials/SetOwnTotp", Verb::SetOwnTotp),

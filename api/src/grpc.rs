@@ -1,6 +1,7 @@
 //! The gRPC adapter: `flotilla.admin.v1`, health and reflection. It shares its listener with REST.
 
 mod actions;
+mod automations;
 mod backups;
 mod cluster;
 mod credentials;
@@ -67,6 +68,7 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, shutd
         .add_service(v1::quotas_server::QuotasServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::moves_server::MovesServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::actions_server::ActionsServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::automations_server::AutomationsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::directories_server::DirectoriesServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::transfer_quotas_server::TransferQuotasServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::retention_runs_server::RetentionRunsServer::new(admin()).max_decoding_message_size(limit))

@@ -1,5 +1,6 @@
 //! Parses and formats sizes, dates and field values for people, so that all user interfaces agree.
 
+pub mod automation;
 pub mod change;
 pub mod date;
 pub mod event;

@@ -3,6 +3,7 @@
 mod actions;
 mod activity;
 mod authorities;
+mod automations;
 mod backups;
 mod cluster;
 mod connections;
@@ -176,6 +177,7 @@ fn route_table() -> Routes {
     let routes = operator_routes(routes);
     let routes = credential_routes(routes);
     let routes = ban_routes(routes);
+    let routes = automation_routes(routes);
     let routes = records::<AdminSpec>(routes);
     let routes = records::<GroupSpec>(routes);
     let routes = records::<FolderSpec>(routes);
@@ -234,6 +236,24 @@ fn ban_routes(routes: Routes) -> Routes {
         .route(Get, "/defender/hosts", ListHeldAddresses, "Temporarily banned clients", defender::list)
         .route(Get, "/defender/hosts/{id}", ListHeldAddresses, "One banned client", defender::get)
         .route(Delete, "/defender/hosts/{id}", ReleaseAddress, "Lifts a client's ban", defender::release)
+}
+
+fn automation_routes(routes: Routes) -> Routes {
+    use Method::{Delete, Get, Post, Put};
+    let [list, read, create, change, delete] =
+        [RecordAction::List, RecordAction::Get, RecordAction::Create, RecordAction::Update, RecordAction::Delete]
+            .map(Verb::of_automation);
+    routes
+        .route(Get, "/automations", list, "Automations, with their owed jobs", automations::list)
+        .route(Post, "/automations", create, "Creates an automation", automations::create)
+        .route(Get, "/automations/{name}", read, "An automation, with its last outcomes", automations::get)
+        .route(Put, "/automations/{name}", change, "Replaces an automation", automations::replace)
+        .route(Delete, "/automations/{name}", delete, "Deletes an automation and its jobs", automations::delete)
+        .route(Post, "/automations/{name}/preview", change, "When it would have fired", automations::preview)
+        .route(Post, "/automations/{name}/test", read, "Tries a stored automation", automations::test)
+        .route(Post, "/automations/{name}/resend", change, "Queues given-up jobs again", automations::resend)
+        .route(Post, "/automations/{name}/dismiss", change, "Forgets given-up jobs", automations::dismiss)
+        .route(Get, "/expected-files", list, "The files that deadlines expect today", automations::expected_files)
 }
 
 fn records<S: JsonRecord>(routes: Routes) -> Routes {

@@ -4,6 +4,7 @@
 pub mod actions;
 pub mod api_keys;
 mod authorities;
+pub mod automations;
 pub mod backups;
 pub mod bans;
 pub mod browser;
@@ -208,6 +209,7 @@ pub struct Service {
     reports: monitor::ReportCache,
     stuck_scans: monitor::StuckScanCache,
     user_walks: user_search::UserWalks,
+    early_arrivals: automations::EarlyArrivals,
 }
 
 impl Service {
@@ -235,6 +237,7 @@ impl Service {
             reports: monitor::ReportCache::default(),
             stuck_scans: monitor::StuckScanCache::default(),
             user_walks: user_search::UserWalks::default(),
+            early_arrivals: automations::EarlyArrivals::default(),
         }
     }
 

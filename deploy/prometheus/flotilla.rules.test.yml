@@ -630,6 +630,28 @@ tests:
       - {series: 'flotilla_actions_owed{instance="n2",job="flotilla"}', values: '0x9 40x79 0x30'}
       - {series: 'flotilla_actions_given_up{instance="n1",job="flotilla"}', values: '0x89 40x9 0x20'}
       - {series: 'flotilla_actions_given_up{instance="n2",job="flotilla"}', values: '0x89 40x9 0x20'}
+  - name: an automation gives up jobs and misses a file (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 5m, alertname: FlotillaAutomationJobsGivenUp, exp_alerts: []}
+      - {eval_time: 25m, alertname: FlotillaExpectedFileMissing, exp_alerts: []}
+      - eval_time: 15m
+        alertname: FlotillaAutomationJobsGivenUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: 3 jobs of automations were given up
+              description: See `flotilla automation list` and `show`, then resend or dismiss them.
+      - eval_time: 15m
+        alertname: FlotillaExpectedFileMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: 2 expected files have not come
+              description: See `flotilla automation expected`.
+    input_series:
+      - {series: 'flotilla_automation_jobs_given_up{instance="n1",job="flotilla"}', values: '0x9 3x20'}
+      - {series: 'flotilla_automation_deadlines_missed{instance="n1",job="flotilla"}', values: '0x9 2x9 0x10'}
   - name: an import fails once, and later for good (written series)
     interval: 1m
     alert_rule_test:

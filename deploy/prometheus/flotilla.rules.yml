@@ -160,6 +160,18 @@ groups:
         annotations:
           summary: "{{ $value }} hook calls were given up"
           description: See `flotilla action list --given-up`, then resend or dismiss them.
+      - alert: FlotillaAutomationJobsGivenUp
+        expr: max by (job) (flotilla_automation_jobs_given_up{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} jobs of automations were given up"
+          description: See `flotilla automation list` and `show`, then resend or dismiss them.
+      - alert: FlotillaExpectedFileMissing
+        expr: max by (job) (flotilla_automation_deadlines_missed{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} expected files have not come"
+          description: See `flotilla automation expected`.
 
   - name: flotilla-imports
     rules:

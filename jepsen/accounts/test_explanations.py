@@ -79,11 +79,11 @@ def attempt(client, operation, folder, name):
     if isinstance(client, Client):
         calls = {"list": lambda: client.listdir(folder), "download": lambda: client.read(path)}
         calls |= {"delete_files": lambda: client.remove(path), "create_dirs": lambda: client.mkdir(path)}
-        write = lambda: client.write(path, b"new")  # noqa: E731
+        write = lambda: client.write(path, b"new")
     else:
         calls = {"list": lambda: client.nlst(folder), "download": lambda: client.retrbinary(f"RETR {path}", len)}
         calls |= {"delete_files": lambda: client.delete(path), "create_dirs": lambda: client.mkd(path)}
-        write = lambda: client.storbinary(f"STOR {path}", io.BytesIO(b"new"))  # noqa: E731
+        write = lambda: client.storbinary(f"STOR {path}", io.BytesIO(b"new"))
     try:
         calls.get(operation, write)()
     except (PermissionError, FileNotFoundError, ftplib.error_perm):

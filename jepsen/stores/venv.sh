@@ -12,4 +12,4 @@ venv() {
   "$TOOLS/$1/bin/pip" install --quiet --no-compile "${@:2}"
   echo "$*" >"$TOOLS/$1/packages"
 }
-venv stores pytest pytest-timeout pytest-rerunfailures pytest-xdist paramiko==5.1.0 asyncssh boto3 requests
+venv stores pytest pytest-timeout pytest-rerunfailures pytest-xdist paramiko==5.1.0 aiosmtpd asyncssh boto3 requests

@@ -9,6 +9,7 @@ pub mod directory;
 mod ftp;
 mod history;
 mod layers;
+mod outlets;
 mod parse;
 mod port_range;
 mod preflight;
@@ -41,6 +42,7 @@ pub use self::ftp::{FtpSection, FtpTlsSection};
 pub use self::layers::Layers;
 #[cfg(test)]
 use self::layers::Origin;
+pub use self::outlets::{MailSection, MailTls, ReceiverSection};
 pub use self::port_range::PortRange;
 pub use self::sftp::SftpSection;
 pub use self::show::flat;
@@ -85,6 +87,11 @@ pub struct Config {
     /// The hooks and servers that check logins, in the order in which they are asked about an unknown name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub directory: Vec<directory::DirectorySection>,
+    /// The programs and URLs that automations may call.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub receiver: Vec<ReceiverSection>,
+    /// The server through which automations send mail.
+    pub mail: Option<MailSection>,
 }
 
 impl Config {

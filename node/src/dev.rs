@@ -253,6 +253,8 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
     let local = |port: u16| std::net::SocketAddr::from(([127, 0, 0, 1], port));
     Ok(Config {
         directory: Vec::new(),
+        receiver: Vec::new(),
+        mail: None,
         rules: Default::default(),
         history: Default::default(),
         quota: Default::default(),

@@ -8,6 +8,7 @@ use flotilla_api::Readiness;
 use flotilla_cluster::Cluster;
 use flotilla_cluster::report::{Certificate, Space};
 use flotilla_model::ActionSet;
+use flotilla_model::{Automation, JobState};
 use metrics::gauge;
 
 use crate::config::Config;
@@ -82,6 +83,11 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     let owed = state.pending_actions().len() as u64 + state.action_count(ActionSet::Backlog);
     gauge!("flotilla_actions_owed").set(owed as f64);
     gauge!("flotilla_actions_given_up").set(state.action_count(ActionSet::GivenUp) as f64);
+    let total =
+        |count: &dyn Fn(&Automation) -> u64| state.records_after(None).map(|row| count(row)).sum::<u64>() as f64;
+    gauge!("flotilla_automation_jobs_owed").set(total(&|row| state.job_count(&row.id(), JobState::Owed)));
+    gauge!("flotilla_automation_jobs_given_up").set(total(&|row| state.job_count(&row.id(), JobState::GivenUp)));
+    gauge!("flotilla_automation_deadlines_missed").set(total(&|row| state.missed_deadlines(row)));
     let refused = |storage: &flotilla_session::StorageStatus| f64::from(u8::from(storage.refused.is_some()));
     for storage in readiness.core.storages() {
         gauge!("flotilla_storage_refused", "storage" => storage.name.to_string()).set(refused(&storage));

@@ -13,9 +13,9 @@ use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use tokio::sync::Semaphore;
 
 use crate::config::ActionsSection;
-use payload::HookPayload;
 
 pub use self::locator::FileLocator;
+pub use self::payload::HookPayload;
 
 /// The maximum number of concurrent hook calls that a client waits for. Further calls queue, and their time in the
 /// queue counts toward the hook's timeout.
@@ -23,11 +23,17 @@ const MAX_SYNC_CALLS: usize = 128;
 
 #[derive(Debug)]
 struct HookCaller {
+    callee: Callee,
+    files: FileLocator,
+    permits: Semaphore,
+}
+
+/// The program or the URL of the hook, or of an automation's receiver.
+#[derive(Debug)]
+pub struct Callee {
     program: String,
     url: Option<url::Endpoint>,
-    files: FileLocator,
     timeout: Duration,
-    permits: Semaphore,
 }
 
 /// A marker attached to an error that may pass, so that the call is worth a retry.
@@ -44,24 +50,35 @@ pub fn actions(section: &ActionsSection, files: FileLocator) -> Result<Option<Ar
     if section.execute_on.is_empty() {
         return Ok(None);
     }
-    let caller = HookCaller {
-        program: section.hook.clone(),
-        url: section.url().map(|url| url::Endpoint::new(url, section)).transpose()?,
-        files,
-        timeout: Duration::from_secs(section.timeout_seconds),
-        permits: Semaphore::new(MAX_SYNC_CALLS),
-    };
+    let caller = HookCaller { callee: Callee::new(section)?, files, permits: Semaphore::new(MAX_SYNC_CALLS) };
     let retry_time = Duration::from_secs(section.retry_seconds.into());
     Ok(Some(Actions::new(Box::new(caller), section.execute_on.clone(), section.execute_sync.clone(), retry_time)))
 }
 
-impl HookCaller {
-    async fn attempt(&self, call: &HookCall<'_>) -> Result<()> {
-        let _place = self.permits.acquire_many(call.id.is_none().into()).await?;
-        let facts = HookPayload::of(call, &self.files);
-        match &self.url {
-            Some(url) => url.post(&facts).await,
-            None => program::run(&self.program, &facts).await,
+impl Callee {
+    pub fn new(section: &ActionsSection) -> Result<Callee> {
+        let url = section.url().map(|url| url::Endpoint::new(url, section)).transpose()?;
+        Ok(Callee { program: section.hook.clone(), url, timeout: Duration::from_secs(section.timeout_seconds) })
+    }
+
+    /// Waits for `turn`, and then makes the call. Both count toward the timeout.
+    pub async fn call<T>(
+        &self,
+        turn: impl Future<Output = Result<T>>,
+        facts: impl FnOnce() -> HookPayload,
+    ) -> Result<(), HookError> {
+        let attempt = async {
+            let _place = turn.await?;
+            match &self.url {
+                Some(url) => url.post(&facts()).await,
+                None => program::run(&self.program, &facts()).await,
+            }
+        };
+        match tokio::time::timeout(self.timeout, attempt).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(error)) if error.is::<DeliveryFailure>() => Err(HookError::Unreachable(format!("{error:#}"))),
+            Ok(Err(error)) => Err(HookError::Failed(format!("{error:#}"))),
+            Err(_) => Err(HookError::TimedOut(self.timeout)),
         }
     }
 }
@@ -69,11 +86,7 @@ impl HookCaller {
 #[async_trait::async_trait]
 impl Hook for HookCaller {
     async fn run(&self, call: &HookCall<'_>) -> Result<(), HookError> {
-        match tokio::time::timeout(self.timeout, self.attempt(call)).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) if error.is::<DeliveryFailure>() => Err(HookError::Unreachable(format!("{error:#}"))),
-            Ok(Err(error)) => Err(HookError::Failed(format!("{error:#}"))),
-            Err(_) => Err(HookError::TimedOut(self.timeout)),
-        }
+        let turn = async { Ok(self.permits.acquire_many(call.id.is_none().into()).await?) };
+        self.callee.call(turn, || HookPayload::of(call, &self.files)).await
     }
 }

@@ -151,6 +151,8 @@ impl MachineArgs {
         Ok(Config {
             quota: Default::default(),
             directory: Vec::new(),
+            receiver: Vec::new(),
+            mail: None,
             rules: Default::default(),
             history: Default::default(),
             actions: Default::default(),

@@ -20,6 +20,7 @@ mod join_token;
 mod machine;
 mod manual;
 mod notify;
+mod outlets;
 mod owner;
 mod pem_files;
 mod readiness;

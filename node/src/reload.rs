@@ -9,14 +9,16 @@ use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigArgs, LogSection, flat};
 use crate::ftp_tls::{self, FtpCertificate};
+use crate::outlets::{Loaded, NodeOutlets};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
-/// The keys that can change without a restart, apart from those under [`TLS_PREFIX`] and [`FTP_TLS_FILES`].
-pub const RELOADABLE: [&str; 7] = [
+/// The keys that can change without a restart, apart from those under `mail.`, [`TLS_PREFIX`] and [`FTP_TLS_FILES`].
+pub const RELOADABLE: [&str; 8] = [
     "log.level",
     "log.file",
     "log.requests",
+    "receiver",
     "sftp.trusted_proxies",
     "sftp.login_grace_seconds",
     "sftp.idle_timeout",
@@ -66,6 +68,7 @@ pub struct Reloader {
     pub arguments: ConfigArgs,
     pub running: Arc<RunningConfig>,
     pub logs: Logs,
+    pub outlets: Arc<NodeOutlets>,
     pub ssh: flotilla_ssh::Handle,
     pub tls: Option<Arc<flotilla_api::Tls>>,
     pub ftp: Option<Arc<FtpCertificate>>,
@@ -113,6 +116,7 @@ impl Reloader {
         let ssh = applied.sftp.limits()?.reloadable(applied.sftp.trusted_proxies()?);
         let material = admin_tls::load_valid(&applied)?;
         let ftp_certificate = ftp_tls::load_valid(&applied)?;
+        let outlets = Loaded::of(&applied)?;
         let log = self.logs.prepare(&applied.log)?;
         // The last step that can fail.
         if let (Some(tls), Some(material)) = (&self.tls, &material) {
@@ -122,6 +126,7 @@ impl Reloader {
             ftp.replace(certificate);
         }
         self.logs.replace(log);
+        self.outlets.loaded.store(outlets);
         self.ssh.reload(ssh);
         self.running.replace(applied);
         Ok(changes)
@@ -132,6 +137,7 @@ impl Reloader {
         let mut config = running.clone();
         // `log.compat` needs a restart, because sessions take their sender names from it at startup.
         config.log = LogSection { compat: running.log.compat, ..next.log.clone() };
+        (config.receiver, config.mail) = (next.receiver.clone(), next.mail.clone());
         config.sftp.trusted_proxies = next.sftp.trusted_proxies.clone();
         config.sftp.login_grace_seconds = next.sftp.login_grace_seconds;
         config.sftp.idle_timeout = next.sftp.idle_timeout;
@@ -154,6 +160,7 @@ fn compare(old: &Config, new: &Config, tls: bool) -> Result<Changes> {
     let keys: std::collections::BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     for key in keys.into_iter().filter(|key| before.get(*key) != after.get(*key)) {
         let reloadable = RELOADABLE.contains(&key.as_str())
+            || key.starts_with("mail.")
             || (tls && key.starts_with(TLS_PREFIX))
             || (ftps && FTP_TLS_FILES.contains(&key.as_str()));
         if reloadable { &mut changes.applied } else { &mut changes.needs_restart }.push(key.clone());

@@ -20,6 +20,7 @@ const SECTIONS: [&[(&str, &str, Icon, char)]; 2] = [
         ("/sessions", "Sessions", Icon::Sessions, 's'),
         ("/logins", "Logins", Icon::Door, 'l'),
         ("/history", "History", Icon::Clock, 'h'),
+        ("/automations", "Automations", Icon::Bolt, 't'),
         ("/background", "Background", Icon::Work, 'b'),
     ],
     &[

@@ -4,6 +4,7 @@ pub mod access;
 pub mod account;
 pub mod admins;
 pub mod authorities;
+pub mod automations;
 pub mod background;
 pub mod cluster;
 pub mod directories;
@@ -41,6 +42,7 @@ pub static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         logins::routes(),
         directories::routes(),
         history::routes(),
+        automations::routes(),
         background::routes(),
         cluster::routes(),
         admins::routes(),

@@ -86,6 +86,18 @@ pub(crate) fn age_ms(text: &str) -> Option<u64> {
     Some(count.parse::<u64>().ok()?.saturating_mul(unit_ms))
 }
 
+/// Parses a duration such as `30s`, `5m` or `12h` into a count of `unit` seconds. A bare number is that count.
+pub fn parse_span(text: &str, unit: u64) -> Result<u32, String> {
+    let whole = age_ms(&text.replace(' ', "")).filter(|ms| ms % (unit * 1_000) == 0).map(|ms| ms / (unit * 1_000));
+    let count = whole.and_then(|count| count.try_into().ok()).or_else(|| text.trim().parse().ok());
+    count.ok_or_else(|| {
+        format!(
+            "{text:?} is no duration here: write {}",
+            if unit > 1 { "whole hours, such as 12h or 2d" } else { "one such as 30s or 5m" }
+        )
+    })
+}
+
 /// Inserts missing seconds: ` 18:00+01:00` becomes ` 18:00:00+01:00`.
 fn with_seconds(time: &str) -> String {
     match (time.get(..6), time.get(6..)) {

@@ -90,6 +90,18 @@ pub fn display_access_times(periods: &[AccessTime]) -> Vec<String> {
     periods.chunk_by(follows).flat_map(|run| run.chunks(DAYS.len())).map(line).collect()
 }
 
+/// Parses `mon-fri=06:00` into one minute for each day. A time alone stands for every day.
+pub fn parse_due(text: &str) -> Result<Vec<AccessTime>, String> {
+    let (days, time) = text.split_once('=').unwrap_or(("mon-sun", text));
+    let parsed = parse_access_times(&format!("{days}={time}-{time}")).ok().filter(|_| parse_clock(time).is_some());
+    parsed.ok_or_else(|| expected(text, "mon-fri=06:00 or 18:30"))
+}
+
+/// Reverses [`parse_due`].
+pub fn display_due(times: &[AccessTime]) -> Vec<String> {
+    display_access_times(times).iter().filter_map(|period| Some(period.rsplit_once('-')?.0.to_owned())).collect()
+}
+
 /// Parses `HH:MM` into minutes since midnight.
 pub(crate) fn parse_clock(text: &str) -> Option<u16> {
     let (hour, minute) = text.trim().split_once(':').filter(|(_, minute)| minute.len() == 2)?;

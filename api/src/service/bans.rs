@@ -109,7 +109,7 @@ impl Service {
         let (before, range) = (self.local_state(), listed_range(&command));
         let changed = self.change(caller, id, Command::Ban(command)).await?;
         if let Some(range) = range {
-            self.report(caller, &before, Subject::ListEntry(range)).await;
+            self.report(caller, &before, &self.local_state(), Subject::ListEntry(range)).await;
         }
         let nodes =
             Vec::from_iter(self.local_state().nodes().filter(|node| node.alive && !caller.in_bulk).map(|node| node.id));

@@ -214,10 +214,10 @@ impl Service {
     }
 
     /// Adds the values and the warnings of a real change to the response. The parts of a bulk change have none.
-    pub(super) async fn report(&self, caller: &Caller, before: &State, subject: Subject) {
+    pub(super) async fn report(&self, caller: &Caller, before: &State, after: &State, subject: Subject) {
         if !caller.in_bulk
             && let Ok(Comparison { preview, own_changes }) =
-                self.compare(before, State::clone(&self.local_state()), subject, REPORTED_MEMBERS).await
+                self.compare(before, after.clone(), subject, REPORTED_MEMBERS).await
         {
             [preview.warnings, preview.old_flaws].concat().into_iter().for_each(request_context::warn);
             request_context::note_changes(own_changes);

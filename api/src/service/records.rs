@@ -220,7 +220,7 @@ impl Service {
         let before = self.local_state();
         self.prepare(caller, id, put.clone()).await?;
         let changed = self.change(caller, id, put_command(put)).await?;
-        self.report_record::<S>(caller, &before, &name).await;
+        self.report_record::<S>(caller, &before, &name, &changed).await;
         let state = self.local_state();
         let there = state.record::<S>(&name).map(|row| (row.incarnation, Arc::clone(row)));
         let called = format!("{} {name}", S::KIND.word());
@@ -269,7 +269,7 @@ impl Service {
             put(state).map(put_command)
         };
         let changed = self.change_on(caller, id, command).await?;
-        self.report_record::<S>(caller, &before.into_inner(), name).await;
+        self.report_record::<S>(caller, &before.into_inner(), name, &changed).await;
         Ok(changed)
     }
 
@@ -290,10 +290,19 @@ impl Service {
         self.prepare_folders(caller, id, &owner, &mounts, &S::put(put)).await
     }
 
-    async fn report_record<S: RecordPolicy>(&self, caller: &Caller, before: &State, name: &Name) {
-        S::warn_between(before, &self.local_state(), name);
-        if let Some(subject) = S::subject(name) {
-            self.report(caller, before, subject).await;
+    async fn report_record<S: RecordPolicy>(
+        &self,
+        caller: &Caller,
+        before: &State,
+        name: &Name,
+        changed: &AppliedChange,
+    ) {
+        let after = self.local_state();
+        S::warn_between(before, &after, name);
+        // The report must not count a later change of somebody else.
+        let is_latest = after.record::<S>(name).is_some_and(|row| row.revision <= changed.index);
+        if let Some(subject) = S::subject(name).filter(|_| is_latest) {
+            self.report(caller, before, &after, subject).await;
         }
     }
 

@@ -178,8 +178,12 @@ impl Service {
         let command = self.user_command(caller, change, sealed).await?;
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
         let changed = self.change(caller, id, command).await?;
-        self.warn_of_user(caller, &before, &self.local_state(), &username);
-        self.report(caller, &before, Subject::User(username)).await;
+        let after = self.local_state();
+        self.warn_of_user(caller, &before, &after, &username);
+        // The report must not count a later change of somebody else.
+        if after.user(&username).is_none_or(|user| user.revision <= changed.index) {
+            self.report(caller, &before, &after, Subject::User(username)).await;
+        }
         Ok(changed)
     }
 

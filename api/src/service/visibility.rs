@@ -1,6 +1,6 @@
-//! Decides which groups and folders an admin with a role sees, and which of their users.
+//! Decides which groups, folders and automations an admin with a role sees, and which of their users.
 
-use flotilla_model::{FolderSpec, GroupSpec, Membership, Name, RecordKind, Referrer, State, User};
+use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Membership, Name, RecordKind, Referrer, State, User};
 
 use super::Caller;
 
@@ -22,6 +22,10 @@ pub fn sees_record(caller: &Caller, state: &State, kind: RecordKind, name: &Name
         RecordKind::Folder => state
             .record::<FolderSpec>(name)
             .is_some_and(|folder| folder.spec.mapped_path.is_empty() && folder.spec.root.is_none()),
+        RecordKind::Automation => {
+            let row = state.record::<AutomationSpec>(name);
+            return caller.role.is_none() || row.is_some_and(|row| row.spec.owner == caller.role);
+        }
         _ => return true,
     };
     caller.role.is_none() || is_only_a_name || applies_to_own_user(caller, state, kind, name)
@@ -52,7 +56,7 @@ pub fn visible_referrers(caller: &Caller, state: &State, kind: RecordKind, name:
             Referrer::User(name) => by.users.push(name.to_string()),
             Referrer::Admin(name) => by.admins.push(name.to_string()),
             Referrer::Group(name) => by.groups.push(name.to_string()),
-            Referrer::Folder(_) | Referrer::Role(_) => {}
+            Referrer::Folder(_) | Referrer::Role(_) | Referrer::Automation(_) => {}
         }
     }
     by

@@ -73,13 +73,22 @@ async fn no_call_answers_without_a_token_or_to_an_unknown_one() {
     }
 }
 
+/// Returns a permission with the one that it needs beside it.
+fn with_history(held: &str) -> Vec<&str> {
+    if held == "manage_automations" { vec![held, "view_events"] } else { vec![held] }
+}
+
+fn may(held: &str, verb: Verb) -> bool {
+    verb.permission().is_none_or(|needed| held == "*" || with_history(held).contains(&needed))
+}
+
 #[tokio::test]
 async fn every_verb_answers_to_who_holds_its_permission_and_to_nobody_else() {
     let server = Server::start().await;
     for held in PERMISSIONS {
-        server.token(held, &[held]);
+        server.token(held, &with_history(held));
         for (path, verb) in judged() {
-            let may = verb.permission().is_none_or(|needed| held == "*" || held == needed);
+            let may = may(held, *verb);
             let code = verb_of_call(&server, path, Some(held)).await;
             assert_eq!(code == Code::PermissionDenied, !may, "{path} with {held}: {code:?}");
             // The cluster of one in memory, which answers here, has no membership to change.
@@ -87,7 +96,7 @@ async fn every_verb_answers_to_who_holds_its_permission_and_to_nobody_else() {
             assert!(answered && code != Code::Unauthenticated, "{path} with {held}: {code:?}");
         }
         for (method, path, verb) in ROUTES.iter().filter(|(.., verb)| *verb != Verb::Login) {
-            let may = verb.permission().is_none_or(|needed| held == "*" || held == needed);
+            let may = may(held, *verb);
             let status = route(&server, method, path, Some(held)).await;
             assert_eq!(status == StatusCode::FORBIDDEN, !may, "{method} {path} with {held}: {status}");
             assert!(

@@ -96,6 +96,15 @@ async fn alike() -> (Server, String) {
     put(&server, RoleSpec { description: description(), ..RoleSpec::default() });
     put(&server, FolderSpec { description: description(), ..FolderSpec::default() });
     put(&server, GroupSpec { description: description(), ..GroupSpec::default() });
+    let move_to = Some(flotilla_model::Destination { folder: None, path: "/done".into() });
+    let automation = flotilla_model::AutomationSpec {
+        names: vec![description()],
+        move_to,
+        after_seconds: 5,
+        digest_seconds: 300,
+        ..Default::default()
+    };
+    put(&server, automation);
     let admin = AdminSpec {
         status: Status::Enabled,
         password_hash: Some(HASH.clone()),
@@ -369,7 +378,9 @@ async fn every_change_is_told_with_who_and_from_where_and_what_was_before_and_af
         if updates {
             let shown = (format!("{BEFORE:?}"), format!("{AFTER:?}"));
             let is = |change: &v1::FieldChange| {
-                change.field == "description" && (&change.before, &change.after) == (&shown.0, &shown.1)
+                // An automation has no description, and a pattern stands for it.
+                let [before, after] = [&change.before, &change.after].map(|text| text.trim_matches(['[', ']']));
+                ["description", "names"].contains(&change.field.as_str()) && (before, after) == (&shown.0, &shown.1)
             };
             assert!(any(&is), "{verb:?}: {said:?}");
         }

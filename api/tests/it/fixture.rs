@@ -196,6 +196,9 @@ impl Server {
     pub fn moves(&self) -> v1::moves_client::MovesClient<Authenticated> {
         v1::moves_client::MovesClient::with_interceptor(self.channel.clone(), self.bearer())
     }
+    pub fn automations(&self) -> v1::automations_client::AutomationsClient<Authenticated> {
+        v1::automations_client::AutomationsClient::with_interceptor(self.channel.clone(), self.bearer())
+    }
     pub fn actions(&self) -> v1::actions_client::ActionsClient<Authenticated> {
         v1::actions_client::ActionsClient::with_interceptor(self.channel.clone(), self.bearer())
     }

@@ -1,6 +1,7 @@
 //! Renders events as text.
 
 use flotilla_model::{Event, FieldChange, FileStatus, StoredProtocol};
+mod automation;
 mod kinds;
 mod login;
 mod path;
@@ -27,7 +28,7 @@ impl EventText {
         text.details.extend(event.role().map(|role| ("role", role.to_string())));
         for detail in &event.details {
             match detail {
-                Detail::Role(_) => {}
+                Detail::Role(_) | Detail::Version(_) => {}
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {
                     let StoredProtocol { name, tls } = StoredProtocol::parse(stored);
@@ -225,6 +226,10 @@ impl EventText {
                 event_text(kind, "user", username, details)
             }
             Login(event) => login::text(event),
+            Automation { name, report } => {
+                let (kind, details) = automation::describe(report);
+                event_text(kind, "automation", name, details)
+            }
             UploadRemoved { username, name, size } => {
                 event_text("upload_removed", "user", username, vec![("name", path(name)), ("size", size.to_string())])
             }

@@ -1,8 +1,9 @@
-//! Sums up logins and transfers by day and user.
+//! Sums up logins and transfers by day and user. What automations do is neither.
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Event, FileVerb};
+use flotilla_model::event::Detail;
+use flotilla_model::{AutomationSpec, Event, FileVerb};
 use serde::{Deserialize, Serialize};
 
 use crate::{EventFilter, Outcome};
@@ -56,6 +57,12 @@ impl TotalKey {
 
 impl Totals {
     pub(crate) fn count(&mut self, event: &Event) {
+        let is_of_job = |detail: &Detail| matches!(detail, Detail::Protocol(name) if name == AutomationSpec::PROTOCOL);
+        if event.details.iter().any(is_of_job)
+            || event.file().is_some_and(|file| file.protocol().name == AutomationSpec::PROTOCOL)
+        {
+            return;
+        }
         let none = Total::default();
         let total = match event.file().map(|file| (file.verb, file.size)) {
             _ if Outcome::Failed.matches(event) => Total { failures: 1, ..none },

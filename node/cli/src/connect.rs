@@ -109,6 +109,9 @@ impl Client {
     pub(super) fn moves(&self) -> v1::moves_client::MovesClient<AuthenticatedChannel> {
         v1::moves_client::MovesClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }
+    pub(super) fn automations(&self) -> v1::automations_client::AutomationsClient<AuthenticatedChannel> {
+        v1::automations_client::AutomationsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
     pub(super) fn actions(&self) -> v1::actions_client::ActionsClient<AuthenticatedChannel> {
         v1::actions_client::ActionsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }

@@ -6,6 +6,7 @@ mod action;
 mod admin;
 mod api_key;
 mod authority;
+mod automation;
 pub mod backup;
 mod ban;
 mod cluster;
@@ -118,6 +119,9 @@ pub enum AdminCommand {
     /// Lists hook calls that are owed or given up, and sends them again.
     #[command(subcommand)]
     Action(action::ActionCommand),
+    /// Moves files and sends notices when a file comes, or when it does not.
+    #[command(subcommand)]
+    Automation(Box<automation::AutomationCommand>),
     /// Lists and removes interrupted uploads.
     #[command(subcommand)]
     Upload(upload::UploadCommand),
@@ -241,6 +245,7 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
         AdminCommand::Quota(command) => quota::run(&client, command).boxed_local(),
         AdminCommand::Move(command) => moves::run(&client, command).boxed_local(),
         AdminCommand::Action(command) => action::run(&client, command).boxed_local(),
+        AdminCommand::Automation(command) => automation::run(&client, *command).boxed_local(),
         AdminCommand::TransferQuota(command) => transfer_quota::run(&client, command).boxed_local(),
         AdminCommand::Retention(command) => retention::run(&client, command).boxed_local(),
         AdminCommand::Upload(command) => upload::run(&client, command).boxed_local(),

@@ -152,6 +152,10 @@ impl Core {
         self.services.config.actions.as_ref()?.last_failure.lock().clone()
     }
 
+    pub fn config(&self) -> &CoreConfig {
+        &self.services.config
+    }
+
     pub fn local_time(&self) -> LocalTime {
         LocalTime::now(&self.services.config.time_zone)
     }

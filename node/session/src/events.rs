@@ -2,3 +2,4 @@
 
 pub mod actions;
 pub(crate) mod journal;
+pub mod notices;

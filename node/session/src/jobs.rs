@@ -2,10 +2,13 @@
 //!
 //! The log records which node does each piece of work. When that node dies, the runner of another takes it over.
 
+pub mod automations;
 mod hooks;
 mod moves;
+mod no_links;
 pub mod retention;
 mod runner;
+mod slotless;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,5 +18,10 @@ use crate::Core;
 /// Runs all jobs until the future is dropped. Retention looks for expired files once per `retention_interval`, unless
 /// that is zero.
 pub async fn run(core: Arc<Core>, retention_interval: Duration) {
-    tokio::join!(hooks::run(&core), runner::run::<moves::Moves>(&core), retention::run_all(&core, retention_interval));
+    tokio::join!(
+        hooks::run(&core),
+        runner::run::<moves::Moves>(&core),
+        retention::run_all(&core, retention_interval),
+        runner::run::<automations::Lanes>(&core)
+    );
 }

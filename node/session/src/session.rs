@@ -61,6 +61,8 @@ pub struct Session {
     pub(crate) meter: Arc<meters::UserMeter>,
     /// Whether the user had a transfer quota at the login. A new one ends the session.
     pub(crate) has_transfer_quota: bool,
+    /// Whether the session copies and moves files for automations. The user's permissions then do not bind it.
+    pub(crate) is_automation: bool,
     pub(crate) progress: Arc<Progress>,
     guard: GuardRef,
     started: Instant,
@@ -126,6 +128,7 @@ impl Session {
             start_folder,
             meter: services.meters.of(user, id.epoch),
             has_transfer_quota: user.rules.transfer_quota.is_limited(),
+            is_automation: RequestSource::current() == RequestSource::Automation,
             progress,
             guard: Arc::clone(gate) as GuardRef,
             started: Instant::now(),

@@ -29,6 +29,7 @@ pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     certificates(config, &mut found);
     ftp_certificate(config, &mut found);
     log_file(config, &mut found);
+    outlets(config, &mut found);
     found.problems
 }
 
@@ -63,6 +64,7 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     ftp_certificate(config, &mut found);
     log_file(config, &mut found);
     hook(config, &mut found);
+    outlets(config, &mut found);
     for (number, section) in config.directory.iter().enumerate() {
         if let Err(error) = crate::directory::preflight(section) {
             found.note(&format!("directory[{number}]"), format!("{error:#}"), "see docs/directories.md");
@@ -138,12 +140,27 @@ fn log_file(config: &Config, found: &mut ProblemCollector<'_>) {
     }
 }
 
-fn hook(Config { actions, .. }: &Config, found: &mut ProblemCollector<'_>) {
-    let program = Path::new(&actions.hook);
-    let can_run = program.is_file() && access(program, Access::EXEC_OK).is_ok();
-    if !actions.execute_on.is_empty() && program.is_absolute() && !can_run {
+fn program(key: &str, program: &Path, found: &mut ProblemCollector<'_>) {
+    if program.is_absolute() && !(program.is_file() && access(program, Access::EXEC_OK).is_ok()) {
         let what = format!("{} is not a program that can be run", program.display());
-        found.note("actions.hook", what, "put it there, and let the service's user execute it");
+        found.note(key, what, "put it there, and let the service's user execute it");
+    }
+}
+
+fn outlets(config: &Config, found: &mut ProblemCollector<'_>) {
+    for (number, receiver) in config.receiver.iter().enumerate() {
+        program(&format!("receiver[{number}].hook"), Path::new(&receiver.hook), found);
+    }
+    if let Err(error) = crate::outlets::Loaded::of(config) {
+        let text = format!("{error:#}");
+        let (key, why) = text.split_once(": ").unwrap_or(("mail", &text));
+        found.note(key, why, "see docs/automations.md");
+    }
+}
+
+fn hook(Config { actions, .. }: &Config, found: &mut ProblemCollector<'_>) {
+    if !actions.execute_on.is_empty() {
+        program("actions.hook", Path::new(&actions.hook), found);
     }
     let url = actions.url().filter(|_| !actions.execute_on.is_empty());
     if let Some(Err(error)) = url.map(|url| crate::hook::url::Endpoint::new(url, actions)) {

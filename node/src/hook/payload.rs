@@ -5,18 +5,24 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use flotilla_model::{Automation, FileEvent};
 use flotilla_session::OpenFlags;
 use flotilla_session::events::actions::HookCall;
+use flotilla_session::events::notices::Notice;
 use rustix::fs::OFlags;
 use serde_json::Value;
 
 use super::FileLocator;
 use crate::stores::Location;
 
+/// The texts of a file operation that a tenant's automation sends. The others name places outside the user's view.
+const TENANT_FIELDS: &str = "action username virtual_path virtual_target_path protocol ip session_id role";
+
 /// The details of a file operation that are sent to the hook, as pairs of JSON field name and value.
-pub(super) struct HookPayload {
-    texts: [(&'static str, OsString); 18],
-    numbers: [(&'static str, u64); 8],
+#[derive(Default)]
+pub struct HookPayload {
+    texts: Vec<(&'static str, OsString)>,
+    numbers: Vec<(&'static str, u64)>,
     /// Whether FTP used TLS. Other protocols lack this field.
     tls: Option<bool>,
 }
@@ -71,18 +77,53 @@ impl HookPayload {
             ("id", id.unwrap_or_default().hook_id),
             ("event_number", id.unwrap_or_default().event_number),
         ];
-        HookPayload { texts, numbers, tls: event.protocol().tls }
+        HookPayload { texts: texts.into(), numbers: numbers.into(), tls: event.protocol().tls }
+    }
+
+    /// Returns the fields of the file operation that caused a notice, and those of the automation.
+    pub fn of_notice(automation: &Automation, notice: &Notice, places: &FileLocator) -> Self {
+        let (report, id) = (&notice.report, Some(notice.id));
+        let of = |event: &FileEvent| {
+            Self::of(
+                &HookCall { action: event.verb.name(), event, id, flags: OpenFlags::default(), staged: None },
+                places,
+            )
+        };
+        let mut payload = notice.cause.as_ref().map(of).unwrap_or_default();
+        if notice.cause.is_none() {
+            payload.texts.push(("username", report.username.as_ref().map_or("", |name| name.as_str()).into()));
+            let (id, number, time) =
+                (notice.id.hook_id, notice.id.event_number, notice.at_ms.saturating_mul(1_000_000));
+            payload.numbers.extend([("id", id), ("event_number", number), ("timestamp", time)]);
+        }
+        if automation.spec.owner.is_some() {
+            payload.texts.retain(|(name, _)| TENANT_FIELDS.split(' ').any(|allowed| allowed == *name));
+        }
+        payload.texts.extend([
+            ("automation", automation.name.as_str().into()),
+            ("trigger", automation.spec.trigger.word().into()),
+            ("outcome", notice.outcome.into()),
+            ("file", OsString::from_vec(report.path.clone())),
+            ("copied_to", OsString::from_vec(report.copied_to.clone())),
+            ("moved_to", OsString::from_vec(report.moved_to.clone())),
+            ("reason", report.reason.as_str().into()),
+        ]);
+        payload.numbers.push(("due_at", report.due));
+        payload
     }
 
     pub fn json(&self) -> String {
         let texts = self.texts.iter().filter(|(_, text)| !text.is_empty());
         let texts = texts.flat_map(|(name, text)| json_fields(name, text));
         let texts = texts.chain(self.tls.map(|tls| ("tls".into(), tls.into())));
-        texts.chain(self.numbers.map(|(name, number)| (name.into(), number.into()))).collect::<Value>().to_string()
+        texts
+            .chain(self.numbers.iter().map(|&(name, number)| (name.into(), number.into())))
+            .collect::<Value>()
+            .to_string()
     }
 
     pub fn variables(&self, product: &str) -> impl Iterator<Item = (String, OsString)> {
-        let numbers = self.numbers.map(|(name, number)| (name, number.to_string().into()));
+        let numbers = self.numbers.iter().map(|&(name, number)| (name, number.to_string().into()));
         let tls = self.tls.map(|tls| ("tls", tls.to_string().into()));
         self.texts.iter().cloned().chain(tls).chain(numbers).map(move |(name, value)| match name {
             "action" => (format!("{product}_ACTION"), value),

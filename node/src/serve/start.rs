@@ -60,7 +60,10 @@ impl RunningNode {
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
         ftp::start(config, &services, &ssh, ftp_certificate.clone(), &mut front_ends)?;
-        tokio::spawn(Reloader { arguments, running, logs, ssh: ssh.clone(), tls, ftp: ftp_certificate }.run(hangup));
+        let outlets = Arc::clone(&services.outlets);
+        tokio::spawn(
+            Reloader { arguments, running, logs, outlets, ssh: ssh.clone(), tls, ftp: ftp_certificate }.run(hangup),
+        );
         let key_updates =
             tokio::spawn(follow_host_keys(handle.clone(), Arc::clone(keyring), cluster_id, ssh, revision));
         let archive = flotilla_archive::Upkeep::new(

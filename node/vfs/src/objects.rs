@@ -12,6 +12,8 @@ pub trait ObjectOps: Send + Sync {
     async fn names_in(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Vec<Vec<u8>>>>;
     /// Returns whether `wanted` sets times or a mode that this store can save. Saving them requires rewriting the file.
     fn stores_attributes(&self, wanted: &SetStat) -> bool;
+    /// Returns whether a removal spares an object that has just replaced the one that was seen.
+    async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool>;
     /// Authorizes a rename and returns the source's metadata.
     async fn authorize_move(&self, from: &[u8], to: &[u8], replaces: bool, guard: &GuardRef) -> VfsResult<FileStat>;
     /// Returns whether one folder can appear at several paths, as in Tahoe-LAFS. Removing its files then removes them

@@ -3907,6 +3907,1300 @@ pub mod admins_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// One trigger, a filter, and the steps that follow. An empty filter sets no condition.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Automation")]
+#[derive(serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Automation {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The trigger: arrival, download, delete, failure, missing, quota or expiry.
+    #[prost(string, tag = "2")]
+    pub on: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub disabled: bool,
+    #[prost(string, repeated, tag = "4")]
+    pub users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "6")]
+    pub role: ::prost::alloc::string::String,
+    /// A folder in the user's view, with its subfolders.
+    #[prost(string, tag = "7")]
+    pub path: ::prost::alloc::string::String,
+    /// Patterns for the file's name. One that begins with ! excludes names.
+    #[prost(string, repeated, tag = "8")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "9")]
+    pub min_size: u64,
+    /// How long the job of an arrival waits. The default is 5.
+    #[prost(uint32, optional, tag = "10")]
+    pub after_seconds: ::core::option::Option<u32>,
+    /// A folder in the user's view, or folder:NAME/PATH. It may hold %username% and %date%.
+    #[prost(string, tag = "11")]
+    pub copy_to: ::prost::alloc::string::String,
+    /// Like copy_to. The copy comes first.
+    #[prost(string, tag = "12")]
+    pub move_to: ::prost::alloc::string::String,
+    /// Addresses. The word user stands for the user's own.
+    #[prost(string, repeated, tag = "13")]
+    pub mail: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The least time between two mails to one recipient. 0 selects 300.
+    #[prost(uint32, tag = "14")]
+    pub digest_seconds: u32,
+    /// The name of a receiver in the nodes' configuration.
+    #[prost(string, tag = "15")]
+    pub call: ::prost::alloc::string::String,
+    /// For missing: times such as mon-fri=06:00.
+    #[prost(string, repeated, tag = "16")]
+    pub due: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For missing: a name such as Europe/Berlin. The default is the answering node's zone.
+    #[prost(string, tag = "17")]
+    pub zone: ::prost::alloc::string::String,
+    /// For missing: how long before the due time an arrival counts. 0 selects 12.
+    #[prost(uint32, tag = "18")]
+    pub within_hours: u32,
+    /// For missing: dates without a deadline, such as 2027-01-01.
+    #[prost(string, repeated, tag = "19")]
+    pub skip: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For quota: the threshold, from 6 to 100.
+    #[prost(uint32, tag = "20")]
+    pub percent: u32,
+    /// For quota: a virtual folder to watch instead of users.
+    #[prost(string, tag = "21")]
+    pub folder: ::prost::alloc::string::String,
+    /// For expiry: how many days before it.
+    #[prost(uint32, tag = "22")]
+    pub days: u32,
+    /// Output only: the role of its author.
+    #[prost(string, tag = "32")]
+    pub owner: ::prost::alloc::string::String,
+    /// Output only.
+    #[prost(uint64, tag = "33")]
+    pub revision: u64,
+    /// Output only.
+    #[prost(message, optional, tag = "34")]
+    #[serde(skip_deserializing)]
+    pub status: ::core::option::Option<AutomationStatus>,
+}
+/// What an automation owes, and what it has done lately.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "AutomationStatus")]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AutomationStatus {
+    /// The nodes that work on it now.
+    #[prost(uint64, repeated, tag = "1")]
+    pub runners: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "2")]
+    pub owed: u64,
+    #[prost(uint64, tag = "3")]
+    pub given_up: u64,
+    /// The users whose last deadline has passed without a proven arrival.
+    #[prost(uint64, tag = "4")]
+    pub missed: u64,
+    /// Why owed jobs wait.
+    #[prost(string, tag = "5")]
+    pub problem: ::prost::alloc::string::String,
+    /// The next deadline, in milliseconds since 1970-01-01 UTC, or 0.
+    #[prost(uint64, tag = "6")]
+    pub next_due_at: u64,
+    /// The oldest 100. Lists omit them.
+    #[prost(uint64, repeated, tag = "7")]
+    pub given_up_jobs: ::prost::alloc::vec::Vec<u64>,
+    /// The last outcomes, newest first. Lists omit them.
+    #[prost(message, repeated, tag = "8")]
+    pub recent: ::prost::alloc::vec::Vec<AutomationOutcome>,
+    /// When the digest interval of the last mail ends, if mails wait for that. Otherwise 0.
+    #[prost(uint64, tag = "9")]
+    pub next_mail_at: u64,
+}
+/// What an automation has reported, or would have.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "AutomationOutcome")]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AutomationOutcome {
+    /// In milliseconds since 1970-01-01 UTC, like due_at.
+    #[prost(uint64, tag = "1")]
+    pub timestamp: u64,
+    /// A word such as arrived, moved, missing or mailed.
+    #[prost(string, tag = "2")]
+    pub outcome: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub username: ::prost::alloc::string::String,
+    /// Bytes that are not UTF-8 appear as \xNN.
+    #[prost(string, tag = "4")]
+    pub path: ::prost::alloc::string::String,
+    /// The number of the event that caused it, or 0.
+    #[prost(uint64, tag = "5")]
+    pub job: u64,
+    /// The number of jobs that it stands for, or 0.
+    #[prost(uint64, tag = "6")]
+    pub count: u64,
+    #[prost(uint64, tag = "7")]
+    pub due_at: u64,
+    #[prost(string, tag = "8")]
+    pub copied_to: ::prost::alloc::string::String,
+    #[prost(string, tag = "9")]
+    pub moved_to: ::prost::alloc::string::String,
+    #[prost(string, tag = "10")]
+    pub reason: ::prost::alloc::string::String,
+}
+/// The result of a dry run or a test.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "AutomationTrial")]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AutomationTrial {
+    /// The result in one sentence.
+    #[prost(string, tag = "1")]
+    pub summary: ::prost::alloc::string::String,
+    /// How often the automation would have fired.
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+    /// The newest 1,000 of these, oldest first.
+    #[prost(message, repeated, tag = "3")]
+    pub firings: ::prost::alloc::vec::Vec<AutomationOutcome>,
+    /// The parts of the history that could not be searched.
+    #[prost(string, repeated, tag = "4")]
+    pub gaps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "5")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// A file that a deadline expects.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "ExpectedFile")]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpectedFile {
+    #[prost(string, tag = "1")]
+    pub automation: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub username: ::prost::alloc::string::String,
+    /// In milliseconds since 1970-01-01 UTC.
+    #[prost(uint64, tag = "3")]
+    pub due_at: u64,
+    /// waiting, come, late, missing or unknown.
+    #[prost(string, tag = "4")]
+    #[schemars(extend("enum" = ["waiting", "come", "late", "missing", "unknown"]))]
+    pub state: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutAutomationRequest {
+    #[prost(message, optional, tag = "1")]
+    pub automation: ::core::option::Option<Automation>,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+    /// An update fails unless the automation has this revision.
+    #[prost(uint64, optional, tag = "3")]
+    pub expected_revision: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeleteAutomationRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub request_id: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "3")]
+    pub expected_revision: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetAutomationRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListAutomationsRequest {
+    /// At most 1000. The default is 100.
+    #[prost(uint32, tag = "1")]
+    pub page_size: u32,
+    /// The next_page_token of the previous response. Empty for the first page.
+    #[prost(string, tag = "2")]
+    pub page_token: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListAutomationsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub automations: ::prost::alloc::vec::Vec<Automation>,
+    /// Empty on the last page.
+    #[prost(string, tag = "2")]
+    pub next_page_token: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub log_index: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PreviewAutomationRequest {
+    #[prost(message, optional, tag = "1")]
+    pub automation: ::core::option::Option<Automation>,
+    /// Previews a creation instead of an update.
+    #[prost(bool, tag = "2")]
+    pub create: bool,
+    /// The start of the history to try, in milliseconds since 1970-01-01 UTC. 0 selects the last 7 days.
+    #[prost(uint64, tag = "3")]
+    pub from_time: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestAutomationRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// As in PreviewAutomationRequest.
+    #[prost(uint64, tag = "2")]
+    pub from_time: u64,
+    /// Says whether this one event matches, and which filter it fails.
+    #[prost(uint64, tag = "3")]
+    pub event: u64,
+    /// Sends a trial notice. Permission manage_automations.
+    #[prost(bool, tag = "4")]
+    pub send: bool,
+}
+/// A selection of given-up jobs, by either jobs or all.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeAutomationJobsRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// If one of them is not given up, the call fails with NOT_FOUND and changes nothing.
+    #[prost(uint64, repeated, tag = "2")]
+    pub jobs: ::prost::alloc::vec::Vec<u64>,
+    #[prost(bool, tag = "3")]
+    pub all: bool,
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChangeAutomationResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListExpectedFilesRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListExpectedFilesResponse {
+    /// At most 1,000, the missing ones first.
+    #[prost(message, repeated, tag = "1")]
+    pub files: ::prost::alloc::vec::Vec<ExpectedFile>,
+    #[prost(uint64, tag = "2")]
+    pub log_index: u64,
+}
+/// Generated client implementations.
+pub mod automations_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Reading needs the permission view_events. Changes need manage_automations too.
+    /// An admin with a role sees only that role's automations.
+    #[derive(Debug, Clone)]
+    pub struct AutomationsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl AutomationsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> AutomationsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AutomationsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            AutomationsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Copies and moves also need edit_users, and a virtual folder needs manage_folders.
+        pub async fn create_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/CreateAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "CreateAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Replaces all fields. The trigger cannot change.
+        pub async fn update_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/UpdateAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "UpdateAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Its owed jobs are dropped.
+        pub async fn delete_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/DeleteAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "DeleteAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn get_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::Automation>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/GetAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "GetAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn list_automations(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListAutomationsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAutomationsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/ListAutomations",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "ListAutomations"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Checks an automation as a change would, and says when it would have fired. It stores nothing.
+        pub async fn preview_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PreviewAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AutomationTrial>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/PreviewAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "PreviewAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Tries a stored automation against the history, or sends a trial notice.
+        pub async fn test_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TestAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AutomationTrial>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/TestAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "TestAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes given-up jobs owed again.
+        pub async fn resend_automation_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeAutomationJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/ResendAutomationJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.Automations",
+                        "ResendAutomationJobs",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Forgets given-up jobs. Their events stay.
+        pub async fn dismiss_automation_jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ChangeAutomationJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/DismissAutomationJobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new(
+                        "flotilla.admin.v1.Automations",
+                        "DismissAutomationJobs",
+                    ),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the files that deadlines expect today.
+        pub async fn list_expected_files(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListExpectedFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListExpectedFilesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/ListExpectedFiles",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "ListExpectedFiles"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod automations_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with AutomationsServer.
+    #[async_trait]
+    pub trait Automations: std::marker::Send + std::marker::Sync + 'static {
+        /// Copies and moves also need edit_users, and a virtual folder needs manage_folders.
+        async fn create_automation(
+            &self,
+            request: tonic::Request<super::PutAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        >;
+        /// Replaces all fields. The trigger cannot change.
+        async fn update_automation(
+            &self,
+            request: tonic::Request<super::PutAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        >;
+        /// Its owed jobs are dropped.
+        async fn delete_automation(
+            &self,
+            request: tonic::Request<super::DeleteAutomationRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        >;
+        async fn get_automation(
+            &self,
+            request: tonic::Request<super::GetAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::Automation>, tonic::Status>;
+        async fn list_automations(
+            &self,
+            request: tonic::Request<super::ListAutomationsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListAutomationsResponse>,
+            tonic::Status,
+        >;
+        /// Checks an automation as a change would, and says when it would have fired. It stores nothing.
+        async fn preview_automation(
+            &self,
+            request: tonic::Request<super::PreviewAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::AutomationTrial>, tonic::Status>;
+        /// Tries a stored automation against the history, or sends a trial notice.
+        async fn test_automation(
+            &self,
+            request: tonic::Request<super::TestAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::AutomationTrial>, tonic::Status>;
+        /// Makes given-up jobs owed again.
+        async fn resend_automation_jobs(
+            &self,
+            request: tonic::Request<super::ChangeAutomationJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        >;
+        /// Forgets given-up jobs. Their events stay.
+        async fn dismiss_automation_jobs(
+            &self,
+            request: tonic::Request<super::ChangeAutomationJobsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangeAutomationResponse>,
+            tonic::Status,
+        >;
+        /// Lists the files that deadlines expect today.
+        async fn list_expected_files(
+            &self,
+            request: tonic::Request<super::ListExpectedFilesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListExpectedFilesResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Reading needs the permission view_events. Changes need manage_automations too.
+    /// An admin with a role sees only that role's automations.
+    #[derive(Debug)]
+    pub struct AutomationsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> AutomationsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for AutomationsServer<T>
+    where
+        T: Automations,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/flotilla.admin.v1.Automations/CreateAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct CreateAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::PutAutomationRequest>
+                    for CreateAutomationSvc<T> {
+                        type Response = super::ChangeAutomationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::create_automation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/UpdateAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct UpdateAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::PutAutomationRequest>
+                    for UpdateAutomationSvc<T> {
+                        type Response = super::ChangeAutomationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::update_automation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UpdateAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/DeleteAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::DeleteAutomationRequest>
+                    for DeleteAutomationSvc<T> {
+                        type Response = super::ChangeAutomationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::delete_automation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/GetAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::GetAutomationRequest>
+                    for GetAutomationSvc<T> {
+                        type Response = super::Automation;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::get_automation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/ListAutomations" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListAutomationsSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::ListAutomationsRequest>
+                    for ListAutomationsSvc<T> {
+                        type Response = super::ListAutomationsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListAutomationsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::list_automations(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListAutomationsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/PreviewAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct PreviewAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::PreviewAutomationRequest>
+                    for PreviewAutomationSvc<T> {
+                        type Response = super::AutomationTrial;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PreviewAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::preview_automation(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PreviewAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/TestAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct TestAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::TestAutomationRequest>
+                    for TestAutomationSvc<T> {
+                        type Response = super::AutomationTrial;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TestAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::test_automation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TestAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/ResendAutomationJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResendAutomationJobsSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::ChangeAutomationJobsRequest>
+                    for ResendAutomationJobsSvc<T> {
+                        type Response = super::ChangeAutomationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeAutomationJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::resend_automation_jobs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResendAutomationJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/DismissAutomationJobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct DismissAutomationJobsSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::ChangeAutomationJobsRequest>
+                    for DismissAutomationJobsSvc<T> {
+                        type Response = super::ChangeAutomationResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ChangeAutomationJobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::dismiss_automation_jobs(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DismissAutomationJobsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/ListExpectedFiles" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListExpectedFilesSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::ListExpectedFilesRequest>
+                    for ListExpectedFilesSvc<T> {
+                        type Response = super::ListExpectedFilesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListExpectedFilesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::list_expected_files(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListExpectedFilesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for AutomationsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "flotilla.admin.v1.Automations";
+    impl<T> tonic::server::NamedService for AutomationsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaveBackupRequest {
     /// Also sends the history up to the snapshot's last event. An older node ignores this, so check the manifest.

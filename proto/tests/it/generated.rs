@@ -9,7 +9,8 @@ const WRITE: &str = "FLOTILLA_WRITE_GENERATED";
 const PACKAGE: &str = "flotilla.admin.v1";
 
 /// The messages that are also answers of REST and of the command line. A name after a colon is that of the schema.
-const ANSWERS: &str = "Action Authority ClusterActivity DirectoryFinding ExpiredFile GetRetentionRunResponse:RetentionRun \
+const ANSWERS: &str = "Action Authority Automation AutomationOutcome AutomationStatus AutomationTrial ExpectedFile \
+    ClusterActivity DirectoryFinding ExpiredFile GetRetentionRunResponse:RetentionRun \
     HeldAddress HostKey ListHeldAddressesResponse:HeldAddresses ListRefusedLoginsResponse:RefusedLogins Move \
     NodeActivity NodeCertificate NodeReport NodeStorage PreviewRetentionRunResponse:RetentionPreview Quota \
     RefusedLogin SshClient SshHandshake Token:NamedToken TrafficPoint UpdatePreview Upload ValueChange";
@@ -19,8 +20,10 @@ const IN_HEADER: &str = "#[serde(skip)]";
 const IF_SET: &str = r#"#[serde(skip_serializing_if = "Option::is_none")]"#;
 
 /// The fields that differ in JSON, or whose schema lists their values.
-const FIELDS: [(&str, &str); 10] = [
+const FIELDS: [(&str, &str); 12] = [
     ("Action.state", r#"#[schemars(extend("enum" = ["pending", "backlog", "given_up"]))]"#),
+    ("Automation.status", "#[serde(skip_deserializing)]"),
+    ("ExpectedFile.state", r#"#[schemars(extend("enum" = ["waiting", "come", "late", "missing", "unknown"]))]"#),
     ("GetRetentionRunResponse.log_index", IN_HEADER),
     (
         "GetRetentionRunResponse.state",
@@ -50,6 +53,8 @@ fn the_generated_admin_services_are_current() {
         let derive = format!("#[derive(serde::Serialize, schemars::JsonSchema)] #[schemars(rename = {schema:?})]");
         generator = generator.message_attribute(format!(".{PACKAGE}.{message}"), derive);
     }
+    let request = "#[derive(serde::Deserialize)] #[serde(default, deny_unknown_fields)]";
+    generator = generator.message_attribute(format!(".{PACKAGE}.Automation"), request);
     for (field, attribute) in FIELDS {
         generator = generator.field_attribute(format!(".{PACKAGE}.{field}"), attribute);
     }

@@ -7,6 +7,7 @@ mod activity;
 mod add_slot;
 mod admit_node;
 mod adopt_storage;
+mod automations;
 mod bans;
 mod bounds;
 mod change_of_role;
@@ -155,6 +156,9 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::RemoveUpload(command) => account::remove_upload(scope, command),
         Command::Rules(command) => rules::apply(scope, id, command),
         Command::ReleaseHome(command) => tenancy::release(scope, command),
+        Command::PutAutomation(command) => named::put(scope, &**command),
+        Command::DeleteAutomation(command) => named::delete::<crate::AutomationSpec>(scope, command),
+        Command::Automation(command) => automations::apply(scope, id, command),
         Command::UpdateMembers(group) => update_members::apply(scope, group),
     }
 }

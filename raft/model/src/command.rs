@@ -1,6 +1,7 @@
 //! The commands that the log holds. Each has a type here and a module under `apply`.
 
 mod account;
+mod automation;
 mod bans;
 mod cost;
 mod directory;
@@ -20,6 +21,7 @@ mod upload;
 mod user;
 
 pub use account::*;
+pub use automation::*;
 pub use bans::*;
 pub use cost::{COMMAND_ROWS, ENTRY_ROWS};
 pub use directory::*;
@@ -128,4 +130,7 @@ pub enum Command {
     UpdateMembers(crate::Name),
     Login(LoginCommand),
     ReleaseHome(ReleaseHome),
+    PutAutomation(Box<Put<crate::AutomationSpec>>),
+    DeleteAutomation(Delete),
+    Automation(Box<AutomationCommand>),
 }

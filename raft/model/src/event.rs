@@ -59,6 +59,8 @@ pub enum Detail {
     Protocol(String),
     /// What the SSH client of a login has negotiated.
     Handshake(std::sync::Arc<crate::Handshake>),
+    /// The file that an upload or a rename has left. Only the users of automations have it.
+    Version(crate::FileVersion),
 }
 
 impl Detail {
@@ -247,6 +249,11 @@ pub enum EventKind {
         event: crate::command::RulesEvent,
     },
     Login(crate::command::LoginEvent),
+    /// An outcome of the automation `name`.
+    Automation {
+        name: Name,
+        report: Box<crate::OutcomeReport>,
+    },
 }
 
 impl EventKind {
@@ -268,6 +275,7 @@ impl EventKind {
             | Rules { username, .. }
             | Move { username, .. } => Some(username),
             Login(event) => event.username(),
+            Automation { report, .. } => report.username.as_ref(),
             File(file) => Some(&file.username),
             _ => None,
         }

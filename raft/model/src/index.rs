@@ -36,6 +36,7 @@ pub enum Referrer {
     Group(Name),
     Folder(Name),
     Role(Name),
+    Automation(Name),
 }
 
 impl std::fmt::Display for Referrer {
@@ -46,6 +47,7 @@ impl std::fmt::Display for Referrer {
             Referrer::Group(name) => write!(f, "group {name}"),
             Referrer::Folder(name) => write!(f, "folder {name}"),
             Referrer::Role(name) => write!(f, "role {name}"),
+            Referrer::Automation(name) => write!(f, "automation {name}"),
         }
     }
 }
@@ -76,6 +78,8 @@ pub struct Indices {
     pub source_users: OrdMap<Name, u32>,
     /// The name that each entry of a directory owns, by directory and id.
     pub names_by_entry: OrdMap<(String, String), Username>,
+    /// The names of the automations that may concern a set of users.
+    pub automations: OrdMap<crate::Selector, OrdSet<Name>>,
     /// The automatic bans, by their end.
     pub bans_by_end: OrdSet<(crate::LogTime, crate::BanKey)>,
 }

@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 12;
+pub const FEATURE_LEVEL: u32 = 13;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -86,3 +86,6 @@ pub const NEXT_HOST_KEYS: u32 = 12;
 pub const FTP_QUIRKS: u32 = 12;
 /// A finished move no longer keeps its user's retention from running.
 pub const RETENTION_AFTER_MOVES: u32 = 12;
+
+/// The log holds automations, and events record the version of a file that may arrive.
+pub const AUTOMATIONS: u32 = 13;

@@ -46,6 +46,7 @@ impl State {
         state.moves = Table::default();
         state.retention_runs = Table::default();
         state.last_batches = Table::default();
+        state.stop_automations();
         state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
         state.indices.bans_by_end.clear();
         let has_full_history = self.feature_level() >= level::FULL_HISTORY;

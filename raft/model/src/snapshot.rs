@@ -75,6 +75,10 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::record::tenancy::Authorship>(),
     section::<crate::LostPeriod>(),
     section::<crate::SshClients>(),
+    section::<crate::Automation>(),
+    section::<crate::JobBlock>(),
+    section::<crate::LaneRun>(),
+    section::<crate::AutomationMark>(),
 ];
 
 /// An error in reading a snapshot.

@@ -52,6 +52,10 @@ pub struct State {
     pub(crate) record_origins: Table<crate::RecordOrigin>,
     pub(crate) authorships: Table<crate::record::tenancy::Authorship>,
     pub(crate) ssh_clients: Table<crate::SshClients>,
+    pub(crate) automations: Table<crate::Automation>,
+    pub(crate) job_blocks: Table<crate::JobBlock>,
+    pub(crate) lane_runs: Table<crate::LaneRun>,
+    pub(crate) automation_marks: Table<crate::AutomationMark>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

@@ -82,6 +82,9 @@ impl Meter {
     pub fn rows(&self) -> u64 {
         self.rows
     }
+    pub fn reset_rows(&mut self, rows: u64) {
+        self.rows = rows;
+    }
     pub fn touch(&mut self, rows: u64) {
         self.rows += rows;
     }
@@ -212,3 +215,9 @@ row!(crate::RetentionRun, 33, retention_runs, (crate::RetentionStage, Username),
 row!(crate::RecordOrigin, 35, record_origins, crate::RecordKey, |row| row.key.clone());
 row!(crate::record::tenancy::Authorship, 47, authorships, Username, |row| row.username.clone());
 row!(crate::SshClients, 48, ssh_clients, Username, |row| row.username.clone());
+row!(crate::JobBlock, 50, job_blocks, crate::JobBlockKey, |row| row.key.clone());
+row!(crate::LaneRun, 51, lane_runs, (crate::Lane, crate::AutomationId), |row| (row.lane, row.id.clone()));
+row!(crate::AutomationMark, 52, automation_marks, (crate::AutomationId, String), |row| (
+    row.id.clone(),
+    row.subject.clone()
+));

@@ -1,6 +1,5 @@
 //! Says what becomes of each event rule. Scheduled retention and monthly resets of transfer quotas are taken over.
-//!
-//! No note quotes an action's settings, because they may hold secrets.
+//! A rule that an automation can stand for gets the command that adds it.
 
 use std::collections::BTreeMap;
 
@@ -8,8 +7,8 @@ use flotilla_model::rights;
 use serde_json::Value;
 
 use crate::json::{entries, number, text};
-use crate::retention;
 use crate::unsettled::{TRANSFER_LIMITS, Unsettled};
+use crate::{automation, retention};
 
 const SCHEDULE: u64 = 3;
 const TRANSFER_RESET: u64 = 7;
@@ -57,9 +56,14 @@ impl EventRules {
         let events = entries(&rule["conditions"]["fs_events"]);
         let mut restricts = events.iter().any(|event| text(event).starts_with("pre-"));
         let (mut fates, mut follows_lost_step) = (Vec::new(), false);
-        for step in steps {
-            let (action, options) =
-                (actions.get(text(&step["name"])).copied().unwrap_or(step), &step["relation_options"]);
+        let steps = Vec::from_iter(
+            steps
+                .into_iter()
+                .map(|step| (actions.get(text(&step["name"])).copied().unwrap_or(step), &step["relation_options"])),
+        );
+        let usual = steps.iter().filter(|(_, options)| options["is_failure_action"] != true).map(|(action, _)| *action);
+        let commands = automation::commands(rule, &Vec::from_iter(usual));
+        for (action, options) in steps {
             let (kind, is_for_failure) = (number(&action["type"]), options["is_failure_action"] == true);
             restricts |= options["execute_sync"] == true || kind == INACTIVITY_CHECK;
             let taken = match kind {
@@ -67,6 +71,9 @@ impl EventRules {
                 // That step may be the copy that saves the files.
                 RETENTION if follows_lost_step => Err("it follows a step that is lost"),
                 RETENTION | TRANSFER_RESET => self.take_over(rule, action),
+                _ if automation::covers(kind) => {
+                    Err(commands.as_ref().err().copied().unwrap_or("it needs an automation"))
+                }
                 _ => Err(advice(kind)),
             };
             follows_lost_step |= taken.is_err() && !is_for_failure;
@@ -74,6 +81,10 @@ impl EventRules {
                 Ok(how) => format!("{} is taken over {how}", action_name(kind)),
                 Err(why) => format!("{} is not imported ({why})", action_name(kind)),
             });
+        }
+        if let Ok(commands) = commands {
+            let list = commands.join("` and `");
+            fates.push(format!("templates are dropped, and --call needs a [[receiver]] of that name: run `{list}`"));
         }
         if restricts {
             self.restricting.push(text(&rule["name"]).into());
@@ -155,7 +166,6 @@ fn action_name(kind: u64) -> &'static str {
 
 fn advice(kind: u64) -> &'static str {
     match kind {
-        1 | 2 => "[actions] in the configuration calls a hook",
         4 => "run `flotilla backup save` from a timer",
         5 | 6 => "quotas are recounted by themselves",
         _ => "it is not served",

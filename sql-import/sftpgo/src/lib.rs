@@ -6,6 +6,7 @@
 //!
 //! The caller fits all groups, then all users, then all folders. A node then [settles](settle) each user.
 
+mod automation;
 mod event_rules;
 mod folders;
 mod group_order;

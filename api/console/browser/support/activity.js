@@ -123,6 +123,8 @@ export async function addSharing(cluster) {
     user_settings: { quota_size: 500 * MIB, max_sessions: 2, total_data_transfer: 2048, permissions, filters },
     virtual_folders: [{ name: "price-lists", virtual_path: "/prices", read_only: true }],
   });
+  const steps = { names: ["*.xml"], move_to: "folder:returns/%username%" };
+  await admin("POST", "automations", { name: "orders", on: "arrival", groups: ["retailers"], ...steps });
   await admin("POST", "groups", { name: HOSTILE.user, description: HOSTILE.client });
   await admin("POST", "users", {
     username: "corner-shop",

@@ -18,6 +18,8 @@ use crate::reply::{Outcome, Page};
 use crate::route::Route;
 use crate::ui::{self, Icon};
 
+const MAX_EXPECTED: usize = 5;
+
 /// A card and the id of its live part. It is `None` if the caller may not see it.
 type Card = (&'static str, Option<Markup>);
 
@@ -48,12 +50,13 @@ pub fn routes() -> Vec<Route> {
 }
 
 async fn show(cx: Arc<Context>) -> Outcome {
-    let (status, sessions, refused, stored_concerns, changes) = tokio::join!(
+    let (status, sessions, refused, stored_concerns, changes, expected) = tokio::join!(
         Status::read(&cx),
         cx.service.live_sessions(&cx.caller, ""),
         cx.service.refused_users(&cx.caller),
         concerns::of_records(&cx),
         history::latest_changes(&cx),
+        super::automations::expected_card(&cx, MAX_EXPECTED),
     );
     let facts = Facts { status, sessions, refused };
     let wide = [
@@ -69,6 +72,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let content = html! {
         div.head { (cx.live("verdict", verdict(&cx, &facts))) div.row { @if cx.caller.has_quorum() { (buttons(&cx)) } } }
         @if cx.may(Verb::GetStatus) || cx.may(Verb::ListSessions) { (cx.live("figures", figures::card(&cx, &facts))) }
+        @if let Some(card) = expected { (cx.live("expected", card)) }
         (grid(&cx, wide, narrow))
     };
     Ok(Page::new("Overview", content).into())

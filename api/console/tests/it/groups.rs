@@ -98,7 +98,7 @@ async fn a_running_update_and_a_lockout_are_shown() {
     root.get("/user?name=acme").await.shows("Locked out").shows("needs a role");
 
     let form = root.get("/user/edit?name=acme").await.form("/user/edit").set("role", site.role("red").as_str());
-    root.submit(&form).await.shows("acmeEnabled").lacks("Locked out");
+    root.confirm(&form, "No login will work").await.shows("acmeEnabled").lacks("Locked out");
 }
 
 #[tokio::test]

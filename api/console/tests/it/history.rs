@@ -127,7 +127,7 @@ async fn a_change_is_shown_and_changed_back_without_undoing_a_later_one() {
     update(&site, "acme", UserPatch { quota_files: Some(9), ..UserPatch::default() });
     expected.quota_files = 9;
     let form = root.get(&link(&changes, "Change back")).await.form("/user/edit");
-    root.submit(&form.remove("make_folders")).await;
+    root.confirm(&form.remove("make_folders"), "Change acme?").await;
     assert_eq!(site.user("acme").expect("a user").spec(), expected);
     assert_eq!(root.get("/user/edit?name=acme&undo=1").await.status, 404);
 }

@@ -1,6 +1,7 @@
 //! Tests of the console without a browser, on an in-memory cluster. `browser/` has the tests in Chromium.
 
 mod admins;
+mod automations;
 mod background;
 mod cluster;
 mod fixture;

@@ -76,7 +76,8 @@ async fn saving_again_after_a_mismatch_retains_the_changes_of_both_admins() {
     let own = edit(&root).await.set("quota_files", "5").set("allowed_ip", "192.0.2.0/24").set("folder_1", "/in");
     let own = own.set("allow_1", "upload").set("public_keys", &format!("{KEY} old\n{KEY} new"));
     let other = edit(&root).await.set("quota_files", "7").set("denied_ip", "192.0.2.9").set("folder_1", "/out");
-    root.submit(&other.set("allow_1", "download").set("public_keys", "").set("description", HOSTILE)).await;
+    let other = other.set("allow_1", "download").set("public_keys", "").set("description", HOSTILE);
+    root.confirm(&other, "No login will work").await;
 
     let page = root.submit(&own).await;
     page.shows("Stored now: 7").shows("/out allows download").shows(HOSTILE_SHOWN);

@@ -88,7 +88,7 @@ impl Service {
 
     /// Returns a reader that waits for peers for half of the request's remaining time. The other half is left to answer
     /// with this node's events.
-    pub(super) fn bounded_history(&self) -> History {
+    pub(in crate::service) fn bounded_history(&self) -> History {
         let wait = request_context::cap_timeout(2 * MAX_READ_TIME) / 2;
         History { deadline: Some(Instant::now() + wait), ..self.history.clone() }
     }

@@ -413,6 +413,30 @@ async fn record(
                 update_api_key UpdateApiKeyRequest, delete_api_key DeleteApiKeyRequest;
                 hash: Sha256::digest("another text").to_vec())
         }
+        RecordKind::Automation => automation(server, act, name, once).await,
         RecordKind::User | RecordKind::Token | RecordKind::IpListEntry => return None,
     })
+}
+
+async fn automation(server: &Server, act: RecordAction, name: &str, once: &str) -> Result<Value, Status> {
+    let (mut client, name, request_id) = (server.automations(), name.to_owned(), once.to_owned());
+    let (on, names, move_to) = ("arrival".into(), vec![AFTER.into()], "/done".into());
+    let automation = Some(v1::Automation { name: name.clone(), on, names, move_to, ..Default::default() });
+    let put = v1::PutAutomationRequest { automation, request_id: request_id.clone(), expected_revision: None };
+    let changed = match act {
+        RecordAction::Get => {
+            return Ok(json!(client.get_automation(v1::GetAutomationRequest { name }).await?.get_ref()));
+        }
+        RecordAction::List => {
+            return Ok(json!(
+                client.list_automations(v1::ListAutomationsRequest::default()).await?.get_ref().automations
+            ));
+        }
+        RecordAction::Create => client.create_automation(put).await,
+        RecordAction::Update => client.update_automation(put).await,
+        RecordAction::Delete => {
+            client.delete_automation(v1::DeleteAutomationRequest { name, request_id, expected_revision: None }).await
+        }
+    };
+    changed.map(|answer| done(answer.into_inner().result))
 }

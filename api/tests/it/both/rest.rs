@@ -119,9 +119,16 @@ fn record(act: RecordAction, kind: RecordKind, name: &str) -> Option<Call> {
         Folder => ("/folders", "/folders/{name}", json!({"name": name})),
         Role => ("/roles", "/roles/{name}", json!({"name": name})),
         ApiKey => ("/apikeys", "/apikeys/{id}", json!({"name": "a key", "scope": 1, "admin": "there"})),
+        Automation => (
+            "/automations",
+            "/automations/{name}",
+            json!({"name": name, "on": "arrival", "names": [AFTER], "move_to": "/done"}),
+        ),
         User | Token | IpListEntry => return None,
     };
-    body["description"] = AFTER.into();
+    if kind != Automation {
+        body["description"] = AFTER.into();
+    }
     match act {
         RecordAction::Create => call(Method::POST, all, name, body),
         RecordAction::Get => call(Method::GET, one, name, Value::Null),

@@ -13,6 +13,8 @@ const KINDS: &str = "
     ip_list_entry_created ip_list_entry_updated ip_list_entry_deleted
     totp_set totp_removed authority_added authority_removed certificates_revoked
     action_given_up actions_resent actions_dismissed upload_removed
+    automation_created automation_updated automation_deleted
+    automation_fired automation_notified automation_given_up automation_resent automation_dismissed
     transfer_usage_set retention_requested retention_finished retention_failed
     account_scanned account_marked account_removed scan_asked scan_given_up epoch_fenced
     import_begun import_shown import_finished import_undone dump_loaded

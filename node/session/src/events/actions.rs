@@ -2,7 +2,7 @@
 //!
 //! An action that no client waits for is queued in the Raft log, and runs in the background.
 
-mod schedule;
+pub(crate) mod schedule;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

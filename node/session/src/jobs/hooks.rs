@@ -16,8 +16,7 @@ use crate::events::journal::submit;
 pub(super) async fn run(core: &Arc<Core>) {
     let (cluster, config) = (&core.services.cluster, &core.services.config);
     let Some(actions) = &config.actions else { return };
-    let history =
-        flotilla_archive::History { cluster: Arc::clone(cluster), archive: config.archive.clone(), deadline: None };
+    let history = core.services.history();
     tokio::join!(runner::run::<Adoption>(core), actions.run_calls(cluster), actions.load_backlog(&history));
 }
 

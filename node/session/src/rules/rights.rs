@@ -50,6 +50,14 @@ impl StorageUser {
         StorageUser { at, read_only, protects_mount_points, ..self }
     }
 
+    /// Grants every permission, and drops the file patterns. Read-only mounts stay so.
+    pub fn unrestricted(mut self) -> Self {
+        let user = Arc::make_mut(&mut self.user);
+        user.permissions = Arc::new([("/".to_owned(), vec![Permission::Any])].into());
+        user.rules.file_patterns.clear();
+        self
+    }
+
     fn protected_points(&self) -> impl Iterator<Item = &[u8]> {
         self.rules.mounts.iter().filter(|_| self.protects_mount_points).map(|mount| mount.virtual_path.as_bytes())
     }

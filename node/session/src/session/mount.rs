@@ -4,6 +4,7 @@
 //! from the login on. A virtual folder is opened at its first use.
 
 mod account;
+mod arrivals;
 mod change;
 mod claim;
 mod command_log;
@@ -32,7 +33,7 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 pub(crate) use change::{Change, ReadOnly};
-pub(crate) use claim::Claim;
+pub(crate) use claim::{Claim, side_path};
 pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use notes::target_of;

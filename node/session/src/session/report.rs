@@ -23,6 +23,8 @@ pub enum RequestSource {
     Command,
     /// A retention run, which has no client.
     Retention,
+    /// An automation's copy or move, which has no client.
+    Automation,
 }
 
 tokio::task_local!(static VIA: RequestSource);
@@ -44,6 +46,7 @@ impl Session {
             RequestSource::Sftp => self.connection.protocol().name(),
             RequestSource::Scp => "SCP",
             RequestSource::Retention => flotilla_model::RetentionRun::PROTOCOL,
+            RequestSource::Automation => flotilla_model::AutomationSpec::PROTOCOL,
             RequestSource::Command => "SSH",
         }
     }
@@ -78,15 +81,21 @@ impl Session {
 
     /// Adds an event to the history, without calling the hook.
     pub(crate) async fn record(&self, event: FileEvent, details: Vec<Detail>) -> Result<(), FileError> {
-        if !self.services.config.file_events || !self.log_supports_uploads() {
-            return Ok(());
-        }
-        self.enqueue(FileReport { event, details, owes_action: false }).await
+        let report = FileReport { event, details, owes_action: false };
+        // An upload under a temporary name matches nothing, but it shows whose file a later rename brings.
+        let may_arrive = flotilla_model::version_in(&report.details).is_some();
+        let is_wanted = self.services.config.file_events || may_arrive || self.is_matched(&report);
+        if is_wanted && self.log_supports_uploads() { self.enqueue(report).await } else { Ok(()) }
+    }
+
+    /// Returns whether an automation matches the event (protocol rule 23.1).
+    fn is_matched(&self, report: &FileReport) -> bool {
+        !self.state().automations_of(&report.event, &report.details).is_empty()
     }
 
     /// Queues an event, and waits until the client may be answered.
     async fn enqueue(&self, report: FileReport) -> Result<(), FileError> {
-        let is_strict = report.owes_action || self.services.config.strict_events;
+        let is_strict = report.owes_action || self.services.config.strict_events || self.is_matched(&report);
         let position = self.services.journal.add(report);
         self.last_event.fetch_max(position, Ordering::Relaxed);
         self.await_event(if is_strict { position } else { position.saturating_sub(MAX_QUEUED) }).await

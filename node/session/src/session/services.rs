@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use flotilla_archive::Archive;
+use flotilla_archive::{Archive, History};
 use flotilla_auth::VerifierConfig;
 use flotilla_cluster::Cluster;
 use flotilla_model::Root;
@@ -41,6 +41,7 @@ pub struct CoreConfig {
     /// requests. Zero disables this optimization.
     pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
+    pub outlets: Option<Arc<dyn crate::events::notices::Outlets>>,
     /// Whether the `upload` hook accepts or refuses a file before it gets its final name.
     pub reviews_uploads: bool,
     /// Whether file events are recorded in the history.
@@ -79,6 +80,7 @@ impl Default for CoreConfig {
             ignore_attributes: false,
             series_gap: Duration::ZERO,
             actions: None,
+            outlets: None,
             reviews_uploads: false,
             file_events: true,
             strict_events: false,
@@ -121,6 +123,12 @@ pub(crate) struct Services {
     pub captures: Captures,
     pub login_monitor: Arc<LoginMonitor>,
     pub traffic: Arc<Traffic>,
+}
+
+impl Services {
+    pub fn history(&self) -> History {
+        History { cluster: Arc::clone(&self.cluster), archive: self.config.archive.clone(), deadline: None }
+    }
 }
 
 /// The bytes that this node's sessions have moved.

@@ -21,7 +21,7 @@ mod rename_guard;
 mod resume;
 mod set_stat;
 mod space;
-mod stage;
+pub(crate) mod stage;
 mod stat;
 mod symlink;
 mod version;

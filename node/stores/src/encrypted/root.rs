@@ -193,6 +193,10 @@ impl ObjectOps for EncryptedRoot {
         self.store().names_in(path, guard).await
     }
 
+    async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool> {
+        self.store().removes_conditionally(guard).await
+    }
+
     fn stores_attributes(&self, wanted: &SetStat) -> bool {
         self.store().stores_attributes(wanted)
     }

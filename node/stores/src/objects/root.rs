@@ -146,6 +146,10 @@ impl ObjectOps for ObjectRoot {
         Ok((page.next.is_none() && page.objects.len() <= PAGE).then(|| names.collect()))
     }
 
+    async fn removes_conditionally(&self, guard: &GuardRef) -> VfsResult<bool> {
+        Ok(self.conditions(guard).await?.delete)
+    }
+
     fn stores_attributes(&self, wanted: &SetStat) -> bool {
         let capabilities = self.store.capabilities();
         (capabilities.keeps_times && wanted.times.is_some()) || (capabilities.keeps_no_write && wanted.mode.is_some())

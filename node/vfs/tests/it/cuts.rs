@@ -135,8 +135,8 @@ async fn publishing_a_new_file_makes_no_needless_call() {
     let staged = stage(&*fixture.root, "f", NEW).await.unwrap();
     let guard = StopAfter::new(usize::MAX);
     staged.publish(Durability::Close, &as_guard(&guard)).await.unwrap();
-    // Stat the name, sync the file, rename, sync the folder.
-    assert_eq!(guard.asked(), 4);
+    // Sync the file, rename, sync the folder.
+    assert_eq!(guard.asked(), 3);
     let staged = stage(&*fixture.root, "g", NEW).await.unwrap();
     let guard = StopAfter::new(usize::MAX);
     staged.publish(Durability::None, &as_guard(&guard)).await.unwrap();

@@ -75,7 +75,7 @@ async fn a_late_call_replaces_nothing_that_was_acknowledged() {
             while freeze_at(call, late, is_there, without).await {
                 call += 1;
             }
-            assert!(call >= 4, "{late:?} makes guarded calls");
+            assert!(call >= 3 + usize::from(is_there), "{late:?} makes guarded calls");
         }
     }
 }

@@ -19,6 +19,7 @@ impl Command {
             Command::PutAdmin(command) => command.spec.bounds(),
             Command::PutGroup(command) => command.spec.bounds(),
             Command::PutFolder(command) => command.spec.bounds(),
+            Command::PutAutomation(command) => command.spec.bounds(),
             Command::PutRole(command) => command.spec.bounds(),
             Command::PutApiKey(command) => put_api_key::bounds(command),
             Command::Ban(command) => super::bans::bounds(command),

@@ -1,6 +1,6 @@
 //! Appends file events to the history (protocol section 12).
 
-use super::{Scope, actions, activity, validate};
+use super::{Scope, actions, activity, automations, validate};
 use crate::command::{FileReport, FilesCommand, MAX_BATCH, MAX_FILE_EVENTS, MAX_PENDING_ACTIONS};
 use crate::event::{Detail, EventKind};
 use crate::{BatchId, CommandOutput, FileEvent, PendingAction, Refusal, Reply};
@@ -45,10 +45,12 @@ fn record(scope: &mut Scope<'_>, batch: BatchId, reports: &[FileReport]) -> Resu
     }
     for FileReport { event, details, owes_action } in reports {
         emit_event(scope, event, details.clone());
+        let number = scope.state.last_event_number();
         activity::file_used(scope, event);
         if *owes_action {
             actions::owe(scope, event);
         }
+        automations::file_event(scope, number, event, details);
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Creates, replaces and deletes admins, groups, folders and roles. Each kind has a module with its rules.
 
 mod admin;
+mod automation;
 mod folder;
 mod group;
 mod role;

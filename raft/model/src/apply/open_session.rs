@@ -24,6 +24,9 @@ pub(super) fn apply(scope: &mut Scope<'_>, id: CommandId, command: &OpenSession)
     if command.protocol == crate::RetentionRun::PROTOCOL {
         return super::rules::open_runner(scope, session, command);
     }
+    if command.protocol == crate::AutomationSpec::PROTOCOL {
+        return super::automations::open_session(scope, session, command);
+    }
     match admit(scope, session, command) {
         Ok(user) => {
             open(scope, session, command, &user);
@@ -83,7 +86,7 @@ pub(super) fn check_session_limit(state: &State, user: &User) -> Result<(), Refu
     })
 }
 
-pub(super) fn new_row(scope: &Scope<'_>, id: SessionId, command: &OpenSession, user: &User) -> Session {
+fn new_row(scope: &Scope<'_>, id: SessionId, command: &OpenSession, user: &User) -> Session {
     Session {
         id,
         username: command.username.clone(),
@@ -114,6 +117,23 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
     let (username, remote) = (command.username.clone(), command.remote.clone());
     scope.event_with(EventKind::SessionOpened { session: id, username, remote }, user.role.as_ref(), details);
     scope.effect(Effect::Session(id));
+}
+
+/// Opens the session of a job. It is no login: it takes no slot, and its user may be disabled or expired.
+pub(super) fn open_without_slot(
+    scope: &mut Scope<'_>,
+    id: SessionId,
+    command: &OpenSession,
+    user: &User,
+) -> CommandOutput {
+    let mut session = Session { slots: 0, ..new_row(scope, id, command, user) };
+    session.first_grant = account::session_opened(scope, &session, crate::Amount::ZERO);
+    scope.put(session);
+    let opened =
+        EventKind::SessionOpened { session: id, username: user.username.clone(), remote: command.remote.clone() };
+    scope.event_with(opened, user.role.as_ref(), vec![Detail::Protocol(command.protocol.clone())]);
+    scope.effect(Effect::Session(id));
+    CommandOutput::Opened { session: id }
 }
 
 /// Returns `refusal`, after emitting an event if the user is disabled, expired or at the session limit. Other refusals,

@@ -66,6 +66,14 @@ impl<'a> Scope<'a> {
         self.meter.rows() < HEAVY_ROWS
     }
 
+    /// Runs `act` without counting its rows. They still enter the state's hash.
+    pub fn beside_budget<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
+        let rows = self.meter.rows();
+        let done = act(self);
+        self.meter.reset_rows(rows);
+        done
+    }
+
     pub fn without_events<T>(&mut self, act: impl FnOnce(&mut Self) -> T) -> T {
         let was_quiet = std::mem::replace(&mut self.is_quiet, true);
         let done = act(self);

@@ -2,7 +2,7 @@
 //!
 //! This is only cleanup. The rows have had no effect since the lease ended.
 
-use super::{Scope, account, once};
+use super::{Scope, account, automations, once};
 use crate::event::EventKind;
 use crate::{DeadEpoch, Session, SessionId};
 
@@ -16,6 +16,7 @@ pub(super) fn sweep(scope: &mut Scope<'_>) {
     if scope.meter.rows() > BUSY_ROWS {
         return;
     }
+    automations::sweep(scope);
     let mut left = SLICE;
     while left > 0 {
         let Some(dead) = scope.state.dead_epochs.first().cloned() else { return };
@@ -55,6 +56,7 @@ fn closed(scope: &mut Scope<'_>, dead: &DeadEpoch, row: &Session) {
     if scope.has_full_history() {
         let (username, since) = (row.username.clone(), row.opened_wall);
         scope.session_event(row, EventKind::FileEventsInDoubt { session: row.id, username, since });
+        automations::events_in_doubt(scope, row);
     }
     scope.session_event(
         row,

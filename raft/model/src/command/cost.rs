@@ -74,6 +74,8 @@ impl Command {
             | Command::PutFolder(_)
             | Command::DeleteFolder(_)
             | Command::UpgradePassword(_)
+            | Command::PutAutomation(_)
+            | Command::DeleteAutomation(_)
             | Command::PutRole(_)
             | Command::DeleteRole(_) => FEW + RECORD,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,

@@ -41,6 +41,9 @@ impl Command {
             Command::AdvanceRun(advance) if advance.step.needs_merges() => {
                 Some((crate::level::MERGES_IMPORTS, "this step of an import"))
             }
+            Command::PutAutomation(_) | Command::DeleteAutomation(_) | Command::Automation(_) => {
+                Some((crate::level::AUTOMATIONS, "an automation"))
+            }
             Command::Move(_) => Some((MOVES, "a move")),
             Command::PutAdmin(put) => {
                 of_names(put.spec.role.iter().chain([&put.name])).or(of_hash(&put.spec.password_hash))

@@ -87,6 +87,7 @@ impl EventKind {
             // A logout is not a change, because any admin can cause one per login.
             RecordDeleted { kind, name, .. } => *kind != RecordKind::Token || !Token::is_generated_name(name),
             Rules { event, .. } => !matches!(event, crate::command::RulesEvent::RetentionFinished { .. }),
+            Automation { report, .. } => matches!(report.outcome, crate::Outcome::Resent | crate::Outcome::Dismissed),
             SessionCut { reason, .. } => *reason == CutReason::Killed,
             NodeUp { .. }
             | NodeDown { .. }

@@ -35,14 +35,16 @@ impl State {
         of_folders.chain(of_homes).fold(folder.limits(), Limits::min_each)
     }
 
-    /// Returns the lowest limits among the user's home and mounts in the account, or `None` if it has neither there.
+    /// Returns the lowest limits among the user's home and mounts in the account. Without either, they are those of an
+    /// automation's destination there, or `None`.
     pub fn limits_in(&self, user: &User, account: AccountId) -> Option<Limits> {
         let of_home = (user.account == account).then(|| user.limits());
+        let of_job = || self.destination_limits(user, account);
         if user.rules.mounts.is_empty() {
-            return of_home;
+            return of_home.or_else(of_job);
         }
         let of_mounts = self.mounted_in(user, account).map(|folder| self.folder_limits(&folder.spec));
-        of_mounts.chain(of_home).reduce(Limits::min_each)
+        of_mounts.chain(of_home).reduce(Limits::min_each).or_else(of_job)
     }
 
     /// Returns the folders of the account that the user has mounted.
@@ -91,14 +93,18 @@ impl State {
         })
     }
 
-    /// Returns the secrets of the folders that can open the store of `root`. With `by`, only that user's mounts count.
+    /// Returns the secrets of the folders that can open the store of `root`. With `by`, only that user's mounts and
+    /// the destinations of its automations count.
     pub fn folder_secrets<'a>(
         &'a self,
         root: &Root,
         by: Option<&Username>,
     ) -> impl Iterator<Item = &'a Arc<SealedSecret>> + use<'a> {
-        let mounts = by.map(|name| self.user(name).map_or(&[][..], |user| &user.rules.mounts[..]));
-        let counts = move |name: &Name| mounts.is_none_or(|mounts| mounts.iter().any(|mount| mount.folder == *name));
+        let reached_by = |user: &'a Arc<User>| {
+            Vec::from_iter(user.rules.mounts.iter().map(|mount| &mount.folder).chain(self.destination_folders(user)))
+        };
+        let reached = by.map(|name| self.user(name).map(reached_by).unwrap_or_default());
+        let counts = move |name: &Name| reached.as_ref().is_none_or(|reached| reached.contains(&name));
         let folders = self.folders_in(root).filter(move |folder| counts(&folder.name));
         folders.filter_map(|folder| self.secret_of_folder(&folder.name))
     }

@@ -25,6 +25,7 @@ pub enum RecordKind {
     ApiKey,
     /// An entry of the block list or the safe list.
     IpListEntry,
+    Automation,
 }
 
 impl RecordKind {
@@ -39,6 +40,7 @@ impl RecordKind {
             RecordKind::Token => "token",
             RecordKind::ApiKey => "api_key",
             RecordKind::IpListEntry => "ip_list_entry",
+            RecordKind::Automation => "automation",
         }
     }
 }

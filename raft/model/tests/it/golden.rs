@@ -4,6 +4,7 @@
 //! `FLOTILLA_WRITE_GOLDEN=1` rewrites the files.
 
 mod accounts;
+mod automations;
 mod clients;
 mod full_history;
 mod hashes;

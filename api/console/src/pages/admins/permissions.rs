@@ -62,6 +62,7 @@ pub fn description(permission: &str) -> &'static str {
         "manage_defender" => "Release held addresses",
         "view_defender" => "See held and listed addresses",
         "view_events" => "Read the history",
+        "manage_automations" => "Manage automations",
         _ => "Has no effect",
     }
 }

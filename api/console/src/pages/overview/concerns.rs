@@ -5,12 +5,13 @@ use flotilla_api::service::monitor::{Certificate, NodeActivity, RefusedUser, Spa
 use flotilla_api::service::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
 use flotilla_api::service::wall_ms;
 use flotilla_api::{ApiError, Verb};
+use flotilla_proto::admin::v1::Automation;
 use maud::{Markup, Render, html};
 
 use super::Facts;
 use super::attention::{Concern, Finding, fold};
 use crate::context::Context;
-use crate::pages::logins;
+use crate::pages::{automations, logins};
 use crate::ui::{self, Tone};
 
 /// How long a hook call may wait before the hook counts as behind.
@@ -24,8 +25,9 @@ pub(super) fn of_reports(cx: &Context, facts: &Facts) -> [Finding; 2] {
 }
 
 /// Finds the concerns in the replicated state.
-pub(super) async fn of_records(cx: &Context) -> [Finding; 6] {
-    tokio::join!(watched_users(cx), hook(cx), scans(cx), moves(cx), wide_blocks(cx), first_step(cx)).into()
+pub(super) async fn of_records(cx: &Context) -> [Finding; 7] {
+    tokio::join!(watched_users(cx), hook(cx), automations(cx), scans(cx), moves(cx), wide_blocks(cx), first_step(cx))
+        .into()
 }
 
 async fn wide_blocks(cx: &Context) -> Finding {
@@ -115,6 +117,27 @@ async fn hook(cx: &Context) -> Finding {
         .map(|age| concern("The hook is behind", format!("{waiting} waiting, the oldest for {}", ui::duration(age))));
     let missed = (backlog.given_up > 0).then(|| concern("The hook has missed events", format!("{given_up} given up")));
     Ok(behind.into_iter().chain(missed).collect())
+}
+
+async fn automations(cx: &Context) -> Finding {
+    let concern = |one: Automation| {
+        let status = one.status?;
+        let (tone, what, detail) = match () {
+            () if status.missed > 0 => {
+                (Tone::Bad, " has missed a file", format!("Of {}", ui::plural(status.missed, "user")))
+            }
+            () if status.given_up > 0 => (Tone::Warn, " has given up", ui::plural(status.given_up, "job")),
+            () if !status.problem.is_empty() && !status.runners.is_empty() => {
+                (Tone::Warn, " is behind", status.problem)
+            }
+            () => return None,
+        };
+        let title = html! { "The automation " (ui::text(&one.name)) (what) };
+        Some(Concern::new(tone, title, ui::text(detail), ("See it", automations::url(&one.name))))
+    };
+    let all = Vec::from_iter(automations::all(cx).await?.into_iter().filter_map(concern));
+    let count = all.len();
+    Ok(fold(all.into_iter(), count, "Automations", ui::url("/automations", &[])))
 }
 
 async fn scans(cx: &Context) -> Finding {

@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use flotilla_model::{Retention, Root, State, User, WallTime};
-use flotilla_vfs::{Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
+use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 
+use crate::jobs::no_links::NoLinkGuard;
 use crate::rules::patterns::path_below;
 use crate::rules::shared_retention::SharedRules;
 use crate::session::mount::{open_folder_root, open_home_root};
@@ -139,29 +140,6 @@ impl<'a> Tree<'a> {
 
     /// Returns a guard for operations in `folder`. It refuses them if a symlink leads there.
     pub fn guard(&self, inner: &GuardRef, folder: &VPath) -> GuardRef {
-        Arc::new(NoLinkGuard { inner: Arc::clone(inner), folder: folder.clone(), case_folding: self.case_folding })
-    }
-}
-
-struct NoLinkGuard {
-    inner: GuardRef,
-    folder: VPath,
-    case_folding: bool,
-}
-
-impl Guard for NoLinkGuard {
-    fn check(&self) -> Result<(), Stopped> {
-        self.inner.check()
-    }
-
-    fn check_lease(&self) -> Result<(), Stopped> {
-        self.inner.check_lease()
-    }
-
-    fn may_use(&self, _name: &[u8], _how: NameUse, real: RealPath<'_>) -> VfsResult<()> {
-        match path_below(self.folder.as_bytes(), &real()?, self.case_folding) {
-            Some([]) => Ok(()),
-            _ => Err(VfsError::Invalid("retention follows no symlink")),
-        }
+        NoLinkGuard::guard(inner, &[folder], self.case_folding, "retention follows no symlink")
     }
 }

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::event::Detail;
 use flotilla_model::{FileEvent, FileStatus, FileVerb};
-use flotilla_vfs::{File, NoGuard};
+use flotilla_vfs::{File, InodeName, NoGuard};
 use tokio::time::Instant;
 
 use crate::connection::gate::EndReason;
@@ -47,6 +47,8 @@ pub(crate) struct Transfer {
     /// The front end's reason for abandoning the handle.
     interruption: OnceLock<String>,
     skips_hook: AtomicBool,
+    /// The upload's inode, if a store has rewritten it for attributes that came late.
+    pub rewritten_as: OnceLock<InodeName>,
 }
 
 impl Transfer {
@@ -67,6 +69,7 @@ impl Transfer {
             read_error: OnceLock::new(),
             interruption: OnceLock::new(),
             skips_hook: AtomicBool::new(false),
+            rewritten_as: OnceLock::new(),
         }
     }
 
@@ -227,10 +230,13 @@ impl Transfer {
     ) -> Result<(), FileError> {
         let logged = FileEvent { status, ..self.event(mount, FileVerb::Upload, path, &self.written) };
         let mut event = logged.clone();
-        if failure.is_none() {
-            event.size = file.fstat(&NoGuard::shared()).await.map_or(event.size, |found| found.size);
+        let mut details = Vec::from_iter(failure.map(Detail::reason));
+        if failure.is_none()
+            && let Ok(mut found) = file.fstat(&NoGuard::shared()).await
+        {
+            (event.size, found.inode) = (found.size, self.rewritten_as.get().copied().unwrap_or(found.inode));
+            details.extend(mount.version_of(&found, !self.is_edit && self.size.is_none_or(|size| size == 0)));
         }
-        let details = Vec::from_iter(failure.map(Detail::reason));
         let reported = if self.skips_hook.load(Ordering::Relaxed) {
             mount.session.record(event, details).await
         } else {

@@ -64,8 +64,10 @@ impl UploadHandle {
         let _publishing = self.mount.session.publishing.read().await;
         self.mount.follow_root(&work, &self.upload).await?;
         self.upload.close(&self.mount, &work).await?;
-        if self.upload.staged().is_published() {
-            self.mount.store_late_attributes(&work, &self.upload).await;
+        if self.upload.staged().is_published()
+            && let Some(inode) = self.mount.store_late_attributes(&work, &self.upload).await
+        {
+            self.transfer.rewritten_as.get_or_init(|| inode);
         }
         Ok(())
     }

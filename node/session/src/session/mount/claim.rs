@@ -60,6 +60,22 @@ impl<'a> Claim<'a> {
         Ok(claim)
     }
 
+    /// Continues a claim whose file is still under its side name.
+    pub fn resume(
+        mount: &'a Mount,
+        change: &'a Change<'a>,
+        original: &'a VPath,
+        seen: &'a FileStat,
+        mark: u64,
+    ) -> Self {
+        Claim { mount, change, seen, original, path: side_path(original, mark) }
+    }
+
+    /// Gives the file a free name in its mount, and so ends the claim. The storage must be a file system.
+    pub async fn rename_to(&self, to: &VPath, guard: GuardRef) -> Result<(), FileError> {
+        self.rename(&self.path, to, guard).await.map_err(|error| self.mount.failure(error))
+    }
+
     /// Fails if the file has changed or has a writer. A session that comes later finds that the file has lost its name.
     pub async fn check_unwritten(&self, writers: Writers) -> Result<(), FileError> {
         let has_writer = self.mount.root.has_writer(self.path.as_bytes(), writers, &self.guard()).await;
@@ -123,7 +139,7 @@ impl<'a> Claim<'a> {
 }
 
 /// Returns `.aside-MARK-NAME` in the same folder. A long name loses its start, so that its extension stays.
-fn side_path(path: &VPath, mark: u64) -> VPath {
+pub(crate) fn side_path(path: &VPath, mark: u64) -> VPath {
     let name = path.name();
     let cut = name.len().saturating_sub(MAX_RETAINED_BYTES);
     let cut = str::from_utf8(name).map_or(cut, |text| text.ceil_char_boundary(cut));

@@ -153,7 +153,11 @@ impl Mount {
             RequestSource::current(),
             Line { path: Some(path), target, ..Line::default() },
         );
-        self.session.report(event, Vec::new()).await
+        let version = match target.filter(|_| verb == FileVerb::Rename) {
+            Some((mount, target)) => mount.version_at(target).await,
+            None => None,
+        };
+        self.session.report(event, Vec::from_iter(version)).await
     }
 
     pub(crate) fn file_path(&self, path: &VPath) -> String {

@@ -28,6 +28,12 @@ impl Mount {
     /// Returns the user's current record from the local state, so that added permissions apply at once. Revoking a
     /// permission ends the session instead.
     pub(crate) fn user(&self) -> Result<StorageUser, FileError> {
+        let user = self.real_user()?;
+        Ok(if self.session.is_automation { user.unrestricted() } else { user })
+    }
+
+    /// Like [`Self::user`], with the user's permissions even in an automation's session.
+    pub(crate) fn real_user(&self) -> Result<StorageUser, FileError> {
         let user = StorageUser::new(self.session.user_record()?, self.folds_case());
         Ok(user.in_mount(self.at.clone(), self.read_only))
     }

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use flotilla_model::User;
+
 use super::Mount;
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -31,14 +33,24 @@ impl Session {
         let (path, user) = (self.parse(path)?, self.user_record()?);
         let absolute = path.absolute();
         let (mounted, within) = user.rules.mount_of(&absolute).unzip();
+        let mount = self.open_mount(&user, mounted).await?;
+        Ok((mount, within.map_or(path, |within| VPath::from_storage(within.to_vec()))))
+    }
+
+    /// Returns a virtual folder, or else the home.
+    pub(crate) async fn open_mount(
+        &self,
+        user: &User,
+        mounted: Option<&flotilla_model::Mount>,
+    ) -> Result<Mount, FileError> {
         let mount = match mounted {
-            Some(mounted) => Mount { session: self.arc(), state: Box::pin(self.folder(&user, mounted)).await? },
+            Some(mounted) => Mount { session: self.arc(), state: Box::pin(self.folder(user, mounted)).await? },
             None => self.home(),
         };
         if mount.root.stays_missing() {
-            Box::pin(mount.make_root(&self.connection.login.as_owner(&user), mounted)).await?;
+            Box::pin(mount.make_root(&self.connection.login.as_owner(user), mounted)).await?;
         }
-        Ok((mount, within.map_or(path, |within| VPath::from_storage(within.to_vec()))))
+        Ok(mount)
     }
 
     /// Resolves a path that will be removed or renamed. Refuses mount points and their parents.

@@ -13,7 +13,7 @@ use crate::session::mount::{Change, Mount, ReadOnly};
 /// The default mode of a new file. The backend's umask applies.
 pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
-pub(super) enum Begin<'a> {
+pub(crate) enum Begin<'a> {
     Empty,
     /// The upload begins empty, and its name was just found free.
     AtFreeName,
@@ -21,7 +21,7 @@ pub(super) enum Begin<'a> {
 }
 
 /// Reserves quota for a new upload, and then creates its staging file.
-pub(super) async fn stage(
+pub(crate) async fn stage(
     mount: &Mount,
     change: &Change<'_>,
     rights: &Arc<RightsGuard>,

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{FileKind, FileStat, SetStat, UploadStart};
+use flotilla_vfs::{FileKind, FileStat, InodeName, SetStat, UploadStart};
 
 use super::stage::{Begin, stage};
 use crate::files::path::VPath;
@@ -83,22 +83,27 @@ pub(super) async fn set_stat(
     if wanted.size.is_none_or(|size| size == base.size) && (base.kind != FileKind::File || !keeps_any) {
         return Ok(());
     }
-    target.publish(&*target.version(&base).await?, wanted).await
+    let version = target.version(&base).await?;
+    target.publish(&version, wanted).await?;
+    if wanted.size.is_some() { Ok(()) } else { mount.report_rewrite(base.inode, version.staged().inode()).await }
 }
 
 impl Mount {
     /// Rewrites a finished upload to add the mode and times that arrived too late. An object store needs them at the
-    /// start of a multipart upload, but clients send them after the data.
-    pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) {
-        let Some(wanted) = upload.staged().unstored().await else { return };
+    /// start of a multipart upload, but clients send them after the data. Returns the new inode.
+    pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) -> Option<InodeName> {
+        let wanted = upload.staged().unstored().await?;
         let stored = async {
             let (change, rights) = (&self.begin_change(work).await?, &RightsGuard::new(&work.guard, self.user()?, &[]));
             let target = Target { mount: self, change, rights, path: &VPath::from_storage(upload.target().1) };
-            target.publish(&*target.version(&upload.stat(self, work).await?).await?, wanted).await
+            let version = target.version(&upload.stat(self, work).await?).await?;
+            target.publish(&version, wanted).await.map(|()| version.staged().inode())
         };
-        if let Err(error) = stored.await {
+        let stored = stored.await;
+        if let Err(error) = &stored {
             tracing::warn!(sender = "upload", %error, "file is stored without its time or mode");
         }
+        stored.ok()
     }
 }
 

@@ -50,7 +50,10 @@ fn enter(scope: &mut Scope<'_>, visit: Visit) -> Reply {
 fn check(state: &State, session: SessionId, account: AccountId) -> Result<(), Refusal> {
     let row = state.session(session).filter(|row| state.session_cut(row).is_none());
     let user = row.and_then(|row| state.user(&row.username)).ok_or(Refusal::SessionNotFound { session })?;
-    if state.mounted_in(user, account).next().is_none() {
+    let is_job = row.is_some_and(|row| row.protocol == crate::AutomationSpec::PROTOCOL);
+    if state.mounted_in(user, account).next().is_none()
+        && !(is_job && state.destination_limits(user, account).is_some())
+    {
         return Err(Refusal::Account(AccountRefusal::NotMounted));
     }
     if state.visits_of_session(session).count() >= MAX_VISITS {

@@ -4,8 +4,7 @@ use crate::RetentionStage::Open;
 use crate::apply::scope::Scope;
 use crate::apply::{account, validate};
 use crate::command::{OpenSession, RetentionReport, RulesEvent};
-use crate::event::{Detail, EventKind};
-use crate::{Amount, CommandOutput, Effect, MoveRefusal, Refusal, Reply, RetentionRun, Session, SessionId, User};
+use crate::{CommandOutput, MoveRefusal, Refusal, Reply, RetentionRun, SessionId, User};
 
 pub(super) fn request(scope: &mut Scope<'_>, user: &User) -> Reply {
     if scope.state.retention_run(Open, &user.username).is_some() {
@@ -26,7 +25,7 @@ fn new_run(scope: &Scope<'_>, user: &User) -> Result<RetentionRun, Refusal> {
     Ok(RetentionRun { username, runner: None, started_at: scope.wall, finished_at: None, removed, error })
 }
 
-/// Opens the session of a run. It is no login: it takes no slot, and its user may be disabled or expired.
+/// Opens the session of a run.
 pub(in crate::apply) fn open_runner(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession) -> Reply {
     let username = command.username.clone();
     let user = scope.state.user(&username).filter(|user| user.incarnation == command.incarnation).cloned();
@@ -41,13 +40,7 @@ pub(in crate::apply) fn open_runner(scope: &mut Scope<'_>, id: SessionId, comman
     };
     account::may_open(scope.state, user.account, id.node, id.epoch)?;
     scope.put(RetentionRun { runner: Some(id), ..run });
-    let mut session = Session { slots: 0, ..crate::apply::open_session::new_row(scope, id, command, &user) };
-    session.first_grant = account::session_opened(scope, &session, Amount::ZERO);
-    scope.put(session);
-    let opened = EventKind::SessionOpened { session: id, username, remote: command.remote.clone() };
-    scope.event_with(opened, user.role.as_ref(), vec![Detail::Protocol(command.protocol.clone())]);
-    scope.effect(Effect::Session(id));
-    Ok(CommandOutput::Opened { session: id })
+    Ok(crate::apply::open_session::open_without_slot(scope, id, command, &user))
 }
 
 pub(super) fn report(scope: &mut Scope<'_>, user: &User, report: &RetentionReport) -> Reply {

@@ -1,0 +1,144 @@
+//! Checks an automation against the caller's rights and this node's configuration, and warns of likely mistakes.
+
+use std::sync::Arc;
+
+use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User};
+use flotilla_session::events::notices::Outlets;
+
+use crate::access::{RecordAction, Verb};
+use crate::error::ApiError;
+use crate::service::request_context::warn as note;
+use crate::service::visibility::sees_record;
+use crate::service::{Caller, Service};
+
+/// The most users that a deadline may select when it is saved. Each verdict is an event.
+const MAX_EXPECTING: usize = 1_000;
+/// The number of users that the warnings look at.
+const MAX_EXAMINED: usize = 1_000;
+
+/// Checks the permissions that an automation's steps and trigger need.
+pub(super) fn authorize_steps(caller: &Caller, spec: &AutomationSpec) -> Result<(), ApiError> {
+    let watches_folder = matches!(spec.trigger, Trigger::Quota { folder: Some(_), .. });
+    let names_folder = watches_folder || spec.destinations().any(|to| to.folder.is_some());
+    let needed = [
+        (spec.destinations().next().is_some(), Verb::UpdateUser),
+        (matches!(spec.trigger, Trigger::Quota { .. } | Trigger::Expiry { .. }), Verb::GetUser),
+        // Apply refuses a tenant's folder, and names the field.
+        (names_folder && spec.owner.is_none(), Verb::Record(RecordAction::Update, RecordKind::Folder)),
+    ];
+    needed.into_iter().filter(|(is_needed, _)| *is_needed).try_for_each(|(_, verb)| caller.authorize(verb))
+}
+
+impl Service {
+    pub(super) fn outlets(&self) -> Result<&dyn Outlets, String> {
+        let outlets = self.core.as_ref().and_then(|core| core.config().outlets.as_deref());
+        outlets.ok_or_else(|| "this node has no receiver and no mail server".into())
+    }
+
+    /// What `before` has named already stays allowed, so that an automation can always be disabled.
+    pub(super) fn check_automation(
+        &self,
+        caller: &Caller,
+        state: &State,
+        before: Option<&AutomationSpec>,
+        spec: &AutomationSpec,
+    ) -> Result<(), ApiError> {
+        authorize_steps(caller, spec)?;
+        let before = before.cloned().unwrap_or_default();
+        let missing = |field: &str, kind: &str, name: &str| {
+            Err(ApiError::field(field, format_args!("{kind} {name} does not exist")))
+        };
+        let is_in_reach = |role: &Option<Name>| spec.owner.is_none() || spec.owner == *role;
+        for name in spec.users.iter().filter(|name| !before.users.contains(name)) {
+            if !state.user(name).is_some_and(|user| is_in_reach(&user.role)) {
+                return missing("users", "user", name.as_str());
+            }
+        }
+        for name in spec.groups.iter().filter(|name| !before.groups.contains(name)) {
+            if state.record::<GroupSpec>(name).is_none() || !sees_record(caller, state, RecordKind::Group, name) {
+                return missing("groups", "group", name.as_str());
+            }
+        }
+        if let Some(role) = spec.role.as_ref().filter(|_| !is_in_reach(&spec.role)) {
+            return missing("role", "role", role.as_str());
+        }
+        if spec.call != before.call && !spec.call.is_empty() {
+            let checked = self.outlets().and_then(|outlets| outlets.check_receiver(&spec.call, spec.owner.as_ref()));
+            checked.map_err(|why| ApiError::field("call", why))?;
+        }
+        for address in spec.mail.iter().filter(|address| !before.mail.contains(address)) {
+            let address = Some(address.as_str()).filter(|address| *address != AutomationSpec::THE_USER);
+            self.outlets()
+                .and_then(|outlets| outlets.check_mail(address))
+                .map_err(|why| ApiError::field("mail", why))?;
+        }
+        let expects = matches!(spec.trigger, Trigger::Missing(_)) && !spec.is_disabled;
+        if expects && state.users_selected_by(spec).nth(MAX_EXPECTING).is_some() {
+            return Err(ApiError::field("users", format_args!("a deadline may select at most {MAX_EXPECTING}")));
+        }
+        Ok(())
+    }
+
+    pub(super) fn warn_of_automation(&self, state: &State, name: &Name) {
+        let Some(spec) = state.record::<AutomationSpec>(name).map(|row| &row.spec).filter(|spec| !spec.is_disabled)
+        else {
+            return;
+        };
+        let users = Vec::from_iter(state.users_selected_by(spec).take(MAX_EXAMINED));
+        if users.is_empty() && !matches!(spec.trigger, Trigger::Quota { folder: Some(_), .. }) {
+            note("no user meets the filter yet".into());
+        }
+        let mails_user = spec.mail.iter().any(|address| address == AutomationSpec::THE_USER);
+        let refusal = |user: &&Arc<User>| {
+            let checked = self.outlets().and_then(|outlets| outlets.check_mail(Some(&user.email)));
+            let why = if user.email.is_empty() { "it has no e-mail address".into() } else { checked.err()? };
+            Some(format!("mail: the mails to {} will be given up: {why}", user.username))
+        };
+        users.iter().filter(|_| mails_user).find_map(refusal).into_iter().for_each(note);
+        if spec.path.contains(['*', '?', '%']) {
+            note("path: it takes no pattern and no placeholder, so only a folder of exactly that name matches".into());
+        }
+        for pattern in
+            spec.names.iter().filter(|pattern| spec.waits_for_arrivals() && flotilla_model::is_temporary(pattern))
+        {
+            note(format!("names: {pattern} is a temporary name, which never arrives"));
+        }
+        for folder in spec.destinations().filter_map(|to| state.record::<FolderSpec>(to.folder.as_ref()?)) {
+            if state.folder_limits(&folder.spec).is_none() {
+                note(format!("the folder {} has no quota, so partners can fill its storage", folder.name));
+            }
+        }
+        warn_of_overlaps(state, name, spec, &users);
+    }
+}
+
+fn warn_of_overlaps(state: &State, name: &Name, spec: &AutomationSpec, users: &[&Arc<User>]) {
+    let shares_files = |other: &AutomationSpec| {
+        let is_within = |outer: &AutomationSpec, inner: &AutomationSpec| {
+            outer.below(format!("{}/", inner.path).as_bytes()).is_some()
+        };
+        let fits = |one: &AutomationSpec, other: &AutomationSpec| {
+            one.names.is_empty()
+                || other
+                    .names
+                    .iter()
+                    .any(|name| one.names.iter().any(|it| flotilla_model::rights::fits(it, name.as_bytes())))
+        };
+        let competes = |one: &AutomationSpec, other: &AutomationSpec| {
+            one.move_to.is_some() && other.destinations().next().is_some()
+        };
+        (competes(spec, other) || competes(other, spec))
+            && (is_within(spec, other) || is_within(other, spec))
+            && (fits(spec, other) || fits(other, spec))
+            && users.iter().any(|user| other.selects(user))
+    };
+    for other in state
+        .records_after::<AutomationSpec>(None)
+        .filter(|it| it.name != *name && !it.spec.is_disabled && shares_files(&it.spec))
+    {
+        let is_known = spec.owner.is_none() || other.spec.owner == spec.owner;
+        let called =
+            if is_known { format!("the automation {}", other.name) } else { "an operator's automation".into() };
+        note(format!("{called} may take the same files: after a move, the other one reports gone"));
+    }
+}

@@ -1,0 +1,93 @@
+//! Lists today's expected files. It is cheap enough to be read once a second.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use flotilla_model::{
+    Automation, AutomationSpec, Deadline, Lane, LogIndex, MarkValue, Outcome, RecordKind, State, Trigger, User,
+    Username,
+};
+use flotilla_proto::admin::v1;
+use flotilla_session::jobs::automations::deadline::{Evidence, day_of, due_times, window};
+
+use crate::access::{RecordAction, Verb};
+use crate::error::ApiError;
+use crate::service::visibility::sees_record;
+use crate::service::{Caller, Service, wall_ms};
+
+const MAX_EXPECTED: usize = 1_000;
+const MAX_REMEMBERED: usize = 100_000;
+const STATES: [&str; 5] = ["missing", "unknown", "late", "waiting", "come"];
+
+/// How far the history was searched for a file that is not yet judged, by the automation's revision, its name, the user
+/// and the due time. `u64::MAX` means that the file has come.
+pub(crate) type EarlyArrivals = parking_lot::Mutex<HashMap<(LogIndex, flotilla_model::Name, Username, u64), u64>>;
+
+impl Service {
+    /// Returns each user's last verdict of today, and its next due time if that is today. A miss stays until the next
+    /// verdict. Days are those of each deadline's zone.
+    pub async fn expected_files(&self, caller: &Caller) -> Result<(LogIndex, Vec<v1::ExpectedFile>), ApiError> {
+        caller.authorize(Verb::of_automation(RecordAction::List))?;
+        let (state, now, mut files) = (self.state(false).await?, wall_ms(), Vec::new());
+        self.early_arrivals.lock().retain(|(.., due), _| due + flotilla_archive::DAY_MS > now);
+        let seen = |row: &&Arc<Automation>| {
+            !row.spec.is_disabled && sees_record(caller, &state, RecordKind::Automation, &row.name)
+        };
+        for row in Vec::from_iter(state.records_after::<AutomationSpec>(None).filter(seen)) {
+            let Trigger::Missing(deadline) = &row.spec.trigger else { continue };
+            let (today, judged) = (day_of(deadline, now).unwrap_or_default(), state.lane(row, Lane::Clock).through);
+            let next =
+                due_times(deadline, judged.max(today.start.saturating_sub(1))).next().filter(|due| today.contains(due));
+            for user in Vec::from_iter(state.users_selected_by(&row.spec).take(MAX_EXPECTED)) {
+                let file = |due_at, state: &str| v1::ExpectedFile {
+                    automation: row.name.to_string(),
+                    username: user.username.to_string(),
+                    due_at,
+                    state: state.to_owned(),
+                };
+                let last = match state.automation_mark(&row.id(), user.username.as_str()) {
+                    Some(&MarkValue::Verdict { due, outcome, .. }) => Some((due, outcome)),
+                    _ => None,
+                };
+                files.extend(last.and_then(|(due, outcome)| match outcome {
+                    Outcome::OnTime | Outcome::Late if !today.contains(&due) => None,
+                    Outcome::OnTime => Some(file(due, "come")),
+                    _ => Some(file(due, outcome.word())),
+                }));
+                if let Some(due) =
+                    next.filter(|due| files.len() < MAX_EXPECTED && last.is_none_or(|(judged, _)| judged < *due))
+                {
+                    files.push(file(
+                        due,
+                        if self.has_come(&state, (row, deadline), user, due).await { "come" } else { "waiting" },
+                    ));
+                }
+            }
+        }
+        files.sort_by_key(|file| (STATES.iter().position(|state| *state == file.state), file.due_at));
+        files.truncate(MAX_EXPECTED);
+        Ok((state.applied_index(), files))
+    }
+
+    async fn has_come(
+        &self,
+        state: &Arc<State>,
+        (row, deadline): (&Automation, &Deadline),
+        user: &User,
+        due: u64,
+    ) -> bool {
+        let (key, window) = ((row.revision, row.name.clone(), user.username.clone(), due), window(deadline, due));
+        let (searched, last) = (self.early_arrivals.lock().get(&key).copied().unwrap_or(0), state.last_event_number());
+        if searched >= last || wall_ms() < window.start {
+            return searched == u64::MAX;
+        }
+        let found =
+            Evidence::gather(&self.bounded_history(), state, (&row.spec, user), (window.clone(), searched + 1..=last))
+                .await;
+        let (outcome, mut known) = (found.verdict(user, window).outcome, self.early_arrivals.lock());
+        if known.len() < MAX_REMEMBERED {
+            known.insert(key, if outcome == Outcome::OnTime { u64::MAX } else { last });
+        }
+        outcome == Outcome::OnTime
+    }
+}

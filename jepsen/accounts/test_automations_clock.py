@@ -1,0 +1,89 @@
+"""Deadlines, quotas and expiry, on a cluster whose wall clock the tests set."""
+
+import json
+import time
+
+import pytest
+from automations import Automation, Receiver
+from ftp_cluster import FtpUser
+from logins import Console, new_admin
+from processes import soon
+from timed_cluster import TimedCluster
+
+HOUR, DAY = 3600, 86400
+MIDNIGHT = (int(time.time()) // DAY + 1) * DAY
+
+
+@pytest.fixture(scope="module")
+def timed(tmp_path_factory):
+    nodes = TimedCluster(tmp_path_factory.mktemp("deadlines"))
+    nodes.receiver = Receiver()
+    yield from nodes.serve(nodes.receiver.section())
+
+
+def test_a_deadline_is_silent_only_for_a_proven_arrival(timed):
+    def expected():
+        return [file["state"] for file in timed.get("expected-files") if file["username"] == user.name]
+
+    def upload(at, name, node=0):
+        timed.set_clock(MIDNIGHT + at)
+        user.client(node).write(name, b"prices")
+
+    def told(count):
+        return [(call["outcome"], (call["due_at"] // 1000 - MIDNIGHT) // DAY) for call in prices.await_calls(count)]
+
+    user = FtpUser(timed, timed.files)
+    timed.set_clock(MIDNIGHT)
+    prices = Automation(user, "--name prices-* --due 06:00 --zone UTC --call erp", "missing")
+    assert expected() == ["waiting"]
+    upload(5 * HOUR, "prices-0")
+    assert expected() == ["come"]
+    timed.set_clock(MIDNIGHT + 7 * HOUR)
+    soon(lambda: [one["outcome"] for one in prices.status()["recent"]] == ["on_time"])
+
+    upload(DAY + 5 * HOUR, "other")
+    timed.set_clock(MIDNIGHT + DAY + 6 * HOUR + 60)
+    assert (told(1), expected()) == ([("missing", 1)], ["missing"])
+    soon(lambda: timed.metric("flotilla_automation_deadlines_missed") == 1)
+    console = Console(timed, new_admin(timed))
+    console.log_in()
+    assert "Expected today" in console.page("") and "has missed a file" in console.page("")
+    upload(DAY + 8 * HOUR, "prices-1")
+    assert (told(2)[1], expected()) == (("late", 1), ["late"])
+
+    # The node of a session dies within the window, and the clock then passes three due times at once.
+    user.await_logout()
+    upload(2 * DAY + HOUR, "other", node=2)
+    timed.restart(2)
+    soon(lambda: user.events("kind=file_events_in_doubt") != [])
+    timed.set_clock(MIDNIGHT + 4 * DAY + 7 * HOUR)
+    assert sorted(told(5)[2:]) == [("missing", 3), ("missing", 4), ("unknown", 2)]
+    assert all("minutes after the due time" in call["reason"] for call in prices.calls()[2:])
+
+    tried = prices.cli("test", "--from", time.strftime("%F", time.gmtime(MIDNIGHT)))
+    assert [one["outcome"] for one in tried["firings"]] == ["missing", "unknown", "missing", "missing"]
+    assert "4 of 5 due times" in tried["summary"] and "stopped during a session" in tried["gaps"][0]
+
+
+def test_a_quota_and_an_expiry_fire_once_for_each_occasion(timed):
+    def set_usage(size):
+        user.client().write("file", b"x" * size)
+        user.assert_exact()
+        # A change makes the runner look at once.
+        full.cli("update", "--digest", 60 + size)
+        return json.dumps(full.cli("test")["firings"])
+
+    timed.set_clock(now := MIDNIGHT + 10 * DAY)
+    user = FtpUser(timed, timed.files, quota_size=100, expiration_date=(now + 3 * DAY) * 1000)
+    full, expiring = (
+        Automation(user, "--percent 80 --call erp", "quota"),
+        Automation(user, "--days 7 --call erp", "expiry"),
+    )
+    assert expiring.await_calls(1)[0]["due_at"] == (now + 3 * DAY) * 1000
+    assert "80 %" in set_usage(80)
+    full.await_calls(1)
+    assert set_usage(77) == "[]"
+    assert "81 %" in set_usage(81)
+    timed.cli("user", "update", user.name, "--expiration-date", time.strftime("%F", time.gmtime(now + 4 * DAY)))
+    expiring.cli("update", "--digest", 61)
+    assert [len(one.await_calls(count)) for one, count in [(expiring, 2), (full, 1)]] == [2, 1]

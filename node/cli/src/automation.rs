@@ -1,0 +1,180 @@
+//! The `flotilla automation` commands.
+
+mod fields;
+
+use clap::{Args, Subcommand};
+use flotilla_api::human::date;
+use flotilla_api::human::value::sanitize;
+use flotilla_proto::admin::v1;
+use serde_json::{Value, json};
+
+use self::fields::AutomationFields;
+use super::connect::Client;
+use super::failure::CliError;
+use super::output::{Format, Output, table, to_json};
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum AutomationCommand {
+    /// Adds an automation: one trigger, a filter, and copy, move, mail or call.
+    #[command(mut_arg("on", |on| on.required(true)), after_help = "Examples:
+  flotilla automation add orders --on arrival --group partners --path /in --name '*.csv' --move-to folder:inbox/%username%
+  flotilla automation add prices --on missing --user acme --name 'prices-*' --due mon-fri=06:00 --mail ops@example.com
+  flotilla automation add full --on quota --percent 80 --mail user")]
+    Add(Change),
+    /// Changes the given fields. A list is replaced, and '' empties a field.
+    Update(Change),
+    /// Removes an automation, and drops its jobs.
+    Remove { name: String },
+    /// Lists the automations with their owed and given-up jobs.
+    List,
+    /// Shows an automation, its runner, its next deadline and its last outcomes.
+    Show { name: String },
+    /// Lists the files that deadlines expect today.
+    Expected,
+    /// Says when an automation would have fired, or why one event does not match.
+    Test {
+        name: String,
+        /// The start of the history to try: a date, or an age such as 30d. The default is 7d.
+        #[arg(long, value_parser = date::parse_from, group = "what")]
+        from: Option<u64>,
+        /// The number of an event, as `flotilla events` shows it.
+        #[arg(long, group = "what", value_parser = clap::value_parser!(u64).range(1..))]
+        event: Option<u64>,
+        /// Sends a trial notice to the receiver and the fixed addresses.
+        #[arg(long, group = "what")]
+        send: bool,
+    },
+    /// Queues given-up jobs again.
+    Resend(JobSelection),
+    /// Forgets given-up jobs. Their events stay in the history.
+    Dismiss(JobSelection),
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct Change {
+    #[arg(id = "automation", value_name = "NAME")]
+    name: String,
+    #[command(flatten)]
+    fields: AutomationFields,
+    /// Stores nothing, and says when the automation would have fired.
+    #[arg(long)]
+    dry_run: bool,
+    /// The start of the history for --dry-run: a date, or an age such as 30d. The default is 7d.
+    #[arg(long, requires = "dry_run", value_parser = date::parse_from)]
+    from: Option<u64>,
+}
+
+#[derive(Args, Clone, Debug)]
+#[command(group = clap::ArgGroup::new("which").required(true).args(["jobs", "all"]))]
+pub struct JobSelection {
+    name: String,
+    /// Numbers of given-up jobs, as shown by `show`.
+    #[arg(value_name = "JOB")]
+    jobs: Vec<u64>,
+    /// Selects all given-up jobs.
+    #[arg(long)]
+    all: bool,
+}
+
+const COLUMNS: &[&str] = &["name", "on", "steps", "disabled", "owed", "given_up", "missed", "next_due_at"];
+
+pub(super) async fn run(client: &Client, command: AutomationCommand) -> Result<Output, CliError> {
+    let (mut service, request_id) = (client.automations(), client.request_id.clone());
+    let selected = |JobSelection { name, jobs, all }| v1::ChangeAutomationJobsRequest {
+        name,
+        jobs,
+        all,
+        request_id: request_id.clone(),
+    };
+    let (what, answer) = match command {
+        AutomationCommand::Add(change) => return put(client, change, None).await,
+        AutomationCommand::Update(change) => {
+            let stored =
+                service.get_automation(v1::GetAutomationRequest { name: change.name.clone() }).await?.into_inner();
+            return put(client, change, Some(stored)).await;
+        }
+        AutomationCommand::List => return list(client).await,
+        AutomationCommand::Show { name } => {
+            return Ok(show(service.get_automation(v1::GetAutomationRequest { name }).await?.into_inner()));
+        }
+        AutomationCommand::Expected => {
+            let files = service.list_expected_files(v1::ListExpectedFilesRequest {}).await?.into_inner().files;
+            return Ok(Output::many(
+                &["automation", "username", "due_at", "state"],
+                files.into_iter().map(to_json).collect(),
+            ));
+        }
+        AutomationCommand::Test { name, from, event, send } => {
+            let request =
+                v1::TestAutomationRequest { name, from_time: from.unwrap_or(0), event: event.unwrap_or(0), send };
+            return Ok(trial(service.test_automation(request).await?.into_inner()));
+        }
+        AutomationCommand::Remove { name } => {
+            let request = v1::DeleteAutomationRequest { name, request_id: request_id.clone(), expected_revision: None };
+            ("the automation is removed", service.delete_automation(request).await)
+        }
+        AutomationCommand::Resend(jobs) => {
+            ("the jobs are queued again", service.resend_automation_jobs(selected(jobs)).await)
+        }
+        AutomationCommand::Dismiss(jobs) => {
+            ("the jobs are dismissed", service.dismiss_automation_jobs(selected(jobs)).await)
+        }
+    };
+    Ok(Output::changed(what, answer.map_err(|status| CliError::of_change(status, &request_id))?.into_inner().result))
+}
+
+async fn put(client: &Client, change: Change, stored: Option<v1::Automation>) -> Result<Output, CliError> {
+    let (mut service, expected_revision) = (client.automations(), stored.as_ref().map(|stored| stored.revision));
+    let base = v1::Automation { name: change.name, status: None, ..stored.unwrap_or_default() };
+    let (automation, create) = (Some(change.fields.applied_to(base)), expected_revision.is_none());
+    if change.dry_run {
+        let request = v1::PreviewAutomationRequest { automation, create, from_time: change.from.unwrap_or(0) };
+        return Ok(trial(service.preview_automation(request).await?.into_inner()).with_note("nothing was stored"));
+    }
+    let request = v1::PutAutomationRequest { automation, request_id: client.request_id.clone(), expected_revision };
+    let answer =
+        if create { service.create_automation(request).await } else { service.update_automation(request).await };
+    let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
+    Ok(Output::changed(if create { "the automation is added" } else { "the automation is updated" }, answer.result))
+}
+
+async fn list(client: &Client) -> Result<Output, CliError> {
+    // A cluster has at most this many.
+    let request = v1::ListAutomationsRequest { page_size: 1_000, page_token: String::new() };
+    let all = client.automations().list_automations(request).await?.into_inner().automations;
+    let row = |one: &v1::Automation| {
+        let mut row = to_json(one.status.clone().unwrap_or_default());
+        (row["name"], row["on"], row["disabled"]) = (json!(one.name), json!(one.on), json!(one.disabled));
+        row["steps"] = json!(flotilla_api::human::automation::steps(one));
+        row
+    };
+    Ok(Output::preformatted(to_json(&all), table(COLUMNS, &Vec::from_iter(all.iter().map(row)))))
+}
+
+fn show(automation: v1::Automation) -> Output {
+    let (value, mut status) = (to_json(&automation), automation.status.clone().unwrap_or_default());
+    let recent = std::mem::take(&mut status.recent);
+    let mut fields = to_json(v1::Automation { status: None, ..automation });
+    if let (Value::Object(fields), Value::Object(status)) = (&mut fields, to_json(status)) {
+        fields.extend(status);
+        let is_unset = |value: &Value| [json!(null), json!(""), json!([]), json!(0)].contains(value);
+        fields.retain(|name, value| !is_unset(value) || ["owed", "given_up"].contains(&name.as_str()));
+    }
+    let text = super::output::Data::One(fields).text(Format::Table);
+    Output::preformatted(value, if recent.is_empty() { text } else { format!("{text}\n{}", outcomes(&recent)) })
+}
+
+fn outcomes(all: &[v1::AutomationOutcome]) -> String {
+    let row = |one: &v1::AutomationOutcome| {
+        let (job, details) = ((one.job > 0).then_some(one.job), flotilla_api::human::automation::details(one));
+        json!({"time": date::display(one.timestamp), "outcome": one.outcome, "username": one.username, "job": job, "details": details})
+    };
+    table(&["time", "outcome", "username", "job", "details"], &Vec::from_iter(all.iter().map(row)))
+}
+
+fn trial(trial: v1::AutomationTrial) -> Output {
+    let mut text = if trial.firings.is_empty() { String::new() } else { outcomes(&trial.firings) };
+    text.extend(trial.gaps.iter().map(|gap| format!("not known: {}\n", sanitize(gap))));
+    Output::preformatted(to_json(&trial), format!("{text}{}\n", sanitize(&trial.summary)))
+        .with_warnings(&trial.warnings)
+}

@@ -1,0 +1,182 @@
+//! Decides which events and users an automation concerns. Apply, dry runs and deadlines all ask here.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Automation, AutomationSpec, Selector, Trigger};
+use crate::event::Detail;
+use crate::{
+    AccountId, Event, FileEvent, FileStatus, FileVerb, Limits, Name, RecordKind, Referrer, State, User, rights,
+};
+
+const TEMPORARY: [&str; 5] = ["*.filepart", "*.part", "*.partial", "*.tmp", ".*"];
+/// The number of an automation's newest jobs that a later arrival can supersede.
+pub const SUPERSEDED_WITHIN: usize = 256;
+
+/// The file that an upload or a rename has left at its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileVersion {
+    pub inode: u64,
+    pub birth_ns: i64,
+    pub size: u64,
+    /// Whether it is a regular file.
+    pub is_file: bool,
+    /// Whether the event's user has sent all of its bytes.
+    pub is_new: bool,
+}
+
+/// Returns whether clients upload under such a name before they rename.
+pub fn is_temporary(name: &str) -> bool {
+    TEMPORARY.into_iter().any(|pattern| rights::fits(pattern, name.to_lowercase().as_bytes()))
+}
+
+pub fn version_in(details: &[Detail]) -> Option<FileVersion> {
+    details.iter().find_map(|detail| if let Detail::Version(version) = detail { Some(*version) } else { None })
+}
+
+/// Returns the path that an automation takes for the event's file: a rename's target, or what a symlink leads to.
+pub fn file_of(event: &FileEvent) -> &[u8] {
+    if event.target.is_empty() { &event.path } else { &event.target }
+}
+
+impl AutomationSpec {
+    /// Returns why the event does not match, or `None` if it does. `user` is the event's user as it is now.
+    pub fn mismatch(&self, event: &FileEvent, details: &[Detail], user: Option<&User>) -> Option<&'static str> {
+        let path = file_of(event);
+        let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+        let name = String::from_utf8_lossy(name).to_lowercase();
+        let fits = |pattern: &str| rights::fits(&pattern.to_lowercase(), name.as_bytes());
+        let mut wanted = self.names.iter().filter(|pattern| !pattern.starts_with('!')).peekable();
+        let size = version_in(details).map_or(event.size, |version| version.size);
+        Some(match () {
+            () if event.protocol().name == Self::PROTOCOL => "on: an automation has caused the event",
+            () if let Some(why) = self.trigger.mismatch(event, details) => why,
+            () if self.owner.iter().chain(&self.role).any(|role| event.role.as_ref() != Some(role)) => {
+                "role: the user had another role"
+            }
+            () if !self.users.is_empty() && !self.users.contains(&event.username) => "users: it is another user",
+            () if !self.has_group_of(user) => "groups: the user is in none of them",
+            () if self.below(path).is_none() => "path: the file is in another folder",
+            () if self.waits_for_arrivals() && is_temporary(&name) => "on: a temporary name never arrives",
+            () if wanted.peek().is_some() && !wanted.any(|pattern| fits(pattern)) => "names: the name fits none",
+            () if self.names.iter().filter_map(|it| it.strip_prefix('!')).any(fits) => "names: the name is excluded",
+            () if size < self.min_size => "min_size: the file is smaller, or its size is unknown",
+            () => return None,
+        })
+    }
+
+    pub fn waits_for_arrivals(&self) -> bool {
+        matches!(self.trigger, Trigger::Arrival | Trigger::Missing(_))
+    }
+
+    /// Returns the part of an absolute path below the filter's folder.
+    pub fn below<'a>(&self, path: &'a [u8]) -> Option<&'a [u8]> {
+        path.strip_prefix(self.path.trim_end_matches('/').as_bytes())?.strip_prefix(b"/")
+    }
+
+    fn has_group_of(&self, user: Option<&User>) -> bool {
+        self.groups.is_empty() || user.is_some_and(|user| user.groups.iter().any(|it| self.groups.contains(&it.group)))
+    }
+
+    pub fn selects(&self, user: &User) -> bool {
+        self.owner.iter().chain(&self.role).all(|role| user.role.as_ref() == Some(role))
+            && (self.users.is_empty() || self.users.contains(&user.username))
+            && self.has_group_of(Some(user))
+    }
+
+    /// Returns whether a matching event takes the place of an earlier one whose job still waits. It does if it renames
+    /// that file, or writes to it again.
+    pub fn supersedes(&self, later: &Event, earlier: &Event) -> bool {
+        let Some((new, old)) = later.file().zip(earlier.file()) else { return false };
+        let [is, was] = [later, earlier].map(|event| version_in(&event.details).map(|it| (it.inode, it.birth_ns)));
+        let is_same_file = match new.verb {
+            FileVerb::Rename => new.path == file_of(old),
+            _ => file_of(new) == file_of(old) && is.is_some() && is == was,
+        };
+        is_same_file && new.username == old.username && later.wall.0 < self.due_at(earlier)
+    }
+
+    /// Returns the time at which the job of an event may begin.
+    pub fn due_at(&self, event: &Event) -> u64 {
+        let waits = self.trigger == Trigger::Arrival && event.file().is_some();
+        event.wall.0 + if waits { u64::from(self.after_seconds) * 1_000 } else { 0 }
+    }
+}
+
+impl Trigger {
+    fn mismatch(&self, event: &FileEvent, details: &[Detail]) -> Option<&'static str> {
+        let (verb, is_ok) = (event.verb, event.status == FileStatus::Ok);
+        let (fires, why) = match self {
+            Trigger::Arrival | Trigger::Missing(_) => (
+                is_ok
+                    && matches!(verb, FileVerb::Upload | FileVerb::Rename)
+                    && version_in(details).is_none_or(|version| version.is_file),
+                "on: it is no successful upload or rename of a file",
+            ),
+            Trigger::Download => (
+                is_ok && verb == FileVerb::Download && details.contains(&Detail::ReachedEnd(true)),
+                "on: it is no download to the end of the file",
+            ),
+            Trigger::Delete => (is_ok && verb == FileVerb::Delete, "on: it is no successful removal"),
+            Trigger::Failure => (!is_ok && verb == FileVerb::Upload, "on: it is no failed upload"),
+            Trigger::Quota { .. } | Trigger::Expiry { .. } => (false, "on: no event fires this trigger"),
+        };
+        (!fires).then_some(why)
+    }
+}
+
+impl State {
+    /// Returns the enabled automations that may concern a user. It reads only the index.
+    pub fn automations_near<'a>(&'a self, user: &User) -> impl Iterator<Item = &'a Arc<Automation>> + use<'a> {
+        let mut names = BTreeSet::new();
+        if !self.indices.automations.is_empty() {
+            let groups = user.groups.iter().map(|one| Selector::Group(one.group.clone()));
+            let own = [Selector::All, Selector::User(user.username.clone())];
+            let selectors = own.into_iter().chain(groups).chain(user.role.clone().map(Selector::Role));
+            names.extend(selectors.filter_map(|selector| self.indices.automations.get(&selector)).flatten());
+        }
+        names.into_iter().filter_map(|name| self.automations.get(name)).filter(|row| !row.spec.is_disabled)
+    }
+
+    /// Returns the enabled automations that an event matches.
+    pub fn automations_of(&self, event: &FileEvent, details: &[Detail]) -> Vec<Arc<Automation>> {
+        let Some(user) = self.users.get(&event.username) else { return Vec::new() };
+        let matches = |row: &&Arc<Automation>| row.spec.mismatch(event, details, Some(user)).is_none();
+        self.automations_near(user).filter(matches).cloned().collect()
+    }
+
+    /// Returns the users that an automation selects.
+    pub fn users_selected_by<'a>(
+        &'a self,
+        spec: &'a AutomationSpec,
+    ) -> impl Iterator<Item = &'a Arc<User>> + Send + 'a {
+        let is_first = |at: usize, user: &User| user.groups.iter().all(|one| !spec.groups[..at].contains(&one.group));
+        let of_role = |referrer: &Referrer| if let Referrer::User(name) = referrer { self.user(name) } else { None };
+        let near: Box<dyn Iterator<Item = &Arc<User>> + Send> = match spec.owner.as_ref().or(spec.role.as_ref()) {
+            _ if !spec.users.is_empty() => Box::new(spec.users.iter().filter_map(|name| self.user(name))),
+            _ if !spec.groups.is_empty() => {
+                Box::new(spec.groups.iter().enumerate().flat_map(move |(at, group)| {
+                    self.members_after(group, None).filter(move |user| is_first(at, user))
+                }))
+            }
+            Some(role) => Box::new(self.referrers(RecordKind::Role, role).filter_map(of_role)),
+            None => Box::new(self.users_after(None)),
+        };
+        near.filter(|user| spec.selects(user))
+    }
+
+    /// Returns the virtual folders to which automations deliver the user's files.
+    pub(crate) fn destination_folders<'a>(&'a self, user: &'a User) -> impl Iterator<Item = &'a Name> {
+        let selecting = self.automations_near(user).filter(|row| row.spec.selects(user));
+        selecting.flat_map(|row| row.spec.destinations()).filter_map(|to| to.folder.as_ref())
+    }
+
+    /// Returns the lowest limits among those of these folders that are in the account.
+    pub(crate) fn destination_limits(&self, user: &User, account: AccountId) -> Option<Limits> {
+        let folders = self.destination_folders(user).filter_map(|name| self.folders.get(name));
+        let within = folders.filter(|row| self.folder_account(&row.spec).is_some_and(|it| it.id == account));
+        within.map(|row| self.folder_limits(&row.spec)).reduce(Limits::min_each)
+    }
+}
