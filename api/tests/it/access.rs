@@ -74,11 +74,11 @@ async fn no_call_answers_without_a_token_or_to_an_unknown_one() {
 }
 
 /// Returns a permission with the one that it needs beside it.
-fn with_history(held: &str) -> Vec<&str> {
+pub fn with_history(held: &str) -> Vec<&str> {
     if held == "manage_automations" { vec![held, "view_events"] } else { vec![held] }
 }
 
-fn may(held: &str, verb: Verb) -> bool {
+pub fn may(held: &str, verb: Verb) -> bool {
     verb.permission().is_none_or(|needed| held == "*" || with_history(held).contains(&needed))
 }
 

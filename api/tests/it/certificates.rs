@@ -68,13 +68,13 @@ async fn every_route_answers_to_the_certificate_of_who_holds_its_permission_and_
     let server = server(&ca, &clients).await;
     for (number, held) in PERMISSIONS.into_iter().enumerate() {
         let name = format!("holder{number}");
-        put(&server, &name, spec(&[held]));
+        put(&server, &name, spec(&crate::access::with_history(held)));
         let mut own = Certified::connect(&server, &ca, clients.sign(&name)).await;
         // A login requires a password, not a certificate.
         for (method, route, verb) in ROUTES.iter().filter(|(.., verb)| *verb != Verb::Login) {
             let named = [("{username}", "nobody"), ("{name}", "nothing"), ("{id}", "1-2-3")];
             let path = named.iter().fold((*route).to_owned(), |path, (hole, name)| path.replace(hole, name));
-            let may = verb.permission().is_none_or(|needed| held == "*" || held == needed);
+            let may = crate::access::may(held, *verb);
             let status = own.call(method, &path).await;
             assert_eq!(status == StatusCode::FORBIDDEN, !may, "{method} {route} with {held}: {status}");
             assert_ne!(status, StatusCode::UNAUTHORIZED, "{method} {route} with {held}");

@@ -106,6 +106,16 @@ for step in ["pause", "resume", "cancel"]:
 expect(200, "GET", "/actions?given_up=true")
 expect(202, "POST", "/actions/resend", body={"all": True})
 expect(200, "POST", "/actions/dismiss", body={"all": True})
+automation = {"name": "one", "on": "arrival", "move_to": "/done"}
+expect(201, "POST", "/automations", body=automation)
+assert expect(200, "GET", "/automations") == [expect(200, "GET", "/automations/one", "/automations/{name}")]
+expect(200, "PUT", "/automations/one", "/automations/{name}", body=automation | {"disabled": True})
+every_job = {"all": True}
+for status, verb, given in [(200, "preview", automation), (200, "test", None), (202, "resend", every_job)]:
+    expect(status, "POST", f"/automations/one/{verb}", f"/automations/{{name}}/{verb}", body=given)
+expect(200, "POST", "/automations/one/dismiss", "/automations/{name}/dismiss", body=every_job)
+expect(200, "GET", "/expected-files")
+expect(200, "DELETE", "/automations/one", "/automations/{name}")
 assert expect(200, "GET", "/uploads?username=one") == []
 expect(404, "DELETE", "/uploads/one/none", "/uploads/{username}/{id}")
 seen.add(("delete", "/uploads/{username}/{id}"))

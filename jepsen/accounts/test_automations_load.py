@@ -1,0 +1,60 @@
+"""Automations under load. With `-s` the tests print the figures of docs/figures.md."""
+
+import statistics
+import time
+
+import pytest
+from automations import Automation, address
+from processes import soon
+from servers import ok
+from test_automations import cluster  # noqa: F401
+
+pytestmark = pytest.mark.long
+
+
+def upload(user, folder, count):
+    """Uploads `count` small files with OpenSSH, and returns the seconds."""
+    folder.mkdir(exist_ok=True)
+    for number in range(count):
+        (folder / str(number)).write_text("x")
+    began = time.monotonic()
+    user.cluster.sftp(user.name, f"put -r {folder} {time.time_ns()}")
+    return time.monotonic() - began
+
+
+def test_ten_thousand_uploads_make_two_mails(user, tmp_path):
+    to = address()
+    orders = Automation(user, f"--mail {to} --digest 1m")
+    seconds = upload(user, tmp_path / "files", 10_000)
+    soon(lambda: orders.status()["owed"] == 0, 130)
+    counts = [int(mail["subject"].split()[-2]) for mail in user.cluster.mail.to(to)]
+    print(f"\n10,000 uploads in {seconds:.0f} s made mails of {counts} events")
+    assert (sum(counts), len(counts) <= 2 + seconds // 60) == (10_000, True)
+
+
+def test_a_job_starts_after_its_wait_and_after_its_runners_death(user):
+    orders = Automation(user, "--call erp --after 2s")
+    for count in [1, 2]:
+        user.client().write(str(count), b"x")
+        user.await_logout()
+        due = time.monotonic() + 2
+        if count == 2:
+            due = time.monotonic()
+            user.cluster.restart(orders.status()["runners"][0] - 1, until=lambda: None)
+        soon(lambda: len(orders.calls()) == count)  # noqa: B023
+        print(f"\ncall {count} came {time.monotonic() - due:.1f} s after its wait or the kill")
+    user.cluster.await_ready()
+
+
+def test_idle_automations_log_nothing(user, user_with, tmp_path):
+    def median():
+        return statistics.median(upload(user, tmp_path / "files", 500) for _ in range(5))
+
+    nodes, before = user.cluster, median()
+    for other in [user, *(user_with() for _ in range(19))]:
+        for number in range(49):
+            fields = {"name": f"{other.name}-{number}", "on": "arrival", "users": [other.name], "names": ["*.csv"]}
+            ok(nodes.rest("POST", "automations", fields | {"call": "erp"}))
+    print(f"\n980 automations, 49 of them the user's: uploads take {median() / before:.2f} times as long")
+    assert not [one for one in nodes.get("events?kind=automation_fired")["events"] if "-" in one["object_name"]]
+    assert nodes.get(f"automations/{user.name}-0")["status"]["runners"] == []
