@@ -35,9 +35,9 @@ def test_ten_thousand_uploads_make_two_mails(user, tmp_path):
 def test_a_job_starts_after_its_wait_and_after_its_runners_death(user):
     orders = Automation(user, "--call erp --after 2s")
     for count in [1, 2]:
-        user.client().write(str(count), b"x")
+        client, due = user.client(), time.monotonic() + 2
+        client.write(str(count), b"x")
         user.await_logout()
-        due = time.monotonic() + 2
         if count == 2:
             due = time.monotonic()
             user.cluster.restart(orders.status()["runners"][0] - 1, until=lambda: None)
