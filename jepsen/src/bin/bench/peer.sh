@@ -50,6 +50,7 @@ DefaultRoot ~
 UseReverseDNS off
 DelayEngine off
 AllowOverride off
+AllowOverwrite on
 WtmpLog off
 TransferLog none
 END
