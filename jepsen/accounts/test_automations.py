@@ -47,9 +47,10 @@ def test_each_file_fires_once_with_every_client(user, tmp_path):
     run("rclone", "--config", "", "copyto", file, remote)
     user.lftp(f"set xfer:use-temp-file yes; put {file} -o in/lftp.csv")
     user.curl("in/curl.csv", "-T", file, node=1)
+    run("scp", "-O", "-p", *user.cluster.ssh_options(), file, f"{user.name}@127.0.0.1:in/scp.csv")
 
-    names = sorted(f"{name}.csv" for name in ["openssh", "paramiko", "staged", "rclone", "lftp", "curl"])
-    calls = sorted((call["outcome"], call["file"], call["moved_to"]) for call in orders.await_calls(6))
+    names = sorted(f"{name}.csv" for name in ["openssh", "paramiko", "staged", "rclone", "lftp", "curl", "scp"])
+    calls = sorted((call["outcome"], call["file"], call["moved_to"]) for call in orders.await_calls(7))
     assert calls == [("moved", f"/in/{name}", f"/done/{user.name}/{name}") for name in names]
     user.assert_holds({f"done/{user.name}/{name}": 5 for name in names})
     tried = orders.cli("test")
@@ -174,6 +175,22 @@ def test_mail_is_retried_or_visibly_given_up_and_later_ones_wait(user):
     orders.cli("resend", "--all")
     assert "120 arrived" in mail.await_mail(refusing)["subject"]
     assert len(mail.to(busy)) == 1
+
+
+def test_a_waiting_mail_follows_the_users_address_and_role(user_with):
+    mail, (old, new, ops) = user_with().cluster.mail, [address() for _ in range(3)]
+    moved, promoted = user_with(email=old), user_with()
+    mail.server.stop()
+    both = [Automation(moved, "--mail user"), Automation(promoted, f"--mail {ops}")]
+    for user, orders in zip([moved, promoted], both, strict=True):
+        user.client().write("a", b"x")
+        orders.await_problem("mail server")
+    moved.cluster.cli("user", "update", moved.name, "--email", new)
+    moved.cluster.cli("user", "update", promoted.name, "--role", "red")
+    mail.start()
+    mail.await_mail(new)
+    soon(lambda: "role has changed" in both[1].status()["recent"][0]["reason"], 40)
+    assert (mail.to(old), mail.to(ops)) == ([], [])
 
 
 def test_downloads_removals_and_failures_are_told_after_an_outage_of_the_receiver(user_with):

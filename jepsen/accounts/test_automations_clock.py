@@ -1,10 +1,11 @@
 """Deadlines, quotas and expiry, on a cluster whose wall clock the tests set."""
 
-import json
+import contextlib
 import time
 
 import pytest
 from automations import Automation, Receiver
+from cluster import PROGRAM
 from ftp_cluster import FtpUser
 from logins import Console, new_admin
 from processes import soon
@@ -66,24 +67,43 @@ def test_a_deadline_is_silent_only_for_a_proven_arrival(timed):
 
 
 def test_a_quota_and_an_expiry_fire_once_for_each_occasion(timed):
-    def set_usage(size):
-        user.client().write("file", b"x" * size)
-        user.assert_exact()
+    def fired_at(size):
+        """Returns how often the user has fired. The call for a witness proves that the runner has seen this size."""
+        for one, amount in [(user, size), (witness := witnesses.pop(), 99)]:
+            one.client().write("file", b"x" * amount)
+            one.assert_exact()
         # A change makes the runner look at once.
         full.cli("update", "--digest", 60 + size)
-        return json.dumps(full.cli("test")["firings"])
+        soon(lambda: any(witness.name in call["reason"] for call in full.await_calls(1)))
+        return sum(user.name in call["reason"] for call in full.await_calls(1))
 
     timed.set_clock(now := MIDNIGHT + 10 * DAY)
     user = FtpUser(timed, timed.files, quota_size=100, expiration_date=(now + 3 * DAY) * 1000)
-    full, expiring = (
-        Automation(user, "--percent 80 --call erp", "quota"),
-        Automation(user, "--days 7 --call erp", "expiry"),
-    )
+    witnesses = [FtpUser(timed, timed.files, quota_size=100) for _ in range(5)]
+    full = Automation(user, "--percent 80 --call erp " + " ".join(f"--user {one.name}" for one in witnesses), "quota")
+    expiring = Automation(user, "--days 7 --call erp", "expiry")
     assert expiring.await_calls(1)[0]["due_at"] == (now + 3 * DAY) * 1000
-    assert "80 %" in set_usage(80)
-    full.await_calls(1)
-    assert set_usage(77) == "[]"
-    assert "81 %" in set_usage(81)
+    assert [fired_at(size) for size in [80, 77, 81, 75, 90]] == [1, 1, 1, 1, 2]
     timed.cli("user", "update", user.name, "--expiration-date", time.strftime("%F", time.gmtime(now + 4 * DAY)))
     expiring.cli("update", "--digest", 61)
-    assert [len(one.await_calls(count)) for one, count in [(expiring, 2), (full, 1)]] == [2, 1]
+    assert len(expiring.await_calls(2)) == 2
+
+
+def test_a_deadline_within_the_period_that_a_restore_has_lost_is_unknown(tmp_path):
+    nodes = TimedCluster(tmp_path)
+    nodes.receiver = Receiver()
+    with contextlib.contextmanager(nodes.serve)(nodes.receiver.section(), nodes=1):
+        nodes.set_clock(MIDNIGHT)
+        prices = Automation(FtpUser(nodes, nodes.files), "--due 06:00 --zone UTC --call erp", "missing")
+        nodes.cli("backup", "save", backup := tmp_path / "backup")
+        config, key = tmp_path / "node1/flotilla.toml", tmp_path / "old.key"
+        restore = f"""mv {tmp_path}/node1/data/identity/cluster.key {key}
+            rm -r {tmp_path}/node1/data {tmp_path}/files/.flotilla {tmp_path}/vault/.flotilla
+            sed -i /^cluster_id/d {config}
+            {PROGRAM} backup restore {backup} --old-cluster-key-file {key} --config {config} && exec "$@" """
+        nodes.set_clock(MIDNIGHT + 5 * HOUR)
+        nodes.restart(0, "sh", "-c", restore, "sh")
+        prices.cli("update", "--enable")
+        nodes.set_clock(MIDNIGHT + 6 * HOUR + 60)
+        (call,) = prices.await_calls(1)
+        assert (call["outcome"], "a restore has lost" in call["reason"]) == ("unknown", True)

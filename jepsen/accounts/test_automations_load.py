@@ -55,6 +55,9 @@ def test_idle_automations_log_nothing(user, user_with, tmp_path):
         for number in range(49):
             fields = {"name": f"{other.name}-{number}", "on": "arrival", "users": [other.name], "names": ["*.csv"]}
             ok(nodes.rest("POST", "automations", fields | {"call": "erp"}))
+    index = nodes.log_index()
     print(f"\n980 automations, 49 of them the user's: uploads take {median() / before:.2f} times as long")
     assert not [one for one in nodes.get("events?kind=automation_fired")["events"] if "-" in one["object_name"]]
-    assert nodes.get(f"automations/{user.name}-0")["status"]["runners"] == []
+    # A matching upload takes an entry of its own, and a runner takes one for its claim.
+    assert nodes.log_index() - index < 980
+    assert not [one for one in nodes.get("automations?limit=500") if one["status"]["runners"]]

@@ -4,6 +4,8 @@ import base64
 import contextlib
 import hashlib
 import json
+import re
+import shlex
 import subprocess
 import time
 
@@ -104,6 +106,18 @@ def test_event_rules_are_taken_over_or_hold_back_new_users(cluster, old, databas
     assert old.plan(*accepted) == {}
     assert cluster.get(f"users/{early}")["filters"]["retention"] == filters["retention"]
     old.undo("--all")
+
+
+def test_the_command_that_a_plan_gives_for_an_event_rule_works(cluster, old):
+    partner = old.user("partner")
+    rename = {"key": "/{{.VirtualPath}}", "value": "/done/{{.ObjectName}}"}
+    moves = {"type": 9, "options": {"fs_config": {"type": 1, "renames": [rename]}}}
+    old.event_rule("orders", 1, {"fs_events": ["upload"], "options": {"names": [{"pattern": partner}]}}, moves)
+    old.plan("--apply")
+    (command,) = re.findall(r"`flotilla (automation add [^`]*)`", old.plan_file.read_text())
+    cluster.cli(*shlex.split(command), "--after", "1s")
+    (client := cluster.client(partner)).write("a.csv", b"order")
+    soon(lambda: client.listdir("done") == ["a.csv"])
 
 
 def test_rights_that_cannot_be_kept_are_refused_by_name(old):

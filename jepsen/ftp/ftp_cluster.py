@@ -93,6 +93,9 @@ class FtpCluster(Cluster):
     def get(self, path):
         return ok(self.rest("GET", path)).json()
 
+    def log_index(self):
+        return int(ok(self.rest("GET", "roles")).headers["flotilla-log-index"])
+
     def log(self, node=0):
         """Returns the complete lines of a node's log."""
         return [json.loads(line) for line in (self.folder / f"node{node + 1}/node.log").read_text().split("\n")[:-1]]

@@ -29,7 +29,12 @@ impl JsonSchema for AutomationBody {
     }
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
-        v1::Automation::json_schema(generator)
+        let mut schema = v1::Automation::json_schema(generator);
+        if let Some(fields) = schema.get_mut("properties").and_then(Value::as_object_mut) {
+            fields
+                .insert("status".into(), serde_json::json!({"description": "Ignored, so that a GET can be put back."}));
+        }
+        schema
     }
 }
 

@@ -315,6 +315,10 @@ pub trait Root: Send + Sync + 'static {
     async fn hard_link(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
         Err(VfsError::Unsupported("hard links"))
     }
+    /// Makes the entry at `path` durable, for a caller that cannot know whether its creator has.
+    async fn sync_name(&self, _path: &[u8], _guard: &GuardRef) -> VfsResult<()> {
+        Ok(())
+    }
     async fn space(&self, guard: &GuardRef) -> VfsResult<Space>;
 }
 

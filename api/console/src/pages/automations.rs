@@ -66,7 +66,9 @@ async fn list(cx: Arc<Context>) -> Outcome {
         ),
         false => ui::table("Automations", &[("Name", ""), ("Fires on", ""), ("Steps", "wide"), ("State", "")], rows),
     };
-    let add = html! { @if cx.may(CHANGE) { a.button.main href=(ui::url("/automation/edit", &[])) { (Icon::Plus) "New automation" } } };
+    let add = html! {
+        @if cx.may(CHANGE) { a.button.main href=(ui::url("/automation/edit", &[])) { (Icon::Plus) "New automation" } }
+    };
     let content = html! {
         (ui::heading("Automations", "Copies, moves, mails and calls.", add))
         (cx.live("automations", html! { section.card { (table) } }))
@@ -113,7 +115,9 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let (status, name) = (one.status.clone().unwrap_or_default(), [("name", one.name.as_str())]);
     let buttons = html! {
         a.button href=(cx.url_with(&[("test", "yes")])) { "Try on the last 7 days" }
-        @if !one.call.is_empty() || one.mail.iter().any(|to| to != flotilla_model::AutomationSpec::THE_USER) { (cx.post_button(SEND, &name, "", "Send a trial notice")) }
+        @if !one.call.is_empty() || one.mail.iter().any(|to| to != flotilla_model::AutomationSpec::THE_USER) {
+            (cx.post_button(SEND, &name, "", "Send a trial notice"))
+        }
         (cx.post_button(REMOVE, &name, "danger", "Remove…"))
         @if cx.may(CHANGE) { a.button.main href=(ui::url("/automation/edit", &name)) { (Icon::Edit) "Edit" } }
     };
@@ -126,10 +130,14 @@ async fn show(cx: Arc<Context>) -> Outcome {
             @for node in &status.runners { dt { "Runs on" } dd { "Node " (node) } }
             @if status.given_up > 0 {
                 dt { "Given up" }
-                dd { div.row { (cx.post_button(RESEND, &name, "slim", "Resend all")) (cx.post_button(DISMISS, &name, "slim danger", "Dismiss all…")) } }
+                dd { div.row {
+                    (cx.post_button(RESEND, &name, "slim", "Resend all"))
+                    (cx.post_button(DISMISS, &name, "slim danger", "Dismiss all…"))
+                } }
             }
         }
-        @if status.recent.is_empty() { (ui::empty(Icon::Clock, "No outcome yet", "", "")) } @else { (outcomes(&cx, status.recent.iter())) }
+        @if status.recent.is_empty() { (ui::empty(Icon::Clock, "No outcome yet", "", "")) }
+        @else { (outcomes(&cx, status.recent.iter())) }
     };
     let work = ui::card("Last outcomes", "", work);
     // A live page would search the history again each second.
@@ -139,7 +147,10 @@ async fn show(cx: Arc<Context>) -> Outcome {
     };
     let content = html! {
         (ui::heading(ui::text(&one.name), ui::text(ui::sentence(&steps(&one))), buttons))
-        div.split { div.stack { (main) } div.stack { (ui::card("Settings", "", form::facts(&one))) (why_card(&cx, &one.name)) } }
+        div.split {
+            div.stack { (main) }
+            div.stack { (ui::card("Settings", "", form::facts(&one))) (why_card(&cx, &one.name)) }
+        }
     };
     Ok(Page::new(one.name.clone(), content).into())
 }

@@ -78,6 +78,10 @@ impl Root for EncryptedRoot {
         self.inner.make_dir(path, mode, durability, guard).await
     }
 
+    async fn sync_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        self.inner.sync_name(path, guard).await
+    }
+
     async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         self.inner.remove_dir(path, durability, guard).await
     }

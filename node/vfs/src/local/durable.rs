@@ -9,6 +9,8 @@ use rustix::fs::{Mode, OFlags};
 use crate::{Durability, GuardRef, VfsResult};
 
 use super::Shared;
+use super::resolve::Access;
+use super::root::OpenRoot;
 use super::system::{Identity, guarded, identity, stat_of};
 
 /// The maximum number of tracked unsynced folders. Beyond it, the whole file system is synced.
@@ -90,6 +92,12 @@ impl Shared {
             Durability::Close => self.sync_folder(folder, guard),
             Durability::None => Ok(()),
         }
+    }
+}
+
+impl OpenRoot {
+    pub(super) fn sync_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        self.shared.sync_folder(&self.resolve(path, Access::Sync, guard)?.folder, guard)
     }
 }
 

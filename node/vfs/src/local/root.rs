@@ -129,6 +129,11 @@ impl Root for LocalRoot {
         self.run(durability, move || root.get(&guard)?.make_dir(&path, mode, durability, &guard)).await
     }
 
+    async fn sync_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run_blocking(move || root.get(&guard)?.sync_name(&path, &guard)).await
+    }
+
     async fn remove_dir(&self, path: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let (root, path, guard) = owned_args(self, path, guard);
         self.run(durability, move || root.get(&guard)?.remove_dir(&path, durability, &guard)).await

@@ -176,3 +176,20 @@ fn a_target_folder_stays_and_the_numbers_of_automations_are_bounded() {
     assert_eq!(accepted("each", Some("r"), |at| vec![name(&format!("u{at}"))]), 80);
     assert_eq!(accepted("operator", None, |at| vec![name(&format!("u{at}"))]), 899);
 }
+
+#[test]
+fn no_automation_is_stored_while_a_member_cannot_run_it() {
+    let (mut world, _) = logged_in(level::AUTOMATIONS - 1);
+    assert!(world.run(put("a", moves())).unwrap_err().to_string().contains("an automation"));
+    assert!(world.state.record::<AutomationSpec>(&kept("a")).is_none());
+}
+
+#[test]
+fn a_restore_disables_automations_and_gives_their_jobs_up() {
+    let (mut world, session) = logged_in(level::AUTOMATIONS);
+    let id = add(&mut world, "a", moves());
+    world.record_files(vec![arrival(session, None, "/in/a", 1)]);
+    let state = world.state.restored("new", &Default::default(), put_node(1), WallTime(world.wall)).unwrap();
+    assert!(state.automation(&id).unwrap().spec.is_disabled);
+    assert_eq!((state.job_count(&id, Owed), state.job_count(&id, GivenUp)), (0, 1));
+}

@@ -25,7 +25,7 @@ const TRIGGERS: [(&str, &str, &str); 7] = [
     ("expiry", "A user expires soon", "Once for each date."),
 ];
 
-/// An input: its field, its label, its hint, the triggers that use it (all if none), and whether it has one item a line.
+/// An input: its field, label and hint, the triggers that use it (all if none), and whether it has one item a line.
 struct Input(&'static str, &'static str, &'static str, &'static str, bool);
 
 const FILES: &str = "arrival missing download delete failure";

@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flotilla_archive::Search;
+use flotilla_archive::{ChainedEvent, Search};
 use flotilla_model::command::MAX_JOBS;
-use flotilla_model::{Automation, AutomationSpec, Event, JobState, LogIndex, Outcome, OutcomeReport};
+use flotilla_model::{Automation, AutomationSpec, JobState, LogIndex, Outcome, OutcomeReport};
 use tokio::time::{Instant, sleep};
 
 use super::digest::compose;
@@ -30,11 +30,16 @@ struct Recipient {
 
 /// A job whose mails are not all sent.
 struct Pending {
+    event: ChainedEvent,
     notice: Notice,
     due_at: u64,
     loaded: Instant,
     /// The recipients who have yet to get it.
     waiting: BTreeSet<Recipient>,
+    /// The recipients who have got it or have refused it.
+    served: BTreeSet<Recipient>,
+    /// Why a recipient cannot be mailed at present.
+    obstacle: Option<String>,
     refusal: Option<String>,
 }
 
@@ -73,7 +78,7 @@ impl Outbox {
         while let Some((&first, &last)) = new.first().zip(new.last()) {
             let page = history.search(&state, Search { limit: 256, ..Search::of(first..=last) }).await;
             for event in page.events.iter().filter(|event| new.remove(&event.number)) {
-                self.jobs.insert(event.number, pending(run, automation, event));
+                self.jobs.insert(event.number, Pending::new(run, automation, event.clone()));
             }
             let rest = new.split_off(&if page.rest.is_empty() { u64::MAX } else { *page.rest.start() });
             missing.extend(std::mem::replace(&mut new, rest));
@@ -93,7 +98,11 @@ impl Outbox {
                 digests.entry(to.clone()).or_default().push(*job);
             }
         }
-        for (to, jobs) in digests.into_iter().take_while(|_| run.current().is_some()) {
+        for (to, mut jobs) in digests.into_iter().take_while(|_| run.current().is_some()) {
+            jobs.retain(|job| self.jobs.get_mut(job).is_some_and(|pending| pending.is_still_for(&to, run, automation)));
+            if jobs.is_empty() {
+                continue;
+            }
             let notices = Vec::from_iter(jobs.iter().map(|job| &self.jobs[job].notice));
             let (subject, body) = compose(automation, &notices, to.is_user);
             let sent =
@@ -108,7 +117,7 @@ impl Outbox {
             for job in jobs {
                 let Some(pending) = self.jobs.get_mut(&job) else { continue };
                 if !is_passing || pending.loaded.elapsed() >= run.retry_time.unwrap_or_default() {
-                    pending.waiting.remove(&to);
+                    pending.served.extend(pending.waiting.take(&to));
                     pending.refusal = pending.refusal.take().or_else(|| refusal.clone());
                 }
             }
@@ -121,7 +130,7 @@ impl Outbox {
     async fn settle(&mut self, run: &Run) {
         let mut by_refusal = BTreeMap::<_, Vec<u64>>::new();
         for (job, pending) in self.jobs.extract_if(.., |_, pending| pending.waiting.is_empty()) {
-            by_refusal.entry(pending.refusal).or_default().push(job);
+            by_refusal.entry(pending.refusal.or(pending.obstacle)).or_default().push(job);
         }
         for (refusal, jobs) in by_refusal {
             run.finish(jobs, outcome_of(refusal)).await;
@@ -134,22 +143,38 @@ fn outcome_of(refusal: Option<String>) -> OutcomeReport {
     OutcomeReport { outcome, reason: refusal.unwrap_or_default(), ..OutcomeReport::default() }
 }
 
-fn pending(run: &Run, automation: &Automation, event: &Event) -> Pending {
-    let (state, spec) = (run.state(), &automation.spec);
-    let notice = Notice { cause: None, ..Notice::of(spec, event).unwrap_or_default() };
-    let (mut waiting, mut refusal) = (BTreeSet::new(), run.check_user(automation, event).err());
-    let allowed = if refusal.is_some() { &[][..] } else { &spec.mail };
-    for address in allowed {
-        let is_user = address == AutomationSpec::THE_USER;
-        let user = notice.report.username.as_ref().and_then(|name| state.user(name));
-        let address = if is_user { user.map(|user| &user.email) } else { Some(address) };
-        match address.filter(|address| !address.is_empty()).cloned() {
-            Some(address) => _ = waiting.insert(Recipient { address, is_user }),
-            None => refusal = Some("the user has no e-mail address".into()),
+impl Pending {
+    fn new(run: &Run, automation: &Automation, event: ChainedEvent) -> Pending {
+        let notice = Notice { cause: None, ..Notice::of(&automation.spec, &event).unwrap_or_default() };
+        let (due_at, loaded) = (automation.spec.due_at(&event), Instant::now());
+        let (waiting, served) = (BTreeSet::new(), BTreeSet::new());
+        let mut pending = Pending { event, notice, due_at, loaded, waiting, served, obstacle: None, refusal: None };
+        pending.find_recipients(run, automation);
+        pending
+    }
+
+    /// The user's role and address may have changed while the mail waited (protocol rule 23.3).
+    fn is_still_for(&mut self, to: &Recipient, run: &Run, automation: &Automation) -> bool {
+        self.find_recipients(run, automation);
+        self.waiting.contains(to)
+    }
+
+    fn find_recipients(&mut self, run: &Run, automation: &Automation) {
+        let (state, addresses) = (run.state(), &automation.spec.mail);
+        let user = self.notice.report.username.as_ref().and_then(|name| state.user(name));
+        self.waiting.clear();
+        self.obstacle = match addresses.is_empty() {
+            true => Some("the automation has no recipient any more".into()),
+            false => run.check_user(automation, &self.event).err(),
+        };
+        for address in if self.obstacle.is_some() { &[][..] } else { addresses } {
+            let is_user = address == AutomationSpec::THE_USER;
+            let address = if is_user { user.map(|user| &user.email) } else { Some(address) };
+            match address.filter(|address| !address.is_empty()).cloned() {
+                Some(address) => _ = self.waiting.insert(Recipient { address, is_user }),
+                None => self.obstacle = Some("the user has no e-mail address".into()),
+            }
         }
+        self.waiting.retain(|to| !self.served.contains(to));
     }
-    if spec.mail.is_empty() {
-        refusal = Some("the automation has no recipient any more".into());
-    }
-    Pending { notice, due_at: spec.due_at(event), loaded: Instant::now(), waiting, refusal }
 }

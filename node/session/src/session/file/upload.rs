@@ -249,6 +249,21 @@ impl Upload {
         Ok(())
     }
 
+    /// Fills the upload with the content and the times of `file`, whose attributes are `seen`.
+    pub async fn copy_with_times(
+        &self,
+        mount: &Mount,
+        work: &Work,
+        file: &dyn File,
+        seen: &FileStat,
+    ) -> Result<(), FileError> {
+        // A store needs the times before the data, and a file system after it.
+        let times = SetStat { times: Some((seen.atime.0, seen.mtime.0)), ..SetStat::default() };
+        self.set_stat(mount, work, times).await?;
+        self.copy_from(mount, work, file, seen.size).await?;
+        self.set_stat(mount, work, times).await
+    }
+
     async fn append(&self, mount: &Mount, work: &Work, data: Bytes) -> Result<(), FileError> {
         let _one_at_a_time = self.appending.lock().await;
         let end = self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))?.size;

@@ -122,6 +122,10 @@ impl ReadOnly<dyn Root> {
         self.0.real_path(path, guard).await
     }
 
+    pub async fn sync_name(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        self.0.sync_name(path, guard).await
+    }
+
     pub async fn space(&self, guard: &GuardRef) -> VfsResult<Space> {
         self.0.space(guard).await
     }

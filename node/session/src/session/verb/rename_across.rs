@@ -4,12 +4,11 @@
 mod direct;
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{FileKind, FileStat, Guard, NameUse, SetStat, VfsError, Writers};
+use flotilla_vfs::{FileKind, FileStat, Guard, NameUse, VfsError, Writers};
 
-use super::stage::{Begin, stage};
+use super::stage::stage_copy;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
@@ -53,7 +52,7 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
 
 async fn copy(source: &Side<'_>, file: &FileStat, target: &Side<'_>, replaces: bool) -> Result<(), FileError> {
     let file = &source.mount.await_writers(&source.change, (source.path, file), Writers::All).await?;
-    let upload = target.stage(file, replaces).await?;
+    let upload = stage_copy(target.mount, &target.change, &target.rights, target.path, file, replaces).await?;
     let moved = upload.end_on_error(target.mount, transfer(source, file, target, &upload).await).await;
     upload.remove_handle(target.mount).await;
     moved
@@ -68,11 +67,7 @@ async fn transfer(source: &Side<'_>, file: &FileStat, target: &Side<'_>, upload:
         if opened.inode() != file.inode {
             return Err(FileError::NotFound);
         }
-        // A store needs the times before the data, and a file system after it.
-        let times = SetStat { times: Some((file.atime.0, file.mtime.0)), ..SetStat::default() };
-        upload.set_stat(mount, work, times).await?;
-        upload.copy_from(mount, work, &*opened, file.size).await?;
-        upload.set_stat(mount, work, times).await?;
+        upload.copy_with_times(mount, work, &*opened, file).await?;
         if !source.mount.root.has_objects() {
             claim.check_unwritten(Writers::All).await?;
         }
@@ -116,14 +111,5 @@ impl<'a> Side<'a> {
             // An upload would write through a symlink instead of replacing it.
             Some(_) => Err(FileError::Exists),
         }
-    }
-
-    /// Reserves the quota for a copy of `file`, and begins its upload.
-    async fn stage(&self, file: &FileStat, replaces: bool) -> Result<Arc<Upload>, FileError> {
-        let attributes = SetStat { size: Some(file.size), mode: Some(file.mode), ..SetStat::default() };
-        let upload = stage(self.mount, &self.change, &self.rights, self.path, attributes, Begin::Empty).await?;
-        upload.is_rename.store(true, Ordering::Release);
-        upload.is_exclusive.store(!replaces, Ordering::Release);
-        Ok(upload)
     }
 }

@@ -1,8 +1,9 @@
 //! Creates the staged file of an upload.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
-use flotilla_vfs::{SetStat, UploadStart};
+use flotilla_vfs::{FileStat, SetStat, UploadStart};
 
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -56,4 +57,20 @@ pub(crate) async fn stage(
             Err(failure)
         }
     }
+}
+
+/// Reserves the quota for a copy of `file`, and begins its upload.
+pub(crate) async fn stage_copy(
+    mount: &Mount,
+    change: &Change<'_>,
+    rights: &Arc<RightsGuard>,
+    path: &VPath,
+    file: &FileStat,
+    replaces: bool,
+) -> Result<Arc<Upload>, FileError> {
+    let attributes = SetStat { size: Some(file.size), mode: Some(file.mode), ..SetStat::default() };
+    let upload = stage(mount, change, rights, path, attributes, Begin::Empty).await?;
+    upload.is_rename.store(true, Ordering::Release);
+    upload.is_exclusive.store(!replaces, Ordering::Release);
+    Ok(upload)
 }

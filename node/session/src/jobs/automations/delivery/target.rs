@@ -1,7 +1,6 @@
 //! Puts a file at its destination. Nothing there is overwritten.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use flotilla_model::{Destination, FileEvent, FileVerb, Outcome, file_of};
 use flotilla_vfs::{File, VfsError, Writers};
@@ -13,8 +12,8 @@ use crate::rules::patterns::path_below;
 use crate::rules::rights::RightsGuard;
 use crate::session::mount::Mount;
 use crate::session::verb::NEW_FOLDER_MODE;
-use crate::session::verb::stage::{Begin, stage};
-use crate::{FileError, FileKind, FileStat, OpenFlags, RequestSource, SetStat, VPath};
+use crate::session::verb::stage::stage_copy;
+use crate::{FileError, FileKind, FileStat, OpenFlags, RequestSource, VPath};
 
 const COMPARED_BYTES: usize = 1 << 20;
 const MAX_NAME_BYTES: usize = 255;
@@ -110,8 +109,14 @@ impl Target {
                 return Ok(false);
             }
         }
-        // The earlier attempt may have ended before its sync.
-        one.sync(&work.guard).await.map_err(|error| self.mount.failure(error)).map(|()| true)
+        // The earlier attempt may have ended before its syncs.
+        one.sync(&work.guard).await.map_err(|error| self.mount.failure(error))?;
+        self.sync_name(name).await.map(|()| true)
+    }
+
+    async fn sync_name(&self, name: &VPath) -> Result<(), FileError> {
+        let guard = no_links(&self.mount, &self.mount.begin().await?, &[name]);
+        self.mount.root.sync_name(name.as_bytes(), &guard).await.map_err(|error| self.mount.failure(error))
     }
 
     async fn make_folders(&self, job: &Delivery<'_>) -> Result<(), Stop> {
@@ -156,19 +161,12 @@ impl Target {
         let (mount, opened) = (&self.mount, open(&source.mount, at, file).await?);
         let work = &mount.begin().await?;
         let (change, rights) = (mount.begin_change(work).await?, RightsGuard::new(&work.guard, mount.user()?, &[]));
-        let attributes = SetStat { size: Some(file.size), mode: Some(file.mode), ..SetStat::default() };
-        let upload = stage(mount, &change, &rights, name, attributes, Begin::Empty).await?;
-        upload.is_rename.store(true, Ordering::Release);
-        upload.is_exclusive.store(true, Ordering::Release);
+        let upload = stage_copy(mount, &change, &rights, name, file, false).await?;
         let copied = async {
             if path_below(name.as_bytes(), &upload.target().1, mount.folds_case()) != Some(&[]) {
                 return Err(VfsError::Invalid(NO_LINKS).into());
             }
-            // A store needs the times before the data, and a file system after it.
-            let times = SetStat { times: Some((file.atime.0, file.mtime.0)), ..SetStat::default() };
-            upload.set_stat(mount, work, times).await?;
-            upload.copy_from(mount, work, &*opened, file.size).await?;
-            upload.set_stat(mount, work, times).await?;
+            upload.copy_with_times(mount, work, &*opened, file).await?;
             let now = opened.stat(&work.guard).await.map_err(|error| source.mount.failure(error))?;
             if (now.size, now.mtime) != (source.version.size, file.mtime) {
                 return Err(VfsError::BeingWritten.into());
@@ -193,6 +191,7 @@ impl Target {
         if job.is_retry && matches!(found, Err(Stop::Final(Outcome::Gone | Outcome::Replaced, _))) {
             for name in &self.names {
                 if look_up(mount, name).await?.is_some_and(|there| there.inode == source.inode()) {
+                    self.sync_name(name).await?;
                     return Ok(name.clone());
                 }
             }

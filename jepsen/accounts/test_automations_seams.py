@@ -1,0 +1,73 @@
+"""Automations where they meet hooks, read-only mounts, tenants' rights and sshd."""
+
+import json
+import os
+
+import pytest
+from automations import Automation, Receiver
+from ftp_cluster import FtpCluster, FtpUser
+from logins import get_token, new_admin
+from processes import soon
+from proxy import Proxy
+from servers import ok
+from shares import Share
+from test_subsystem import etc, sftp  # noqa: F401
+
+
+def judge(request):
+    call = json.loads(request.body)
+    return 403 if call["protocol"] == "Automation" and call["action"] in call["virtual_path"] else 200, {}, b""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory, etc):  # noqa: F811
+    nodes, hook = FtpCluster(tmp_path_factory.mktemp("seams")), Proxy(None)
+    nodes.receiver, hook.usual = Receiver(), judge
+    actions = f"[actions]\nexecute_on = ['pre-upload', 'pre-delete']\nhook = '{hook.url}'\n"
+    yield from nodes.serve(actions + nodes.receiver.section() + (etc / "flotilla.toml").read_text(), nodes=1)
+
+
+def outcomes(orders, count):
+    return {call["file"]: call["outcome"] for call in orders.await_calls(count)}
+
+
+def test_a_hook_can_refuse_the_copy_or_the_removal(user):
+    inbox = Share(user.cluster)
+    orders, client = Automation(user, f"--move-to folder:{inbox.name} --call erp"), user.client()
+    for name in ["pre-upload", "pre-delete", "fine"]:
+        client.write(name, b"order")
+    assert outcomes(orders, 3) == {"/pre-upload": "failed", "/pre-delete": "failed", "/fine": "moved"}
+    assert (user.files(), inbox.files()) == ({"pre-upload": 5, "pre-delete": 5}, {"fine": 5})
+
+
+def test_nothing_moves_into_a_read_only_mount(cluster):
+    shared = Share(cluster)
+    user = shared.guest(shared.at("/published", read_only=True))
+    orders = Automation(user, "--move-to /published --call erp")
+    user.client().write("a", b"order")
+    assert (outcomes(orders, 1), user.files(), shared.files()) == ({"/a": "failed"}, {"a": 5}, {})
+
+
+def test_a_tenants_job_has_only_the_users_rights_in_a_virtual_folder(cluster):
+    ok(cluster.rest("POST", "roles", {"name": "red"}))
+    drop, rights = Share(cluster), ["view_events", "manage_automations", "edit_users"]
+    permissions = {"/": ["*"], "/drop": ["upload"], "/own": ["*"]}
+    user = drop.guest(drop.at("/drop"), Share(cluster).at("/own"), role="red", permissions=permissions)
+    token = get_token(cluster.admins[0], new_admin(cluster, role="red", permissions=rights)).json()["access_token"]
+    fields = {"name": "red", "on": "arrival", "move_to": "/done", "call": "erp", "after_seconds": 1}
+    ok(cluster.rest("POST", "automations", fields, token))
+    for name in ["drop/a", "own/b"]:
+        user.client().write(name, b"order")
+    calls = soon(
+        lambda: len(found := [one for one in cluster.receiver.calls if one["automation"] == "red"]) == 2 and found
+    )
+    assert {call["file"]: call["outcome"] for call in calls} == {"/drop/a": "failed", "/own/b": "moved"}
+    assert (user.files(), drop.files()) == ({"done/own/b": 5}, {"a": 5})
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another system user")
+def test_an_upload_behind_sshd_fires(cluster, etc):  # noqa: F811
+    user = FtpUser(cluster, cluster.files, username="sys")
+    orders = Automation(user, "--move-to /done --call erp")
+    assert sftp("sys", etc, f"put {etc}/flotilla.toml a\n").returncode == 0
+    assert (outcomes(orders, 1), list(user.files())) == ({"/a": "moved"}, ["done/a"])
