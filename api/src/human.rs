@@ -9,5 +9,6 @@ pub mod patterns;
 pub mod permissions;
 pub mod rules;
 pub mod settings;
-pub mod size;
 pub mod value;
+
+pub use flotilla_auth::size;

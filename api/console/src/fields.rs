@@ -1,72 +1,25 @@
-//! The fields of a query string or a form.
+//! Reads the values of a query string or a form.
 
 use std::str::FromStr;
 
 use flotilla_api::ApiError;
+pub use flotilla_html::{CSRF, Fields};
 
-/// The field that proves that a form came from the console.
-pub const CSRF: &str = "csrf";
 /// The field that makes a repeated form take effect once.
 pub const REQUEST_ID: &str = "request_id";
 
-/// Named values in their original order. A name may repeat.
-#[derive(Clone, Default)]
-pub struct Fields(Vec<(String, String)>);
-
-impl Fields {
-    pub fn decode(encoded: &[u8]) -> Fields {
-        Fields(form_urlencoded::parse(encoded).into_owned().collect())
-    }
-
-    pub fn encode(&self) -> String {
-        form_urlencoded::Serializer::new(String::new()).extend_pairs(self.iter()).finish()
-    }
-
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
-    }
-
-    /// Returns the first value of a field, or "" if it is absent.
-    pub fn get(&self, name: &str) -> &str {
-        self.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
-    }
-
-    pub fn all(&self, name: &str) -> Vec<&str> {
-        self.iter().filter(|(known, _)| *known == name).map(|(_, value)| value).collect()
-    }
-
-    /// Returns whether a field has a value that is not empty.
-    pub fn has(&self, name: &str) -> bool {
-        !self.get(name).is_empty()
-    }
-
+pub trait Parse {
     /// Parses a field with `parser`, after trimming it. An empty field gives `None`.
-    pub fn parse<T>(&self, name: &str, parser: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, ApiError> {
-        let text = Some(self.get(name).trim()).filter(|text| !text.is_empty());
-        text.map(parser).transpose().map_err(|why| ApiError::field(name, why))
-    }
+    fn parse<T>(&self, name: &str, parser: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, ApiError>;
 
-    pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
+    fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, ApiError> {
         self.parse(name, |text| text.parse().map_err(|_| "write a whole number, such as 2".to_owned()))
-    }
-
-    pub fn push(&mut self, name: &str, value: impl ToString) {
-        self.0.push((name.to_owned(), value.to_string()));
-    }
-
-    /// Replaces all values of a field.
-    pub fn set(&mut self, name: &str, value: impl ToString) {
-        self.0.retain(|(known, _)| known != name);
-        self.push(name, value);
-    }
-
-    pub fn without(&self, names: &[&str]) -> Fields {
-        self.iter().filter(|(name, _)| !names.contains(name)).collect()
     }
 }
 
-impl<N: ToString, V: ToString> FromIterator<(N, V)> for Fields {
-    fn from_iter<I: IntoIterator<Item = (N, V)>>(pairs: I) -> Fields {
-        Fields(pairs.into_iter().map(|(name, value)| (name.to_string(), value.to_string())).collect())
+impl Parse for Fields {
+    fn parse<T>(&self, name: &str, parser: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, ApiError> {
+        let text = Some(self.get(name).trim()).filter(|text| !text.is_empty());
+        text.map(parser).transpose().map_err(|why| ApiError::field(name, why))
     }
 }

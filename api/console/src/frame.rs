@@ -2,7 +2,7 @@
 
 use axum::response::{Html, IntoResponse, Response};
 use flotilla_api::service::summary::Summary;
-use maud::{DOCTYPE, Markup, html};
+use maud::{Markup, html};
 
 use crate::context::Context;
 use crate::reply::Page;
@@ -36,14 +36,14 @@ pub fn with_login(cx: &Context, page: Page) -> Response {
     let body = html! {
         aside.rail aria-label="Flotilla" {
             a.skip href="#main" { "Skip to the content" }
-            (brand())
+            (ui::brand("Flotilla"))
             nav aria-label="Pages" { div data-part="navigation" { (navigation(cx, &summary)) } }
         }
         div {
             (top_bar(cx, is_live))
             main #main .view {
                 div data-part="outage" role="status" { (outage(cx, &summary)) }
-                @if let Some(notice) = cx.visit.cookies.notice() { (notice) }
+                (ui::last_result(&cx.visit.cookies))
                 div data-part="page" data-layout=(layout(cx, &page)) { (page.content) }
             }
             (shortcuts(cx))
@@ -54,9 +54,9 @@ pub fn with_login(cx: &Context, page: Page) -> Response {
 
 pub fn without_login(visit: &Visit, page: Page) -> Response {
     let body = html! {
-        header { (brand()) }
+        header { (ui::brand("Flotilla")) }
         main #main .view {
-            @if let Some(notice) = visit.cookies.notice() { (notice) }
+            (ui::last_result(&visit.cookies))
             (page.content)
         }
     };
@@ -64,22 +64,9 @@ pub fn without_login(visit: &Visit, page: Page) -> Response {
 }
 
 fn document(visit: &Visit, page: &Page, class: &str, body: Markup) -> Response {
-    let document = html! {
-        (DOCTYPE)
-        html lang="en" data-theme=[visit.cookies.theme()] {
-            head {
-                meta charset="utf-8";
-                meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (ui::visible(&page.title)) " · Flotilla" }
-                link rel="icon" href=(assets::url("icon.svg"));
-                link rel="stylesheet" href=(assets::url("console.css"));
-                script type="module" src=(assets::url("console.js")) {}
-            }
-            body class=(class) { (body) }
-        }
-    };
+    let document = assets::SITE.document(&format!("{} · Flotilla", page.title), visit.cookies.theme(), class, body);
     // The header lets the script tell the console's pages from a proxy's error pages.
-    (page.status, [("flotilla-page", "1")], visit.cookies.clear_notice(), Html(document.into_string())).into_response()
+    (page.status, [("flotilla-page", "1")], visit.cookies.clear_notice(), Html(document)).into_response()
 }
 
 /// Describes what a page depends on outside its live parts. When this changes, the script replaces the whole page.
@@ -90,18 +77,6 @@ pub fn layout(cx: &Context, page: &Page) -> String {
 
 fn is_post(cx: &Context) -> bool {
     cx.form.iter().next().is_some()
-}
-
-fn brand() -> Markup {
-    html! {
-        div.brand {
-            svg viewBox="0 0 28 24" aria-hidden="true" {
-                path fill="#6db8f7" d="M7 9v9H1zM27 6v12h-7z" {}
-                path fill="#fff" d="M18 1v17H9zM2 20h24l-2 3H4z" {}
-            }
-            span { "Flotilla" }
-        }
-    }
 }
 
 fn may_open(cx: &Context, path: &str) -> bool {

@@ -5,7 +5,6 @@
 mod assets;
 mod confirm;
 mod context;
-mod cookies;
 mod failure;
 mod fields;
 mod frame;
@@ -24,19 +23,14 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::extract::State;
-use axum::response::{Redirect, Response};
+use axum::response::Redirect;
 use axum::routing::{any, get, post};
 use flotilla_api::{Service, Verb};
-use http::{HeaderValue, header};
 
 use self::route::RouteKind;
 
 /// The path below which the console is served.
 pub const BASE: &str = "/web/admin";
-
-const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
-    connect-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'; \
-    require-trusted-types-for 'script'; trusted-types parts";
 
 /// The console's settings.
 #[derive(Clone)]
@@ -91,7 +85,7 @@ pub fn routes(service: Arc<Service>, config: Config) -> Router {
         .route("/", get(async || Redirect::to(BASE)))
         .route(&format!("{BASE}/{{*unknown}}"), any(failure::no_such_page))
         .method_not_allowed_fallback(failure::no_such_page)
-        .layer(axum::middleware::map_response(add_security_headers))
+        .layer(axum::middleware::map_response(async |response| flotilla_html::with_security_headers(response)))
         .with_state(Console { service, config })
 }
 
@@ -99,17 +93,4 @@ pub fn routes(service: Arc<Service>, config: Config) -> Router {
 pub fn route_table() -> impl Iterator<Item = (&'static str, &'static str, Verb)> {
     let method = |kind| if kind == RouteKind::Page { "GET" } else { "POST" };
     pages::ROUTES.iter().map(move |route| (method(route.kind), route.path, route.verb))
-}
-
-async fn add_security_headers(mut response: Response) -> Response {
-    for (name, value) in [
-        (header::CACHE_CONTROL, "no-store"),
-        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
-        // With `no-referrer`, forms would send `Origin: null`.
-        (header::REFERRER_POLICY, "same-origin"),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ] {
-        response.headers_mut().entry(name).or_insert(HeaderValue::from_static(value));
-    }
-    response
 }

@@ -5,8 +5,6 @@ use flotilla_api::ApiError;
 use http::StatusCode;
 use maud::Markup;
 
-use crate::ui::{self, Tone};
-
 /// The result of a handler. An error becomes a page that retains the form and can send it again.
 pub type Outcome = Result<Reply, ApiError>;
 
@@ -77,9 +75,7 @@ impl Notice {
 }
 
 impl maud::Render for Notice {
-    /// Renders the notice with the focus, so that screen readers announce it.
     fn render(&self) -> Markup {
-        let tone = if self.is_warning { Tone::Warn } else { Tone::Good };
-        maud::html! { div #result role="status" tabindex="-1" autofocus { (ui::notice(tone, ui::text(&self.text), "")) } }
+        crate::ui::result(self.is_warning, &self.text)
     }
 }

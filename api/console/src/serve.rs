@@ -100,7 +100,8 @@ fn respond(cx: &Context, reply: Reply) -> Response {
     match reply {
         Reply::Page(page) => frame::with_login(cx, page),
         Reply::Redirect { to, notice } => {
-            (notice.map(|notice| cx.visit.cookies.set_notice(&notice)), cx.visit.redirect(&to)).into_response()
+            (notice.map(|notice| cx.visit.cookies.set_notice(notice.is_warning, &notice.text)), cx.visit.redirect(&to))
+                .into_response()
         }
         Reply::Download { name, media_type, body } => {
             let attachment = format!("attachment; filename=\"{name}\"");

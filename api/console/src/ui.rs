@@ -1,12 +1,10 @@
-//! The small parts that pages are made of. `assets/console.css` styles them.
+//! The small parts that pages are made of. The portal shares those from `flotilla_html`.
 
+mod admin;
 pub mod chart;
 mod form;
-mod icon;
-mod parts;
-mod values;
 
-pub use self::form::{Field, Form, hidden};
-pub use self::icon::Icon;
-pub use self::parts::*;
-pub use self::values::*;
+pub use flotilla_html::*;
+
+pub use self::admin::*;
+pub use self::form::Form;

@@ -8,13 +8,13 @@ use axum::body::Body;
 use axum::extract::{ConnectInfo, FromRequestParts};
 use axum::response::{IntoResponse, Response};
 use flotilla_api::{ApiError, Code};
+use flotilla_html::Cookies;
 use http::request::Parts;
 use http::uri::Scheme;
 use http::{HeaderMap, StatusCode, header};
 use tokio_util::sync::CancellationToken;
 
 use crate::Console;
-use crate::cookies::Cookies;
 use crate::fields::Fields;
 
 const MAX_FORM_BYTES: usize = 1 << 20;
@@ -45,7 +45,7 @@ impl FromRequestParts<Console> for Visit {
             query: Fields::decode(parts.uri.query().unwrap_or_default().as_bytes()),
             host: parts.uri.authority().map(|host| host.as_str()).or_else(host_header).unwrap_or_default().to_owned(),
             source: parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0),
-            cookies: Cookies::read(&parts.headers, &console.service.cluster_id(), is_secure),
+            cookies: Cookies::read(&parts.headers, "flotilla", &console.service.cluster_id(), is_secure),
             shutdown: parts.extensions.get().cloned().unwrap_or_default(),
             headers: parts.headers.clone(),
         })
@@ -84,14 +84,9 @@ impl Visit {
         }
     }
 
-    /// Refuses a form from another origin. `SameSite` is not enough, because it ignores the port.
     fn check_origin(&self) -> Result<(), ApiError> {
-        let is_own = match self.header("sec-fetch-site") {
-            "" => self.header("origin").split_once("://").is_some_and(|(_, host)| host == self.host),
-            site => site == "same-origin",
-        };
         let refusal = || ApiError::new(Code::Forbidden, "this form came from another site, so nothing was changed");
-        is_own.then_some(()).ok_or_else(refusal)
+        flotilla_html::is_same_origin(&self.headers, &self.host).then_some(()).ok_or_else(refusal)
     }
 
     /// Sends the browser to another page. The script gets a 204, because `fetch` hides the target of a 303.

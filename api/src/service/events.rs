@@ -24,7 +24,6 @@ pub use self::cursor::{EventCursor, Position};
 pub(crate) use self::page::page_too_large;
 pub use self::page::{EventPage, PageOptions};
 pub(crate) use self::render::ExportFormat;
-pub use self::render::csv_rows;
 pub use self::reports::{DayTotal, FileLife, Totals};
 pub use self::scope::{ExportFilter, ExportScope};
 pub use self::search::EventSearch;

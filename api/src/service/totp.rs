@@ -8,7 +8,6 @@ use flotilla_auth::{Secret, name, totp};
 use flotilla_model::command::{LoginCommand, NewTotp, SetTotp};
 use flotilla_model::{AdminSpec, Command, LogIndex, RecordKind, Refusal, RequestId, State, TotpOwner};
 use flotilla_session::login::{CodeError, Codes};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::own_password::at_current_password;
 use super::records::missing;
@@ -18,12 +17,6 @@ use crate::error::{ApiError, Code};
 
 /// The header that carries the code of an admin's login.
 pub const CODE_HEADER: &str = "x-sftpgo-otp";
-
-/// Returns the address that an authenticator app reads from a QR code.
-pub fn enrolment_uri(name: &str, secret: &str) -> String {
-    let [name, secret] = [name, secret].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
-    format!("otpauth://totp/Flotilla:{name}?secret={secret}&issuer=Flotilla")
-}
 
 /// Refuses a record whose `totp_config` is enabled, unless its owner is enrolled. It would log in without a code.
 pub(crate) fn check_enrolled(state: &State, owner: &TotpOwner) -> Result<(), ApiError> {

@@ -2,6 +2,7 @@
 
 use flotilla_model::{Event, FieldChange, FileStatus, StoredProtocol};
 mod automation;
+mod csv;
 mod kinds;
 mod login;
 mod path;
@@ -10,6 +11,7 @@ mod rules;
 use flotilla_model::command::Note;
 use flotilla_model::event::{Detail, EventKind, MoveTransition, RunTransition};
 
+pub use self::csv::csv_rows;
 pub use self::kinds::kinds;
 pub use self::path::{path, path_bytes};
 

@@ -11,6 +11,7 @@ pub mod number;
 pub mod password;
 pub mod secret;
 pub mod secret_file;
+pub mod size;
 pub mod stored;
 pub mod text;
 pub mod totp;

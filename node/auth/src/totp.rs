@@ -2,6 +2,7 @@
 
 use aws_lc_rs::hmac;
 use data_encoding::BASE32_NOPAD;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use subtle::ConstantTimeEq;
 
 use crate::Secret;
@@ -22,6 +23,12 @@ pub enum InvalidSecret {
 /// Generates a secret of 160 bits, in base32.
 pub fn new_secret() -> String {
     BASE32_NOPAD.encode(&rand::random::<[u8; 20]>())
+}
+
+/// Returns the address that an authenticator app reads from a QR code.
+pub fn enrolment_uri(name: &str, secret: &str) -> String {
+    let [name, secret] = [name, secret].map(|text| utf8_percent_encode(text, NON_ALPHANUMERIC));
+    format!("otpauth://totp/Flotilla:{name}?secret={secret}&issuer=Flotilla")
 }
 
 /// Decodes a secret, or the `otpauth:` address that holds one. Case, spaces, dashes and padding do not matter.

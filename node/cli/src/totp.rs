@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use flotilla_api::service::totp::enrolment_uri;
+use flotilla_auth::totp::enrolment_uri;
 use flotilla_proto::admin::v1;
 
 use super::connect::Client;

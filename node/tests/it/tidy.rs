@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 24] = [
+const ORDER: [&str; 25] = [
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",
@@ -21,6 +21,7 @@ const ORDER: [&str; 24] = [
     "flotilla-sftp",
     "flotilla-ssh",
     "flotilla-ftp",
+    "flotilla-html",
     "flotilla-sftpgo",
     "flotilla-api",
     "flotilla-console",

@@ -15,6 +15,7 @@ use maud::{Markup, html};
 
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Notice, Outcome, Page};
 use crate::route::Route;
 use crate::ui::{self, Icon, Tone};

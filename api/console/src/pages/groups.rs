@@ -21,6 +21,7 @@ use super::in_force::InForce;
 use super::records::{self, PAGE_SIZE, RecordPages};
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Outcome, Page};
 use crate::route::Route;
 use crate::ui::{self, Icon, Tone};

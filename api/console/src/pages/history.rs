@@ -23,6 +23,7 @@ pub use self::entry::{address, detail, method, negotiated, protocol};
 pub use self::search::{Found, KIND_GROUPS, Query};
 pub use self::timeline::Timeline;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Outcome, Page, Reply};
 use crate::route::Route;
 use crate::ui::{self, Form, Icon};

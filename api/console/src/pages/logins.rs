@@ -20,6 +20,7 @@ use maud::{Markup, html};
 pub use self::causes::{address_button, cause, form_of, remedy_button};
 use super::history;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Outcome, Page};
 use crate::route::Route;
 use crate::ui::{self, Form, Icon, Tone};

@@ -20,6 +20,7 @@ use super::user_form::view::SettingsForm;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
+use crate::fields::Parse;
 use crate::reply::{Notice, Outcome, Page};
 use crate::ui::{self, Icon};
 

@@ -4,12 +4,10 @@
 
 use std::sync::Arc;
 
-use flotilla_api::service::totp::enrolment_uri;
 use flotilla_api::{ApiError, Verb};
 use flotilla_auth::totp;
 use flotilla_model::{AdminSpec, Name, TotpOwner};
 use maud::{Markup, html};
-use qrcode::{Color, QrCode};
 
 use crate::confirm::Question;
 use crate::context::Context;
@@ -47,7 +45,7 @@ async fn user_page(cx: &Context, error: Option<&ApiError>) -> Outcome {
     let form = Form::new(&values, error);
     let protocols = [("", "SSH and FTP"), ("SSH", "SSH"), ("FTP", "FTP")];
     let fields = html! {
-        (new_secret(cx, name))
+        (ui::new_secret(name, cx.form.get("secret")))
         (form.field("code", "Code from the app").hint("Optional. It proves that the app has this secret.").autocomplete("off").text())
         (form.field("protocol", "Needed over").select(&protocols))
         small { "A change ends the user's sessions. Over FTP, the code follows the password without a space." }
@@ -78,7 +76,7 @@ async fn show_admin(cx: Arc<Context>) -> Outcome {
     let (state, admin) = cx.service.record::<AdminSpec>(&cx.caller, cx.query("name"), false).await?;
     let (name, is_enrolled) = (admin.name.as_str(), state.totp(&TotpOwner::Admin(admin.name.clone())).is_some());
     let fields = html! {
-        (new_secret(&cx, name))
+        (ui::new_secret(name, cx.form.get("secret")))
         small { "A change ends the admin's logins. API keys stay valid, and need no code." }
         (buttons(&cx, is_enrolled))
     };
@@ -112,7 +110,7 @@ fn own_page(cx: &Context, error: Option<&ApiError>) -> Reply {
     let values = cx.form.without(&["current_password", "code"]);
     let form = Form::new(&values, error);
     let fields = html! {
-        @if !is_enrolled { (new_secret(cx, name)) }
+        @if !is_enrolled { (ui::new_secret(name, cx.form.get("secret"))) }
         (form.field("code", "Code from the app").autocomplete("one-time-code").required().text())
         (form.field("current_password", "Current password").autocomplete("current-password").required().password())
         small { "A change ends your other logins. Your API keys stay valid, and need no code." }
@@ -168,29 +166,4 @@ fn posted_secret(cx: &Context) -> Option<&str> {
 
 fn result(is_set: bool) -> &'static str {
     if is_set { "The secret is saved. Logins now need a one-time code." } else { "The secret is removed." }
-}
-
-/// Renders a new secret, or the posted one, which the app has scanned already.
-fn new_secret(cx: &Context, name: &str) -> Markup {
-    let secret = if cx.form.has("secret") { cx.form.get("secret").to_owned() } else { totp::new_secret() };
-    html! {
-        p { "Scan this new secret with an authenticator app, or type it in. It is not shown again." }
-        @if let Ok(code) = QrCode::new(enrolment_uri(name, &secret)) { (qr_image(&code)) }
-        div.row { span #secret { (ui::code(&secret)) } (ui::copy_button("secret")) }
-        (ui::hidden([("secret", secret.as_str())]))
-    }
-}
-
-/// Renders black on white in every theme, with the margin that scanners need.
-fn qr_image(code: &QrCode) -> Markup {
-    const MARGIN: usize = 4;
-    let (width, side) = (code.width(), code.width() + 2 * MARGIN);
-    let dark = code.to_colors().into_iter().enumerate().filter(|(_, color)| *color == Color::Dark);
-    let squares = dark.map(|(at, _)| format!("M{} {}h1v1h-1z", at % width + MARGIN, at / width + MARGIN));
-    html! {
-        svg width="245" height="245" viewBox={ "0 0 " (side) " " (side) } role="img" aria-label="QR code" {
-            rect width=(side) height=(side) fill="white" {}
-            path d=(String::from_iter(squares)) fill="black" shape-rendering="crispEdges" {}
-        }
-    }
 }

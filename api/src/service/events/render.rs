@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flotilla_archive::text::csv_rows;
 use flotilla_proto::Timestamp;
 use serde::Serialize;
 
@@ -67,15 +68,6 @@ impl ExportFormat {
     }
 }
 
-/// Writes rows of equal length as CSV, such that a spreadsheet takes no cell for a formula.
-pub fn csv_rows(rows: impl Iterator<Item = Vec<String>>) -> Vec<u8> {
-    let mut writer = csv::WriterBuilder::new().quote_style(csv::QuoteStyle::NonNumeric).from_writer(Vec::new());
-    for row in rows {
-        writer.write_record(row.into_iter().map(as_text)).expect("rows of equal length can be written to memory");
-    }
-    writer.into_inner().expect("memory can be flushed")
-}
-
 /// Returns a row's cells by column.
 fn cells(line: Line) -> BTreeMap<&'static str, String> {
     match line {
@@ -108,31 +100,6 @@ fn event_cells(event: EventView) -> BTreeMap<&'static str, String> {
     cells
 }
 
-/// Puts an apostrophe before text that a spreadsheet would take for a formula.
-///
-/// Spreadsheets in many locales split rows at semicolons and then overlook the quotes. So text after a semicolon, a tab
-/// or a line break gets one too.
-fn as_text(cell: String) -> String {
-    let mut text = String::from(if cell.starts_with(['\t', '\r']) { "'" } else { "" });
-    for part in cell.split_inclusive([';', '\t', '\r', '\n']) {
-        if part.trim_start_matches([' ', '"']).starts_with(['=', '+', '-', '@']) {
-            text.push('\'');
-        }
-        text.push_str(part);
-    }
-    text
-}
-
 fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("strings, numbers and maps of strings are JSON")
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn no_cell_becomes_a_formula() {
-        let cells = ["=1", "+1", "-1", "@a", "\ta", "\ra", " =1", "/a;=1", "/a\n@b", "/a-b=c;d"];
-        let texts = ["'=1", "'+1", "'-1", "'@a", "'\ta", "'\ra", "' =1", "/a;'=1", "/a\n'@b", "/a-b=c;d"];
-        assert_eq!(cells.map(|cell| super::as_text(cell.into())), texts);
-    }
 }

@@ -12,7 +12,7 @@ use super::{form_card, is_outdated, list_url, logins_and_keys, parse_name, permi
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::reply::{Outcome, Page};
 use crate::ui::{self, Form};
 

@@ -10,6 +10,7 @@ use maud::html;
 use super::{is_outdated, list_url, logins_and_keys, parse_name};
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Notice, Outcome};
 use crate::{failure, ui};
 

@@ -10,7 +10,7 @@ use maud::{Markup, html};
 use super::{form_card, is_outdated, list_url, parse_name, taken_at};
 use crate::context::Context;
 use crate::failure;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::pages::user_form::settings::{exact_size, number};
 use crate::reply::{Outcome, Page, Reply};
 use crate::ui::{self, Form, Tone};

@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 use super::{form_card, list_url, permissions, taken_at};
 use crate::context::Context;
 use crate::failure;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::reply::{Notice, Outcome, Page, Reply};
 use crate::ui::{self, Form};
 

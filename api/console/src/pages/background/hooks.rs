@@ -11,6 +11,7 @@ use maud::{Markup, html};
 use super::{Content, ROWS, label, page_url, pager};
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::Outcome;
 use crate::ui::{self, Icon, Tone};
 

@@ -11,7 +11,7 @@ use super::page_url;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::reply::{Outcome, Page, Reply};
 use crate::ui::{self, Form};
 

@@ -10,6 +10,7 @@ use maud::{Markup, html};
 use super::{Status, page_url};
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Notice, Outcome, Page};
 use crate::ui::{self, Tone};
 

@@ -8,6 +8,7 @@ use maud::{Markup, html};
 
 use super::{KIND, Usage, count_mounters, path};
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::pages::preview;
 use crate::pages::records::RecordPages;
 use crate::pages::user_form::settings::{Settings, exact_size, number};

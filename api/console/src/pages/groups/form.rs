@@ -9,6 +9,7 @@ use maud::{Markup, html};
 
 use super::{KIND, state_pill};
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::pages::preview;
 use crate::pages::records::{self, RecordPages};
 use crate::pages::user_form::settings::{Settings, number};

@@ -15,6 +15,7 @@ use super::coverage::Coverage;
 use super::search::doubt;
 use super::{Entry, TIME_EXAMPLES, Timeline, page, parse_search};
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::Outcome;
 use crate::ui::{self, Form, Icon};
 

@@ -12,7 +12,7 @@ use super::MAX_ROWS;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::pages::preview;
 use crate::reply::{Notice, Outcome, Page, Reply};
 use crate::ui::{self, Form, Icon, Tone};

@@ -9,7 +9,7 @@ use maud::html;
 use super::{RecordPages, list_url, url};
 use crate::confirm::Question;
 use crate::context::Context;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::pages::admins::{is_outdated, parse_name, taken_at};
 use crate::pages::preview::if_current;
 use crate::pages::user_form::conflict::{ADVICE, Conflict};

@@ -9,6 +9,7 @@ use maud::html;
 
 use crate::confirm::Question;
 use crate::context::Context;
+use crate::fields::Parse;
 use crate::reply::{Notice, Outcome};
 use crate::{failure, ui};
 

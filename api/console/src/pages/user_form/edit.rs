@@ -18,7 +18,7 @@ use super::view::{SettingsForm, StoredValues};
 use super::{input, question, stays_open};
 use crate::context::Context;
 use crate::failure;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::pages::admins::is_outdated;
 use crate::pages::{history, preview};
 use crate::reply::{Notice, Outcome, Page};

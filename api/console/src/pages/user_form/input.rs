@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::settings::{Settings, date_text, is_folder};
 use super::{amounts, grid, lists, rules};
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::ui;
 
 /// Parses the settings. `stored` has the record's own values, and gives what the form does not show.

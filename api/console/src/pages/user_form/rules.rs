@@ -6,7 +6,7 @@ use flotilla_model::{Rule, Rules, TransferQuota};
 use super::input::words;
 use super::settings::{Settings, exact_size, number};
 use super::{amounts, lists};
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::ui;
 
 /// The inputs that show a rule, or a part of one.

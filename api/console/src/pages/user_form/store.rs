@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::settings::Settings;
 use super::view::SettingsForm;
 use crate::context::Context;
-use crate::fields::Fields;
+use crate::fields::{Fields, Parse};
 use crate::ui::{self, Tone};
 
 /// The button that asks for the form again, with the result of a test.

@@ -1,4 +1,4 @@
-//! The console's cookies: the login token, the colour theme, and the result of the last change.
+//! A site's cookies: the login token, the colour theme, and the result of the last change.
 //!
 //! The login token is the key of all signatures, so every node can verify them.
 
@@ -9,7 +9,6 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::{HeaderMap, HeaderName, header};
 
 use crate::fields::{CSRF, Fields};
-use crate::reply::Notice;
 
 pub type SetCookie = AppendHeaders<[(HeaderName, String); 1]>;
 
@@ -30,9 +29,10 @@ pub struct Cookies {
 }
 
 impl Cookies {
-    pub fn read(headers: &HeaderMap, cluster_id: &str, is_secure: bool) -> Cookies {
+    /// Reads the cookies of one site. Those of other sites on the same host are ignored.
+    pub fn read(headers: &HeaderMap, site: &str, cluster_id: &str, is_secure: bool) -> Cookies {
         let cluster: String = cluster_id.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
-        let name = format!("{}flotilla-{cluster}", if is_secure { "__Host-" } else { "" });
+        let name = format!("{}{site}-{cluster}", if is_secure { "__Host-" } else { "" });
         let lines = headers.get_all(header::COOKIE).iter().map(|line| String::from_utf8_lossy(line.as_bytes()));
         let all = lines.collect::<Vec<_>>().join(";");
         Cookies { name, is_secure, values: all.split(';').filter_map(|pair| pair.trim().split_once('=')).collect() }
@@ -64,15 +64,15 @@ impl Cookies {
         self.verify(CSRF, form.get(CSRF))
     }
 
-    /// Returns the result of the last change, if this login stored one.
-    pub fn notice(&self) -> Option<Notice> {
+    /// Returns the result of the last change, if this login stored one, and whether it is a warning.
+    pub fn notice(&self) -> Option<(bool, String)> {
         let (signature, signed) = self.get(NOTICE).split_once('.')?;
         let (is_warning, text) = signed.split_once('.').filter(|_| self.verify(signed, signature))?;
         let text = String::from_utf8(URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
-        Some(Notice { is_warning: is_warning.parse().ok()?, text })
+        Some((is_warning.parse().ok()?, text))
     }
 
-    pub fn set_notice(&self, Notice { is_warning, text }: &Notice) -> SetCookie {
+    pub fn set_notice(&self, is_warning: bool, text: &str) -> SetCookie {
         let (start, rest) = text.split_at(text.floor_char_boundary(MAX_NOTICE_BYTES));
         let text = URL_SAFE_NO_PAD.encode([start, if rest.is_empty() { "" } else { "…" }].concat());
         let signed = format!("{is_warning}.{text}");

@@ -1,19 +1,11 @@
-//! Renders texts, addresses, numbers and times.
+//! Renders texts, numbers and times.
 
 use std::fmt::Display;
 
-use flotilla_api::human::{date, size};
+use chrono::DateTime;
+use flotilla_auth::size;
 use flotilla_model::is_hidden;
 use maud::{Markup, html};
-
-use crate::BASE;
-use crate::fields::Fields;
-
-/// Returns the address of a console page. Parameters with an empty value are left out.
-pub fn url(path: &str, query: &[(&str, &str)]) -> String {
-    let query = Fields::from_iter(query.iter().copied().filter(|(_, value)| !value.is_empty())).encode();
-    format!("{BASE}{}{}{query}", path.trim_end_matches('/'), if query.is_empty() { "" } else { "?" })
-}
 
 /// Escapes characters that are invisible or change the text direction, for example as `\u{202e}`.
 pub fn visible(text: impl Display) -> String {
@@ -44,14 +36,6 @@ pub fn sentence(message: &str) -> String {
         sentence[..1].make_ascii_uppercase();
     }
     sentence
-}
-
-/// Turns a warning of the service into a sentence that names its field by the label.
-pub fn warning(message: &str) -> String {
-    match message.split_once(": ") {
-        Some((field, rest)) => sentence(&format!("{}: {rest}", flotilla_api::human::settings::label(field))),
-        None => sentence(message),
-    }
 }
 
 /// Formats an unsigned number with commas, such as "12,480".
@@ -91,16 +75,6 @@ pub fn rate(bytes_per_second: u64) -> Markup {
     html! { (number) " " span.soft { (unit) "/s" } }
 }
 
-/// Names the served protocols in a list of SFTPGo's names, if it has any.
-pub fn protocols(names: &[String]) -> Option<&'static str> {
-    match ["SSH", "FTP"].map(|protocol| names.iter().any(|name| name == protocol)) {
-        [true, true] => Some("SFTP and FTP"),
-        [true, false] => Some("SFTP"),
-        [false, true] => Some("FTP"),
-        [false, false] => None,
-    }
-}
-
 /// Stands for a figure that a node did not report.
 pub fn unknown() -> Markup {
     html! { span.soft { "unknown" } }
@@ -138,7 +112,8 @@ pub fn day_heading(ms: u64, previous_ms: Option<u64>) -> Markup {
 }
 
 fn time_element(ms: u64, format: &str) -> Markup {
-    let utc = date::display(ms);
+    let time = i64::try_from(ms).ok().and_then(DateTime::from_timestamp_millis);
+    let utc = time.unwrap_or(DateTime::<chrono::Utc>::MAX_UTC).format("%F %T UTC").to_string();
     let (day, clock) = utc.trim_end_matches(" UTC").split_once(' ').unwrap_or_default();
     let minute = clock.get(..5).unwrap_or_default();
     html! {

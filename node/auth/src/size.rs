@@ -1,6 +1,6 @@
 //! Parses and formats sizes and rates, with binary or decimal units.
 
-use flotilla_auth::number::{MIN_BARE_BYTES, ungrouped};
+use crate::number::{MIN_BARE_BYTES, ungrouped};
 
 /// The divisor of a rate with a unit. Limits count 1,000 bytes, but released commands must store the same numbers.
 const KILOBYTE: u64 = 1024;

@@ -1,9 +1,8 @@
 //! Renders headings, cards, notices, meters and other parts that many pages use. Pass "" for a slot that stays empty.
 
-use flotilla_api::ApiError;
 use maud::{Markup, Render, html};
 
-use super::{Icon, sentence, text, visible};
+use crate::{Cookies, Icon, text};
 
 /// The colour of a state. It always comes with an icon and a word.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,11 +78,6 @@ pub fn empty(icon: Icon, title: impl Render, text: impl Render, buttons: impl Re
     html! { div.empty { (mark(Tone::Soft, icon)) b { (title) } p.soft { (text) } div.row { (buttons) } } }
 }
 
-/// Renders the content of a card whose data could not be read.
-pub fn unavailable(error: &ApiError) -> Markup {
-    empty(Icon::Warn, "This could not be read", text(sentence(&error.message)), "")
-}
-
 /// Renders a bar for the used and the arriving part of a limit. It turns amber at 90 %.
 pub fn meter(used: u64, arriving: u64, limit: u64) -> Markup {
     let percent = |amount: u64| (amount as f64 * 100.0 / limit.max(1) as f64).min(100.0);
@@ -107,25 +101,30 @@ pub fn tabs<'a>(label: &str, links: impl IntoIterator<Item = (&'a str, String, b
     }
 }
 
-/// Renders the warnings of the service about a stored record, if there are any.
-pub fn warnings(warnings: &[String], button: impl Render) -> Markup {
-    let lines =
-        html! { @for (at, one) in warnings.iter().enumerate() { @if at > 0 { br; } (text(super::warning(one))) } };
-    html! { @if !warnings.is_empty() { (notice(Tone::Warn, lines, button)) } }
-}
-
-/// Quotes words for a shell, and joins them.
-pub fn shell_words(words: &[impl AsRef<str>]) -> String {
-    let quote = |word: String| shlex::try_quote(&word).map(String::from).unwrap_or_default();
-    Vec::from_iter(words.iter().map(|word| quote(visible(word.as_ref())))).join(" ")
-}
-
-/// Renders a `flotilla` command with these arguments.
-pub fn command(arguments: &[impl AsRef<str>]) -> Markup {
-    html! { code.command { "flotilla " (shell_words(arguments)) } }
-}
-
 /// Renders a button that copies the text of the element with this id.
 pub fn copy_button(id: &str) -> Markup {
     html! { button.button.slim.scripted type="button" data-copy=(id) aria-live="polite" { "Copy" } }
+}
+
+/// Renders the result of a change with the focus, so that screen readers announce it.
+pub fn result(is_warning: bool, message: &str) -> Markup {
+    let tone = if is_warning { Tone::Warn } else { Tone::Good };
+    html! { div #result role="status" tabindex="-1" autofocus { (notice(tone, text(message), "")) } }
+}
+
+/// Renders the result that the previous request has left in a cookie.
+pub fn last_result(cookies: &Cookies) -> Markup {
+    cookies.notice().map(|(is_warning, message)| result(is_warning, &message)).unwrap_or_default()
+}
+
+pub fn brand(name: &str) -> Markup {
+    html! {
+        div.brand {
+            svg viewBox="0 0 28 24" aria-hidden="true" {
+                path fill="#6db8f7" d="M7 9v9H1zM27 6v12h-7z" {}
+                path fill="#fff" d="M18 1v17H9zM2 20h24l-2 3H4z" {}
+            }
+            span { (name) }
+        }
+    }
 }
