@@ -10,7 +10,7 @@ help:            ## this text
 # Uses a debug build, because a release build takes twice as long.
 dev:             ## build, then run three nodes on loopback with a demo user (ends with Ctrl-C)
 	$(CARGO) build --locked -p flotilla
-	@$$($(CARGO) metadata --format-version 1 --no-deps | sed -E 's/.*"target_directory":"([^"]*)".*/\1/')/debug/flotilla dev $(ARGS)
+	@$$($(CARGO) metadata --format-version 1 --no-deps | sed -E 's/.*"target_directory":"([^"]*)".*/\1/')/debug/flotilla dev --portal $(ARGS)
 
 # The build information that a release binary reports at /version. Using the commit's date keeps builds reproducible.
 build bench jepsen soak join-million: export FLOTILLA_COMMIT = $(shell git rev-parse --short HEAD 2>/dev/null)
@@ -89,7 +89,7 @@ test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAF
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, after these tests' format and lints (a minute)
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp jepsen/stores/test_ftp.py
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp jepsen/stores/test_ftp.py jepsen/stores/test_portal.py
 	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
 	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 

@@ -86,7 +86,7 @@ chart_refusals() { # Checks that each wrong value fails with its name, and that 
   for wrong in antiAffinity=off maintenance=no secrets=one; do
     if out=$(helm template test helm/flotilla --set "$wrong" 2>&1) || [[ $out != *"${wrong%=*}"* ]]; then echo "$wrong: $out"; return 1; fi
   done
-  helm template test helm/flotilla --set ftp=null,networkPolicy=null,antiAffinity=null,maintenance=null,secrets=null | diff - "$scratch/default.yaml"
+  helm template test helm/flotilla --set ftp=null,portal=null,networkPolicy=null,antiAffinity=null,maintenance=null,secrets=null | diff - "$scratch/default.yaml"
 }
 chart_choices() { # Checks each kind of anti-affinity, and that maintenance changes only its own key, so it restarts no pod.
   local kinds changed
@@ -118,7 +118,7 @@ package() {
 [ "$mode" = gate ] && { { linters && promtool_alone && helm_prebuilt; } >/dev/null 2>&1 || echo "linters could not be installed: see what is skipped"; }
 
 with haproxy "haproxy: configuration" haproxy -c -q -f haproxy/haproxy.cfg
-with haproxy "haproxy: configuration with FTP" haproxy -c -q -f haproxy/haproxy.cfg -f haproxy/ftp.cfg
+with haproxy "haproxy: configuration with FTP and the portal" haproxy -c -q -f haproxy/haproxy.cfg -f haproxy/ftp.cfg -f haproxy/portal.cfg
 with systemd-analyze "systemd: unit" unit
 with systemd-analyze "systemd: exposure below 2.0" exposure
 for script in check.sh boot.sh debian/build.sh debian/postinst debian/prerm debian/postrm docker/entrypoint.sh; do

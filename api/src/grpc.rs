@@ -10,6 +10,7 @@ mod directories;
 mod events;
 mod health;
 mod imports;
+mod links;
 mod logins;
 mod membership;
 mod moves;
@@ -73,6 +74,7 @@ pub(crate) fn routes(service: Arc<Service>, readiness: Arc<dyn Readiness>, shutd
         .add_service(v1::transfer_quotas_server::TransferQuotasServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::retention_runs_server::RetentionRunsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::credentials_server::CredentialsServer::new(admin()).max_decoding_message_size(limit))
+        .add_service(v1::links_server::LinksServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::uploads_server::UploadsServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::cluster_server::ClusterServer::new(admin()).max_decoding_message_size(limit))
         .add_service(v1::admins_server::AdminsServer::new(admin()).max_decoding_message_size(limit))

@@ -17,6 +17,7 @@ pub(crate) mod extract;
 mod host_keys;
 pub(crate) mod ip_lists;
 pub(crate) mod json;
+mod links;
 mod logins;
 mod membership;
 mod moves;
@@ -163,6 +164,8 @@ fn route_table() -> Routes {
         .route(Post, "/actions/dismiss", DismissActions, "Forgets given-up hook calls", actions::dismiss)
         .route(Get, "/uploads", ListUploads, "Uploads that are kept for a resume", uploads::list)
         .route(Delete, "/uploads/{username}/{id}", RemoveUpload, "Discards an interrupted upload", uploads::remove)
+        .route(Get, "/links/{username}", ListLinks, "A user's links in the portal", links::list)
+        .route(Delete, "/links/{username}/{id}", RevokeLink, "Ends a link and its guests' sessions", links::revoke)
         .route(Get, "/quotas/folders/scans", ListScans, "Waiting and running scans of folders", quotas::folder_scans)
         .route(Post, "/quotas/folders/{name}/scan", ScanQuota, "Requests a scan of a folder", quotas::scan_folder)
         .route(Get, "/quotas/users/scans", ListScans, "Waiting and running scans", quotas::scans)

@@ -27,6 +27,7 @@ mod host_keys;
 pub(crate) mod identity;
 pub(crate) mod imports;
 pub mod input;
+pub mod links;
 pub(crate) mod login_methods;
 pub mod logins;
 pub mod membership;
@@ -202,6 +203,7 @@ pub struct Service {
     core: Option<Arc<flotilla_session::Core>>,
     /// What the node's FTP listeners offer. It is `None` only in tests.
     ftp: Option<dry_run::FtpOffer>,
+    lacks_portal: bool,
     min_password_length: usize,
     begun: tokio::time::Instant,
     /// Dumps that are being loaded through this node.
@@ -231,6 +233,7 @@ impl Service {
             filesystems: None,
             core: None,
             ftp: None,
+            lacks_portal: false,
             min_password_length: 0,
             begun: tokio::time::Instant::now(),
             loads: progress::Loads::default(),

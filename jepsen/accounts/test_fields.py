@@ -49,6 +49,7 @@ PROVIDERS = FIELDS["Filesystems"].split()[:7]
 SAMPLES = {
     "status": 0,
     "ftp_security": 1,
+    "web_client": ["mfa-disabled"],
     "permissions": {"/": ["list"]},
     "denied_login_methods": ["publickey"],
     "file_patterns": [{"path": "/", "allowed_patterns": ["a"], "denied_patterns": ["b"], "deny_policy": 1}],

@@ -137,7 +137,7 @@ def test_the_console_sets_and_removes_the_secrets_of_others(cluster, user):
         f"admins/totp?name={other.name}": lambda code: other.log_in(code).ok,
     }
     for path, logs_in in logins.items():
-        ok(console.submit(page := console.page(path), path))
+        ok(console.submit(page := console.page(path), path, confirmed="yes"))
         assert (logs_in(""), logs_in(App(page).code())) == (False, True)
-        ok(console.submit(console.page(path), path, remove="yes"))
+        ok(console.submit(console.page(path), path, remove="yes", confirmed="yes"))
         assert logs_in("")

@@ -63,7 +63,7 @@ def test_rules_are_normalized_as_in_sftpgo(cluster, user_with, folder_with):
         ("file_patterns", [{"path": "/", "denied_patterns": ["[a"]}]),
         ("file_patterns", [{"path": "/", "denied_patterns": ["a"], "deny_policy": 2}]),
         ("access_time", [{"day_of_week": 7, "from": "08:00", "to": "09:00"}]),
-        ("access_time", [{"from": "08:00", "to": "24:00"}]),
+        ("access_time", [{"from": "08:00", "to": "25:00"}]),
         ("retention", [{"path": "", "retention": 1}]),
         ("retention", [{"path": "/in/..", "retention": 1}]),
         ("two_factor_protocols", ["SFTP"]),

@@ -10,6 +10,7 @@ if ! command -v weed >/dev/null || ! command -v rclone >/dev/null; then
 fi
 venv swift swift==2.38.3 PyECLib==1.8.0
 venv allmydata tahoe-lafs==1.20.0
+venv sftpgo-client sftpgo-client==0.3.1
 [ -z "${KEYSTONE:-}" ] || venv keystone keystone==30.0.0 swift==2.38.3 PyECLib==1.8.0
 [ "$1" != install ] || exit 0
 FLOTILLA_BIN=$(realpath "$1")

@@ -18,15 +18,21 @@ pub fn listeners(config: &Config) -> Vec<(String, SocketAddr)> {
     let ftp = ftp.map(|(n, listen)| (format!("ftp.listen[{n}].address"), listen.address));
     let relay = config.served_ftp().and_then(|ftp| ftp.relay_address(config.peers.listen));
     let relay = relay.map(|address| one("ftp.relay_port", address));
-    first.into_iter().chain(health).chain(sftp).chain(ftp).chain(relay).collect()
+    let portal = config.portal.iter().flat_map(|portal| &portal.listen).enumerate();
+    let portal = portal.map(|(n, listen)| (format!("portal.listen[{n}].address"), listen.address));
+    first.into_iter().chain(health).chain(sftp).chain(ftp).chain(relay).chain(portal).collect()
 }
 
-/// Returns the key of the first SFTP or FTP listener that requires the PROXY protocol.
+/// Returns the key of the first listener for partners that requires the PROXY protocol.
 pub fn first_behind_proxy(config: &Config) -> Option<String> {
     let sftp = config.sftp.listen.iter().position(|listen| listen.proxy_protocol == ProxyProtocol::Required);
     let mut ftp = config.ftp.iter().flat_map(|ftp| &ftp.listen);
     let ftp = ftp.position(|listen| listen.proxy_protocol == ProxyProtocol::Required);
-    sftp.map(|n| format!("sftp.listen[{n}]")).or(ftp.map(|n| format!("ftp.listen[{n}]")))
+    let mut portal = config.portal.iter().flat_map(|portal| &portal.listen);
+    let portal = portal.position(|listen| listen.proxy_protocol == ProxyProtocol::Required);
+    [("sftp", sftp), ("ftp", ftp), ("portal", portal)]
+        .into_iter()
+        .find_map(|(name, n)| Some(format!("{name}.listen[{}]", n?)))
 }
 
 /// Returns whether listeners on these two addresses cannot have the same port.

@@ -12,6 +12,7 @@ mod layers;
 mod outlets;
 mod parse;
 mod port_range;
+mod portal;
 mod preflight;
 mod problem;
 mod quota;
@@ -44,6 +45,7 @@ pub use self::layers::Layers;
 use self::layers::Origin;
 pub use self::outlets::{MailSection, MailTls, ReceiverSection};
 pub use self::port_range::PortRange;
+pub use self::portal::PortalSection;
 pub use self::sftp::SftpSection;
 pub use self::show::flat;
 pub use self::storage::{StorageSection, StoresSection};
@@ -61,6 +63,7 @@ pub struct Config {
     #[serde(default)]
     pub sftp: SftpSection,
     pub ftp: Option<FtpSection>,
+    pub portal: Option<PortalSection>,
     #[serde(default)]
     pub actions: ActionsSection,
     /// Enables `flotilla subsystem` for users authenticated by this machine's sshd.
@@ -98,6 +101,11 @@ impl Config {
     /// Returns the `[ftp]` section if it has a listener.
     pub fn served_ftp(&self) -> Option<&FtpSection> {
         self.ftp.as_ref().filter(|ftp| !ftp.listen.is_empty())
+    }
+
+    /// Returns the `[portal]` section if it has a listener.
+    pub fn served_portal(&self) -> Option<&PortalSection> {
+        self.portal.as_ref().filter(|portal| !portal.listen.is_empty())
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod admin;
 mod ftps;
+mod portal;
 mod ports;
 
 use std::fs::{File, TryLockError};
@@ -60,6 +61,9 @@ pub struct DevArgs {
     /// Log level of the nodes (`nodeN/node.log`).
     #[arg(long, default_value = "info")]
     log_level: String,
+    /// Serves the portal too, and opens it to the demo user.
+    #[arg(long)]
+    portal: bool,
     /// The nodes' FTPS ports, which are chosen at the start.
     #[arg(skip)]
     ftps_ports: Vec<u16>,
@@ -75,7 +79,7 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
     ensure!((1..=9).contains(&arguments.nodes), "--nodes {}: between 1 and 9", arguments.nodes);
     // Validate first, so that an error leaves no folder.
     durability(&arguments)?;
-    let offset = ports::free_offset(arguments.nodes, arguments.port_offset)?;
+    let offset = ports::free_offset(arguments.nodes, arguments.port_offset, arguments.portal)?;
     (arguments.port_offset, arguments.ftps_ports) = (Some(offset), ftps::free_ports(arguments.nodes, offset));
     let (dir, _in_use) = prepare_folder(&arguments)?;
     ftps::ensure_certificate(&dir)?;
@@ -87,6 +91,9 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
     }
     wait_ready(&arguments, &mut children, &dir).await?;
     admin::ensure_exists(arguments.ports(1).admin, &dir).await?;
+    if arguments.portal {
+        portal::open_to_demo(arguments.ports(1).admin, &dir).await?;
+    }
     write_shell_settings(&arguments, &binary, &dir)?;
     describe(&arguments, &binary, &dir);
     for (number, child) in (1..).zip(&children) {
@@ -273,6 +280,7 @@ fn config(arguments: &DevArgs, dir: &Path, node: u16, cluster_id: &str) -> Resul
             ..SftpSection::default()
         },
         ftp: arguments.ftps_ports.get(usize::from(node - 1)).map(|port| ftps::section(dir, *port)),
+        portal: arguments.portal.then(|| portal::section(local(own.portal))),
         admin: AdminSection { listen: local(own.admin), ..AdminSection::default() },
         health: HealthSection::default(),
         raft: RaftSection::default(),
@@ -369,6 +377,9 @@ fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {
     println!("cluster of {} nodes under {}", arguments.nodes, dir.display());
     println!("connect:  sftp -P {} -i {}/demo.key demo@127.0.0.1   (any node's port)", first.sftp, dir.display());
     println!("ftps:     {}", ftps::how_to_connect(dir, &arguments.ftps_ports));
+    if arguments.portal {
+        println!("portal:   http://127.0.0.1:{}/   (log in as demo)", first.portal);
+    }
     println!("password: {}/demo.password", dir.display());
     println!(
         "admin:    FLOTILLA_ENDPOINT=http://127.0.0.1:{} {} --token-file {}/admin.token user list",

@@ -9,7 +9,7 @@ use flotilla_api::{Readiness, Tls};
 use flotilla_cluster::report::{Certificate, NodeHealth, Space, StorageHealth};
 
 use crate::config::{Config, StorageSection};
-use crate::ftp_tls::FtpCertificate;
+use crate::listener_tls::Certificates;
 use crate::readiness::NodeReadiness;
 
 /// The latest results of the gauges' polls. A report reads only these, so that a hung share cannot block it.
@@ -38,12 +38,12 @@ pub fn publish(
     readiness: &Arc<NodeReadiness>,
     polled: Arc<Polled>,
     admin: Option<Arc<Tls>>,
-    ftp: Option<Arc<FtpCertificate>>,
+    certificates: Certificates,
 ) {
     // The reference is weak, because `readiness` owns the core.
     let (config, node) = (config.clone(), Arc::downgrade(readiness));
     let source = move || {
-        let listeners = admin.iter().map(|tls| tls.certificate()).chain(ftp.iter().map(|ftp| ftp.validity()));
+        let listeners = admin.iter().map(|tls| tls.certificate()).chain(certificates.validities());
         node.upgrade().map(|node| health(&config, &node, &polled, listeners.collect()))
     };
     readiness.core.set_health_source(Box::new(source));

@@ -158,6 +158,7 @@ impl MachineArgs {
             actions: Default::default(),
             subsystem: None,
             ftp: None,
+            portal: None,
             node: NodeSection { id: None, name: self.name.clone().unwrap_or_default(), data: data.clone() },
             peers: PeersSection { listen: peer, ..PeersSection::default() },
             sftp: crate::config::SftpSection {

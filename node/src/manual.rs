@@ -39,7 +39,7 @@ Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
 const TASKS: [(&str, &str); 7] = [
     ("Partners and their access", "user group folder role directory authority import"),
     ("What happens", "session login ban events"),
-    ("Files and limits", "quota transfer-quota retention upload move action automation"),
+    ("Files and limits", "quota transfer-quota retention upload link move action automation"),
     ("Admins", "admin token api-key"),
     ("The cluster", "cluster ping host-key backup"),
     ("This machine", "dev init join serve subsystem config decrypt"),

@@ -8,12 +8,12 @@ use parking_lot::Mutex;
 use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigArgs, LogSection, flat};
-use crate::ftp_tls::{self, FtpCertificate};
+use crate::listener_tls::{Certificates, Section};
 use crate::outlets::{Loaded, NodeOutlets};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
-/// The keys that can change without a restart, apart from those under `mail.`, [`TLS_PREFIX`] and [`FTP_TLS_FILES`].
+/// The keys that can change without a restart, apart from those under `mail.`, [`TLS_PREFIX`] and [`TLS_FILES`].
 pub const RELOADABLE: [&str; 8] = [
     "log.level",
     "log.file",
@@ -27,8 +27,8 @@ pub const RELOADABLE: [&str; 8] = [
 /// The prefix of the admin listener's TLS keys, which can be reloaded only if TLS was enabled at startup. Each reload
 /// rereads the certificate and key files, even if their paths are unchanged.
 const TLS_PREFIX: &str = "admin.tls.";
-/// The keys of FTP's certificate, to which the same applies.
-const FTP_TLS_FILES: [&str; 2] = ["ftp.tls.certificate_file", "ftp.tls.key_file"];
+/// The keys of the certificates for FTP and the portal, to which the same applies.
+const TLS_FILES: [&str; 2] = [".certificate_file", ".key_file"];
 
 /// The configuration currently in effect.
 pub struct RunningConfig {
@@ -71,7 +71,7 @@ pub struct Reloader {
     pub outlets: Arc<NodeOutlets>,
     pub ssh: flotilla_ssh::Handle,
     pub tls: Option<Arc<flotilla_api::Tls>>,
-    pub ftp: Option<Arc<FtpCertificate>>,
+    pub certificates: Certificates,
 }
 
 /// The configuration keys that a reload found changed, split into those applied and those that need a restart.
@@ -115,16 +115,14 @@ impl Reloader {
         // All that can fail comes first.
         let ssh = applied.sftp.limits()?.reloadable(applied.sftp.trusted_proxies()?);
         let material = admin_tls::load_valid(&applied)?;
-        let ftp_certificate = ftp_tls::load_valid(&applied)?;
+        let replace_certificates = self.certificates.prepare(&applied)?;
         let outlets = Loaded::of(&applied)?;
         let log = self.logs.prepare(&applied.log)?;
         // The last step that can fail.
         if let (Some(tls), Some(material)) = (&self.tls, &material) {
             tls.replace(material).context("admin.tls")?;
         }
-        if let (Some(ftp), Some(certificate)) = (&self.ftp, ftp_certificate) {
-            ftp.replace(certificate);
-        }
+        replace_certificates();
         self.logs.replace(log);
         self.outlets.loaded.store(outlets);
         self.ssh.reload(ssh);
@@ -145,9 +143,7 @@ impl Reloader {
         if self.tls.is_some() && next.admin.tls.is_some() {
             config.admin.tls = next.admin.tls.clone();
         }
-        if let (Some(_), Some(ftp), Some((certificate, key))) = (&self.ftp, &mut config.ftp, ftp_tls::files(next)) {
-            (ftp.tls.certificate_file, ftp.tls.key_file) = (Some(certificate.into()), Some(key.into()));
-        }
+        Section::ALL.into_iter().for_each(|section| section.follow(&mut config, next));
         config
     }
 }
@@ -155,14 +151,16 @@ impl Reloader {
 fn compare(old: &Config, new: &Config, tls: bool) -> Result<Changes> {
     let (before, after) = (flat(old)?, flat(new)?);
     let tls = tls && new.admin.tls.is_some();
-    let ftps = ftp_tls::files(old).and(ftp_tls::files(new)).is_some();
+    let with_tls = Vec::from_iter(Section::ALL.into_iter().filter(|it| it.files(old).and(it.files(new)).is_some()));
     let mut changes = Changes::default();
     let keys: std::collections::BTreeSet<&String> = before.keys().chain(after.keys()).collect();
     for key in keys.into_iter().filter(|key| before.get(*key) != after.get(*key)) {
         let reloadable = RELOADABLE.contains(&key.as_str())
             || key.starts_with("mail.")
             || (tls && key.starts_with(TLS_PREFIX))
-            || (ftps && FTP_TLS_FILES.contains(&key.as_str()));
+            || with_tls
+                .iter()
+                .any(|section| key.strip_prefix(section.key()).is_some_and(|rest| TLS_FILES.contains(&rest)));
         if reloadable { &mut changes.applied } else { &mut changes.needs_restart }.push(key.clone());
     }
     Ok(changes)

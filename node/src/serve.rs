@@ -5,6 +5,7 @@ mod drain;
 mod front_ends;
 mod ftp;
 mod host_keys;
+mod portal;
 mod sealer;
 mod services;
 mod signals;

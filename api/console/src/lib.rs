@@ -40,6 +40,7 @@ pub struct Config {
     pub ftps: Option<FtpsListener>,
     pub sftp_address: Option<PublicAddress>,
     pub ftp_address: Option<PublicAddress>,
+    pub portal_url: Option<String>,
 }
 
 /// The address that partners connect to. Without a port, that of the listener applies.

@@ -23,6 +23,8 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("automation_given_up", "The automation {object} gave up the job of event {job}: {outcome}"),
     ("automation_resent", "{actor} queued the given-up jobs of {object} again"),
     ("automation_dismissed", "{actor} dismissed the given-up jobs of {object}"),
+    ("link_created", "{user} made the link {name} for {path}"),
+    ("link_revoked", "{actor} ended the link {name} of {user}"),
     ("upload_removed", "{actor} removed the interrupted upload {name} of {user}, with {size}"),
     ("transfer_usage_set", "{actor} set the transfer counters of {user}"),
     ("retention_requested", "{actor} asked for a retention run of {user}"),

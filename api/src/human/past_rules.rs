@@ -25,6 +25,8 @@ pub fn rule(rule: &Rule, json: &str) -> Result<Rule> {
         Rule::FtpUploadEnd(_) => Rule::FtpUploadEnd(from_str(json)?),
         Rule::FtpAscii(_) => Rule::FtpAscii(from_str(json)?),
         Rule::FtpDataAddresses(_) => Rule::FtpDataAddresses(from_str(json)?),
+        Rule::Portal(_) => Rule::Portal(from_str(json)?),
+        Rule::WebClient(_) => Rule::WebClient(from_str(json)?),
     })
 }
 

@@ -10,7 +10,7 @@ use super::{permissions, size};
 pub const MEMBERSHIPS: [&str; 3] = ["Primary", "Secondary", "No effect"];
 
 /// The name and the label of each field.
-pub const LABELS: [(&str, &str); 46] = [
+pub const LABELS: [(&str, &str); 48] = [
     ("public_keys", "Public keys"),
     ("password", "Password"),
     ("permissions", "Permissions"),
@@ -56,6 +56,8 @@ pub const LABELS: [(&str, &str); 46] = [
     ("ftp_upload_end", "End of an FTP upload"),
     ("ftp_ascii", "FTP ASCII mode"),
     ("ftp_data_addresses", "FTP data also from"),
+    ("portal", "Portal"),
+    ("web_client", "Denied in the portal"),
     ("list_entry", "List entry"),
 ];
 
@@ -157,7 +159,10 @@ impl Rows {
             Rule::FilePatterns(all) => all.iter().for_each(|one| self.entry(field, &one.path, &display_patterns(one))),
             Rule::Retention(all) => all.iter().for_each(|one| self.entry(field, &one.path, &display_retention(one))),
             Rule::AccessTimes(periods) => self.list(field, &display_access_times(periods)),
-            Rule::TwoFactorProtocols(items) | Rule::FtpDataAddresses(items) => self.list(field, items),
+            Rule::TwoFactorProtocols(items)
+            | Rule::FtpDataAddresses(items)
+            | Rule::Portal(items)
+            | Rule::WebClient(items) => self.list(field, items),
             Rule::StartDirectory(text) | Rule::CheckedBy(text) | Rule::FtpUploadEnd(text) | Rule::FtpAscii(text) => {
                 self.text(field, text)
             }

@@ -108,7 +108,7 @@ impl IpListEntryInput {
         Command::Ban(BanCommand::Put { range, expected: None, spec: spec.clone() }).check_bounds()?;
         if spec.mode == BanMode::Block && matches!(self.protocols, 0 | 8..) {
             request_context::warn(
-                "the block list covers SSH and FTP, not HTTP: restrict admins by their allow_list".into(),
+                "the block list does not cover the admin listener: restrict admins by their allow_list".into(),
             );
         }
         Ok((range, spec))

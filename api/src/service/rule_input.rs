@@ -2,7 +2,7 @@
 
 use flotilla_auth::name;
 use flotilla_model::level::FTP_QUIRKS;
-use flotilla_model::{FilePatterns, Name, Rule, Rules, TransferQuota};
+use flotilla_model::{FilePatterns, Name, PortalRight, Rule, Rules, TransferQuota};
 
 use super::record_input::cannot_change;
 use super::{Service, checks, request_context};
@@ -14,7 +14,9 @@ pub(crate) const MIB: u64 = 1 << 20;
 impl Service {
     /// Fails if some member could not read these rules.
     pub(super) fn require_readable(&self, rules: &Rules) -> Result<(), ApiError> {
-        if rules.has_ftp_quirks() {
+        if rules.has_portal_rules() {
+            self.require_feature_level(flotilla_model::level::PORTAL, "the portal")
+        } else if rules.has_ftp_quirks() {
             self.require_feature_level(FTP_QUIRKS, "a setting for an FTP client")
         } else {
             Ok(())
@@ -64,6 +66,16 @@ fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
         Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) => *word = word.trim().to_lowercase(),
         Rule::FtpDataAddresses(ranges) => {
             *ranges = distinct(checks::networks("filters.ftp_data_addresses", ranges)?.into_iter());
+        }
+        Rule::Portal(rights) => {
+            let given = Vec::from_iter(rights.iter().map(|right| right.trim().to_lowercase()));
+            checks::one_of("filters.portal", &given, &[&PortalRight::NAMES[..], &["all"]].concat())?;
+            let is_given = |name: &&str| given.iter().any(|right| right == name || right == "all");
+            *rights = PortalRight::NAMES.into_iter().filter(is_given).map(String::from).collect();
+        }
+        Rule::WebClient(denials) => {
+            checks::one_of("filters.web_client", denials, &flotilla_model::WEB_CLIENT_DENIALS)?;
+            *denials = distinct(denials.iter().cloned());
         }
         _ => {}
     }

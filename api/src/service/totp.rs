@@ -43,7 +43,7 @@ impl Service {
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::SetUserTotp)?;
         let (username, all) = (name::username(username)?, ["SSH", "FTP"]);
-        checks::one_of("protocols", &protocols, &all)?;
+        checks::one_of("protocols", &protocols, &["SSH", "FTP", "HTTP"])?;
         let protocols = if protocols.is_empty() { all.map(String::from).into() } else { protocols };
         let owner = TotpOwner::User(username.clone());
         let command = |state: &State| {

@@ -203,6 +203,9 @@ impl Service {
         {
             request_context::warn(format!("password: the value is stored, but {why}"));
         }
+        if before.is_some_and(|before| before.password_hash != after.password_hash) {
+            super::links::warn_of_own_access(state, after);
+        }
         match before {
             Some(before) if before.own.is_some() => warn_of_overridden(&before.spec(), after),
             // The permissions of a new user are compared by their effect.

@@ -60,8 +60,8 @@ fn changes(verb: Verb) -> bool {
         ListBans | CheckDirectories => false,
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
         ListAuthorities => false,
-        ResendActions | DismissActions | RemoveUpload | ChangePassword => true,
-        ListActions | ListUploads => false,
+        ResendActions | DismissActions | RemoveUpload | RevokeLink | ChangePassword => true,
+        ListActions | ListUploads | ListLinks => false,
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
         | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys
         | ImportHostKeys | Import | StartMove | PauseMove | ResumeMove | CancelMove | RestoreMarker => true,
@@ -162,14 +162,15 @@ async fn alike() -> (Server, String) {
     server.quotas().scan_quota(scan).await.expect("asked");
     let request = v1::CreateUserRequest { user: Some(user(MOVING)), ..Default::default() };
     server.users().create_user(request).await.expect("made");
+    crate::links::make(&server, MOVING);
     let start = v1::StartMoveRequest { username: MOVING.into(), home_dir: new_home(MOVING), ..Default::default() };
     server.moves().start_move(start).await.expect("begun");
     accounts::add_outside_user(&server);
     (server, session.to_string())
 }
 
-/// Maps a test case's record name to the username for an operation on file moves. `THERE` stands for an existing
-/// record, so it maps to a user whose files are being moved. Other names are returned unchanged.
+/// Maps a test case's record name to the username for an operation on file moves or links. `THERE` stands for an
+/// existing record, so it maps to a user whose files are being moved. Other names are returned unchanged.
 fn moving(name: &str) -> &str {
     if name == THERE { MOVING } else { name }
 }

@@ -202,6 +202,9 @@ impl Server {
     pub fn actions(&self) -> v1::actions_client::ActionsClient<Authenticated> {
         v1::actions_client::ActionsClient::with_interceptor(self.channel.clone(), self.bearer())
     }
+    pub fn links(&self) -> v1::links_client::LinksClient<Authenticated> {
+        v1::links_client::LinksClient::with_interceptor(self.channel.clone(), self.bearer())
+    }
     pub fn uploads(&self) -> v1::uploads_client::UploadsClient<Authenticated> {
         v1::uploads_client::UploadsClient::with_interceptor(self.channel.clone(), self.bearer())
     }

@@ -20,6 +20,7 @@ mod http;
 mod left_out;
 mod limits;
 mod lines;
+mod links;
 mod listener;
 mod lists;
 mod loads;

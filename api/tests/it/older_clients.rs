@@ -101,5 +101,5 @@ async fn a_dump_loads_although_parts_that_nobody_needs_cannot_be_served() {
     });
     let loaded = accepted(&server, Method::POST, "/loaddata", dump).await;
     assert_eq!(loaded["without_effect"], json!(["group g: virtual_folders"]));
-    assert_eq!(server.get("/iplists/2").await.json()[0]["protocols"], 1);
+    assert_eq!(server.get("/iplists/2").await.json()[0]["protocols"], 9);
 }

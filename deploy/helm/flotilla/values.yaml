@@ -46,6 +46,20 @@ ftp:
   # careful, or any for devices that do not end their uploads properly.
   uploadEnd: careful
 
+# The portal for browsers and HTTPS. It admits only users who have the rule `portal`.
+portal:
+  enabled: false
+  service:
+    type: LoadBalancer
+    port: 443
+    annotations: {}
+  # A TLS secret (tls.crt, tls.key) for the name that partners open. TLS ends at the pods, so use no Ingress.
+  tlsSecret: ""
+  # Such as https://files.example.com.
+  publicUrl: ""
+  # "required" if the load balancer sends PROXY headers; then list it in sftp.trustedProxies.
+  proxyProtocol: "off"
+
 # Closes the ports for consensus and for FTP's relay to all but the cluster's own pods.
 networkPolicy:
   enabled: false

@@ -8,7 +8,7 @@ mod login;
 mod path;
 mod rules;
 
-use flotilla_model::command::Note;
+use flotilla_model::command::{LinkEvent, Note};
 use flotilla_model::event::{Detail, EventKind, MoveTransition, RunTransition};
 
 pub use self::csv::csv_rows;
@@ -33,9 +33,10 @@ impl EventText {
                 Detail::Role(_) | Detail::Version(_) => {}
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {
-                    let StoredProtocol { name, tls } = StoredProtocol::parse(stored);
+                    let StoredProtocol { name, tls, link } = StoredProtocol::parse(stored);
                     text.add("protocol", &name);
                     text.details.extend(tls.map(|tls| ("tls", tls.to_string())));
+                    text.details.extend(link.map(|id| ("link", id.to_string())));
                 }
                 Detail::Handshake(handshake) => {
                     text.add("client", &handshake.software);
@@ -43,6 +44,7 @@ impl EventText {
                     let used = handshake.algorithms().into_iter().filter(|(_, name)| !name.is_empty());
                     used.for_each(|(field, name)| text.add(field, &name));
                 }
+                Detail::Sha256(digest) => text.add("sha256", &hex::encode(digest)),
                 Detail::Key(key) => text.add("key", key),
                 Detail::KeyAdded(key) => text.add("keys_added", key),
                 Detail::KeyRemoved(key) => text.add("keys_removed", key),
@@ -188,6 +190,7 @@ impl EventText {
                     ("elapsed_ms", event.elapsed_ms.to_string()),
                     ("protocol", event.protocol().name.to_owned()),
                     ("tls", event.protocol().tls.map(|tls| tls.to_string()).unwrap_or_default()),
+                    ("link", event.protocol().link.map(|id| id.to_string()).unwrap_or_default()),
                     ("address", event.address.clone()),
                     ("session", event.session.to_string()),
                     ("home", event.home.to_string()),
@@ -231,6 +234,19 @@ impl EventText {
             Automation { name, report } => {
                 let (kind, details) = automation::describe(report);
                 event_text(kind, "automation", name, details)
+            }
+            Link { username, id, event: LinkEvent::Revoked } => {
+                event_text("link_revoked", "link", id, vec![("username", username.to_string())])
+            }
+            Link { username, id, event: LinkEvent::Created { kind, path: place, expires, max_uses } } => {
+                let details = vec![
+                    ("username", username.to_string()),
+                    ("link_kind", kind.clone()),
+                    ("path", path(place)),
+                    ("expires_at", expires.to_string()),
+                    ("max_uses", max_uses.to_string()),
+                ];
+                event_text("link_created", "link", id, details)
             }
             UploadRemoved { username, name, size } => {
                 event_text("upload_removed", "user", username, vec![("name", path(name)), ("size", size.to_string())])

@@ -126,6 +126,9 @@ impl Client {
         v1::credentials_client::CredentialsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
             .max_decoding_message_size(32 << 20)
     }
+    pub(super) fn links(&self) -> v1::links_client::LinksClient<AuthenticatedChannel> {
+        v1::links_client::LinksClient::with_interceptor(self.channel.clone(), self.bearer.clone())
+    }
     pub(super) fn uploads(&self) -> v1::uploads_client::UploadsClient<AuthenticatedChannel> {
         v1::uploads_client::UploadsClient::with_interceptor(self.channel.clone(), self.bearer.clone())
     }

@@ -17,6 +17,7 @@ mod events;
 mod failure;
 mod host_key;
 mod import;
+mod link;
 mod login;
 mod machine;
 mod mounts;
@@ -125,6 +126,9 @@ pub enum AdminCommand {
     /// Lists and removes interrupted uploads.
     #[command(subcommand)]
     Upload(upload::UploadCommand),
+    /// Lists and revokes the links that users have made in the portal.
+    #[command(subcommand)]
+    Link(link::LinkCommand),
     /// Shows and resets what users have transferred.
     #[command(subcommand)]
     TransferQuota(transfer_quota::TransferQuotaCommand),
@@ -248,6 +252,7 @@ async fn execute(command: AdminCommand, globals: Globals, machine: &Machine) -> 
         AdminCommand::Automation(command) => automation::run(&client, *command).boxed_local(),
         AdminCommand::TransferQuota(command) => transfer_quota::run(&client, command).boxed_local(),
         AdminCommand::Retention(command) => retention::run(&client, command).boxed_local(),
+        AdminCommand::Link(command) => link::run(&client, command).boxed_local(),
         AdminCommand::Upload(command) => upload::run(&client, command).boxed_local(),
         AdminCommand::Cluster(command) => cluster::run(&client, command, format).boxed_local(),
         AdminCommand::Authority(command) => authority::run(&client, command).boxed_local(),

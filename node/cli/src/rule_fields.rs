@@ -66,6 +66,14 @@ pub(super) struct RuleFields {
     /// the current list. "" clears it.
     #[arg(long, value_name = "RANGE")]
     ftp_data_address: Vec<String>,
+    /// What is allowed in the portal: some of files,links,password,keys,codes, or all. Replaces the current list. ""
+    /// closes the portal.
+    #[arg(long, value_name = "RIGHTS", value_delimiter = ',')]
+    portal: Vec<String>,
+    /// SFTPGo's denial that takes from --portal, such as shares-disabled. Can be repeated. Replaces the current list.
+    /// "" clears it.
+    #[arg(long, value_name = "DENIAL")]
+    web_client: Vec<String>,
     /// Time for which a node remembers that a directory accepted a credential.
     #[arg(long, value_name = "SECONDS")]
     external_auth_cache_time: Option<u32>,
@@ -100,6 +108,12 @@ impl RuleFields {
         set.field("rules.ftp_upload_end", self.ftp_upload_end, &mut rules.ftp_upload_end);
         set.field("rules.ftp_ascii", self.ftp_ascii, &mut rules.ftp_ascii);
         set.field("rules.ftp_data_addresses", ranges, &mut rules.ftp_data_addresses);
+        set.field("rules.portal", list("portal", &self.portal, |text| Ok(text.to_owned()))?, &mut rules.portal);
+        set.field(
+            "rules.web_client",
+            list("web-client", &self.web_client, |text| Ok(text.to_owned()))?,
+            &mut rules.web_client,
+        );
         set.field(
             "rules.external_auth_cache_time",
             self.external_auth_cache_time,

@@ -126,8 +126,8 @@ pub enum UserCommand {
     Totp {
         #[command(flatten)]
         arguments: super::totp::TotpArgs,
-        /// Asks for a code only over this protocol. Default: both.
-        #[arg(long, value_parser = ["SSH", "FTP"], conflicts_with = "remove")]
+        /// Asks for a code only over this protocol, and always in the portal (HTTP). Default: all.
+        #[arg(long, value_parser = ["SSH", "FTP", "HTTP"], conflicts_with = "remove")]
         protocol: Vec<String>,
     },
 }

@@ -20,8 +20,8 @@ use tokio::time::{sleep, timeout};
 use crate::config::Config;
 use crate::passive::{Expected, Strangers};
 use crate::reply::{Outcome, Reply, require};
-use crate::stream::{self, CHUNK, Meter, Stream};
 use crate::tls::DataTls;
+use flotilla_net::stream::{self, CHUNK, Meter, Stream};
 
 /// The first and the longest pause between two checks whether the client's machine has received all data.
 const DELIVERY_PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));

@@ -11,7 +11,6 @@ mod relay;
 mod reply;
 mod server;
 mod shared;
-mod stream;
 mod tls;
 
 pub use config::{Config, Listen, RelayConfig, TlsMode, UploadEnd};

@@ -13,7 +13,7 @@ use rustls::{HandshakeKind, ServerConfig};
 use tokio_rustls::TlsAcceptor;
 
 use self::late_ticket::LateTicket;
-use crate::stream::{CHUNK, Stream};
+use flotilla_net::stream::{CHUNK, Stream};
 
 /// The capacity of a store of sessions. A handshake stores at most two entries.
 const STORED_SESSIONS: usize = 8;

@@ -29,6 +29,9 @@ pub enum Icon {
     Ask,
     Dash,
     Open,
+    File,
+    Link,
+    More,
 }
 
 impl Render for Icon {
@@ -72,6 +75,9 @@ impl Icon {
             Icon::Ask => "M5.7 6a2.3 2.3 0 1 1 3.4 2C8.4 8.4 8 8.9 8 9.6M8 12.3h.01",
             Icon::Dash => "M4 8h8",
             Icon::Open => "M4.5 6.5 8 10l3.5-3.5",
+            Icon::File => "M3.5 2h6l3 3v9h-9zM9.5 2v3h3",
+            Icon::Link => "M6.5 9.5l3-3M7 4.5l1-1a3.2 3.2 0 0 1 4.5 4.5l-1 1M9 11.5l-1 1A3.2 3.2 0 0 1 3.5 8l1-1",
+            Icon::More => "M3.5 8h.01M8 8h.01M12.5 8h.01",
         }
     }
 }

@@ -201,14 +201,25 @@ impl OpenConnection {
             ProxyHeader::Proxied { source, destination } => (self.remote, local) = (source, destination),
             ProxyHeader::Local => self.is_proxy = proxy == ProxyProtocol::Required,
         }
+        let connection = self.new_connection(local)?;
+        permit.set_source(self.remote.ip(), rand::random_range(0..100))?;
+        Ok(Arrival { connection, first, permit, login_deadline })
+    }
+
+    /// Applies the present lists and bans to an admitted client, and returns the state for one more login. Each HTTP
+    /// request on a socket can be one. A refusal is recorded.
+    pub fn admit_again(&self, local: SocketAddr) -> Result<Arc<Connection>, Refusal> {
+        self.new_connection(local).inspect_err(|refusal| self.record(refusal))
+    }
+
+    fn new_connection(&self, local: SocketAddr) -> Result<Arc<Connection>, Refusal> {
         // A trusted proxy's own address is never banned, because all of its clients connect through it.
         let is_banned = !self.is_proxy && self.check_bans()?;
-        permit.set_source(self.remote.ip(), rand::random_range(0..100))?;
         let connection = Connection::with_protocol(self.remote, local, self.protocol);
         if is_banned {
             connection.login.note_ban();
         }
-        Ok(Arrival { connection, first, permit, login_deadline })
+        Ok(connection)
     }
 
     /// Returns whether the client is admitted despite a ban, because several users share its address.

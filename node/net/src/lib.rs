@@ -15,6 +15,7 @@ mod shared_bans;
 mod shutdown;
 mod socket;
 pub mod startups;
+pub mod stream;
 mod tcp_info;
 mod telemetry;
 pub mod throttle;

@@ -33,6 +33,7 @@ impl Refusal {
         let listen = match protocol {
             Protocol::Ssh => "sftp.listen",
             Protocol::Ftp => "ftp.listen",
+            Protocol::Http => "portal.listen",
         };
         let missing = |when| {
             ProxyHeader.because(format!(

@@ -2,7 +2,7 @@
 //! socket is reset and no further write starts.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use flotilla_session::Connection;
 use flotilla_session::connection::gate::AbortId;
@@ -25,7 +25,15 @@ impl GatedSocket {
     /// Wraps `tcp`, so that it is reset when `connection` is ended by force. If that has already happened, the socket
     /// is reset at once.
     pub fn new(tcp: TcpStream, connection: Arc<Connection>) -> Arc<Self> {
-        let tcp = Arc::new(tcp);
+        Self::gated(Arc::new(tcp), connection)
+    }
+
+    /// Returns the same socket under the gate of another connection. A cut of either resets it.
+    pub fn joining(&self, connection: Arc<Connection>) -> Arc<Self> {
+        Self::gated(Arc::clone(&self.tcp), connection)
+    }
+
+    fn gated(tcp: Arc<TcpStream>, connection: Arc<Connection>) -> Arc<Self> {
         let for_abort = Arc::clone(&tcp);
         let abort = connection.gate().add_abort(Box::new(move || reset(&for_abort)));
         Arc::new(GatedSocket { tcp, connection, abort: Some(abort) })
@@ -34,11 +42,15 @@ impl GatedSocket {
     /// Selects this socket as the one to probe when the server checks whether the client is still alive.
     pub fn use_for_liveness(self: &Arc<Self>) {
         let socket = Arc::downgrade(self);
-        self.connection
-            .set_probe(Box::new(move || _ = tokio::spawn(liveness::probe(socket.clone()).in_current_span())));
+        self.connection.set_probe(Box::new(move || Self::probe(socket.clone())));
         let tcp = Arc::downgrade(&self.tcp);
         self.connection
             .set_close_check(Box::new(move || tcp.upgrade().is_none_or(|tcp| tcp_info::has_client_closed(&tcp))));
+    }
+
+    /// Probes the client's machine in the background. An answer is noted at the socket's connection.
+    pub fn probe(socket: Weak<Self>) {
+        tokio::spawn(liveness::probe(socket).in_current_span());
     }
 
     pub fn connection(&self) -> &Arc<Connection> {
@@ -59,6 +71,10 @@ impl GatedSocket {
     /// Like [`Self::try_write`], for several slices in one system call.
     pub fn try_write_vectored(&self, slices: &[io::IoSlice<'_>]) -> io::Result<usize> {
         self.connection.gate().write(|| self.tcp.try_write_vectored(slices))
+    }
+
+    pub fn has_client_closed(&self) -> bool {
+        tcp_info::has_client_closed(&self.tcp)
     }
 
     /// Returns the kernel's view of the connection, or `None` if it cannot be read.

@@ -7,6 +7,7 @@ pub(crate) fn sender(protocol: Protocol) -> &'static str {
     match protocol {
         Protocol::Ssh => "ssh",
         Protocol::Ftp => "ftp",
+        Protocol::Http => "portal",
     }
 }
 
@@ -14,6 +15,7 @@ pub(crate) fn connections(protocol: Protocol) -> Gauge {
     match protocol {
         Protocol::Ssh => gauge!("flotilla_ssh_connections"),
         Protocol::Ftp => gauge!("flotilla_ftp_connections"),
+        Protocol::Http => gauge!("flotilla_portal_connections"),
     }
 }
 
@@ -21,6 +23,7 @@ pub(crate) fn closed_before_login(protocol: Protocol) -> Counter {
     match protocol {
         Protocol::Ssh => counter!("flotilla_ssh_closed_before_login_total"),
         Protocol::Ftp => counter!("flotilla_ftp_closed_before_login_total"),
+        Protocol::Http => counter!("flotilla_portal_closed_before_login_total"),
     }
 }
 
@@ -28,6 +31,7 @@ pub(crate) fn sources_penalised(protocol: Protocol) -> Counter {
     match protocol {
         Protocol::Ssh => counter!("flotilla_ssh_sources_penalised_total"),
         Protocol::Ftp => counter!("flotilla_ftp_sources_penalised_total"),
+        Protocol::Http => counter!("flotilla_portal_sources_penalised_total"),
     }
 }
 
@@ -35,5 +39,6 @@ pub(crate) fn accept_errors(protocol: Protocol) -> Counter {
     match protocol {
         Protocol::Ssh => counter!("flotilla_ssh_accept_errors_total"),
         Protocol::Ftp => counter!("flotilla_ftp_accept_errors_total"),
+        Protocol::Http => counter!("flotilla_portal_accept_errors_total"),
     }
 }

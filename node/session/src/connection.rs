@@ -9,9 +9,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_cluster::login_monitor::FTP_CLIENT;
+use flotilla_cluster::login_monitor::{FTP_CLIENT, HTTP_CLIENT};
 use flotilla_model::level::RECORDS_TLS;
-use flotilla_model::{State, StoredProtocol};
+use flotilla_model::{HTTP, Link, State, StoredProtocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -40,14 +40,22 @@ pub enum Protocol {
     /// SFTP, SCP and SSH commands.
     Ssh,
     Ftp,
+    /// The portal.
+    Http,
 }
 
 impl Protocol {
+    /// Returns the protocol of a name that [`Self::name`] has given. SCP and SSH commands count as SSH.
+    pub fn of_name(name: &str) -> Protocol {
+        [Protocol::Ftp, Protocol::Http].into_iter().find(|one| one.name() == name).unwrap_or(Protocol::Ssh)
+    }
+
     /// Returns the name that logs, events and session records show.
     pub fn name(self) -> &'static str {
         match self {
             Protocol::Ssh => "SFTP",
             Protocol::Ftp => "FTP",
+            Protocol::Http => HTTP,
         }
     }
 
@@ -56,6 +64,7 @@ impl Protocol {
         match self {
             Protocol::Ssh => "",
             Protocol::Ftp => FTP_CLIENT,
+            Protocol::Http => HTTP_CLIENT,
         }
     }
 
@@ -64,6 +73,7 @@ impl Protocol {
         match self {
             Protocol::Ssh => "SSH",
             Protocol::Ftp => "FTP",
+            Protocol::Http => HTTP,
         }
     }
 }
@@ -84,7 +94,10 @@ pub struct Connection {
     idle: Notify,
     probe: OnceLock<Box<dyn Fn() + Send + Sync>>,
     close_check: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    give_way: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     client: OnceLock<String>,
+    /// The link of a guest, as it was at the login.
+    pub(crate) link: OnceLock<Arc<Link>>,
     pub(crate) offers: KeyOffers,
     pub login: LoginProgress,
 }
@@ -108,7 +121,9 @@ impl Connection {
             idle: Notify::new(),
             probe: OnceLock::new(),
             close_check: OnceLock::new(),
+            give_way: OnceLock::new(),
             client: OnceLock::new(),
+            link: OnceLock::new(),
             offers: KeyOffers::default(),
             login: LoginProgress::default(),
         })
@@ -135,15 +150,17 @@ impl Connection {
     /// Returns the `protocol` to store in a session or a file event.
     pub(crate) fn stored_protocol(&self, state: &State, name: &str, is_transfer: bool) -> String {
         let tls = self.tls(is_transfer).filter(|_| state.feature_level() >= RECORDS_TLS);
-        StoredProtocol { name, tls }.to_string()
+        StoredProtocol { name, tls, link: self.link.get().map(|link| link.id()) }.to_string()
     }
 
     /// Sets the client's version string. Later calls are ignored.
     pub fn set_client_version(&self, version: String) {
         let _ = self.client.set(match self.protocol {
-            Protocol::Ftp => format!("{FTP_CLIENT} {version}"),
-            // Quotation marks keep this client from being listed under FTP.
-            Protocol::Ssh if version.starts_with(FTP_CLIENT) => format!("{version:?}"),
+            Protocol::Ftp | Protocol::Http => format!("{} {version}", self.protocol.unnamed_client()),
+            // Quotation marks keep this client from being listed under another protocol.
+            Protocol::Ssh if version.starts_with(FTP_CLIENT) || version.starts_with(HTTP_CLIENT) => {
+                format!("{version:?}")
+            }
             Protocol::Ssh => version,
         });
     }
@@ -203,6 +220,16 @@ impl Connection {
     /// Returns whether the client has closed the connection. The kernel knows that before the front end does.
     pub fn has_client_closed(&self) -> bool {
         self.close_check.get().is_some_and(|check| check())
+    }
+
+    /// Sets the function that ends the session if it is idle, and returns whether it has. Another login calls it when
+    /// it needs the slot (protocol rule 24.3).
+    pub fn set_give_way(&self, hook: Box<dyn Fn() -> bool + Send + Sync>) {
+        let _ = self.give_way.set(hook);
+    }
+
+    pub(crate) fn gives_way(&self) -> bool {
+        self.give_way.get().is_some_and(|hook| hook())
     }
 
     /// Counts a job, such as a file operation, as running until the returned guard is dropped. Meanwhile the session is

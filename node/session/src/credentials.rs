@@ -19,6 +19,8 @@ pub enum Credential {
     Answer(Secret),
     /// The kernel reports that the peer of a local socket runs as this user.
     System,
+    /// A ticket or a link of the portal, which the core has found in the state.
+    Pass,
 }
 
 impl Credential {
@@ -29,6 +31,7 @@ impl Credential {
             Credential::PublicKeyOffer(_) | Credential::PublicKey(_) | Credential::Certificate(_) => "publickey",
             Credential::Answer(_) => "keyboard-interactive",
             Credential::System => "system",
+            Credential::Pass => "ticket",
         }
     }
 }

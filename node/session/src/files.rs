@@ -10,7 +10,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_cluster::ActiveTransfer;
-use flotilla_model::FileStatus;
+use flotilla_model::{FileStatus, SecretDigest};
 pub use flotilla_vfs::{DirEntry, FileKind, FileStat, SetStat, Space};
 
 /// The error of a file operation. Each front end maps it to its own status codes.
@@ -77,6 +77,17 @@ pub struct OpenFlags {
     pub exclusive: bool,
     /// Where the client's data is meant to begin, if its writes carry no offsets.
     pub continues: Option<Continuation>,
+    pub whole: Option<WholeUpload>,
+}
+
+/// An upload by HTTP. It is staged in every upload mode, has a checksum, and continues only its own part (protocol
+/// rule 24.6).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WholeUpload {
+    /// Stands for the content that the client means.
+    pub tag: SecretDigest,
+    /// Whether it may replace no file.
+    pub is_exclusive: bool,
 }
 
 /// What a client assumes about the bytes that its stream of data continues (protocol rule 16.3).
@@ -94,6 +105,8 @@ pub enum Continuation {
 pub enum StatView {
     /// The stored file, for a request whose reply has no size.
     NoSize,
+    /// The stored file. A free name shows no part.
+    Stored,
     /// The stored file.
     Listing,
     /// The kept length or 0, for a client that resumes from the sizes in listings.
@@ -199,6 +212,15 @@ pub trait OpenFile: Send + Sync + 'static {
     ///
     /// Call it exactly once, after all writes have returned.
     async fn close(&self) -> Result<(), FileError>;
+    /// Returns the SHA-256 of an upload's content so far, if that is known.
+    fn checksum(&self) -> Option<[u8; 32]> {
+        None
+    }
+    /// Like [`Self::abandon`], for content that is wrong. Nothing is kept for a resume.
+    async fn reject(&self, reason: &str) {
+        self.note_interruption(reason);
+        self.abandon().await;
+    }
     /// Returns whether the file was removed while it was open. If so, dropping this handle frees the file's disk space,
     /// which can block. Call it after [`Self::close`].
     fn frees_room(&self) -> bool {

@@ -35,6 +35,7 @@ pub use login::{AdmittedSession, AuthOutcome};
 pub use login_monitor::{LoginMonitor, RefusalCause, RefusalReason};
 pub use session::bandwidth::{Bandwidth, SharedRate};
 pub use session::services::{CoreConfig, StoragePaths};
+pub use session::verb::UploadPlan;
 pub use session::{ChannelRefused, RequestSource, Session};
 pub use storages::own::UserStorageFactory;
 pub use storages::{HomeStorage, StorageStatus, Storages};

@@ -7,6 +7,7 @@ pub mod filters;
 mod guesses;
 mod offers;
 pub(crate) mod owner;
+pub mod portal;
 mod steps;
 mod system;
 mod upgrade;

@@ -1,6 +1,7 @@
 //! Checks a user's permissions and rules (protocol section 20). It needs no session.
 
 mod access_time;
+pub mod guest;
 mod operation;
 pub mod patterns;
 pub mod rights;
@@ -15,6 +16,6 @@ pub use self::access_time::{LocalTime, TimeZone};
 pub use self::operation::Operation;
 pub use self::ruling::{Ruling, Source};
 
-pub(crate) fn wall_time() -> WallTime {
+pub fn wall_time() -> WallTime {
     WallTime(UNIX_EPOCH.elapsed().map_or(0, |since| since.as_millis() as u64))
 }

@@ -165,6 +165,10 @@ impl Session {
         self.me.upgrade().expect("whoever calls a method holds the session")
     }
 
+    pub(crate) fn is_http(&self) -> bool {
+        self.connection.protocol() == crate::Protocol::Http
+    }
+
     pub(crate) fn epoch(&self) -> u64 {
         self.lease.epoch().0
     }

@@ -43,6 +43,9 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     if let Some(ftp) = config.served_ftp() {
         ftp.check(config, &mut found);
     }
+    if let Some(portal) = config.served_portal() {
+        portal.check(&mut found);
+    }
     for (key, value) in [("entries", config.raft.snapshot_entries), ("bytes", config.raft.snapshot_bytes)] {
         if value == 0 {
             found.note(&format!("raft.snapshot_{key}"), "0 would take snapshots continuously", "give at least 1");

@@ -15,11 +15,13 @@ pub struct HistorySection {
     pub max_mib: u32,
     /// Answers a client only after the event of its operation is in the Raft log.
     pub strict: bool,
+    /// Records the SHA-256 of each upload that is written in order, over every protocol. The portal always does.
+    pub checksums: bool,
 }
 
 impl Default for HistorySection {
     fn default() -> Self {
-        HistorySection { keep_days: 400, max_mib: 5_120, strict: false }
+        HistorySection { keep_days: 400, max_mib: 5_120, strict: false, checksums: false }
     }
 }
 

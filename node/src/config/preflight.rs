@@ -16,7 +16,8 @@ use super::check::ProblemCollector;
 use super::problem::Problem;
 use super::{Config, Layers};
 use crate::identity::Identity;
-use crate::{addresses, admin_tls, ftp_tls, pem_files};
+use crate::listener_tls::Section;
+use crate::{addresses, admin_tls, pem_files};
 
 /// The timeout for checking a storage. A network share blocks while its server is down.
 const STORAGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,7 +28,7 @@ const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3_600);
 pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     certificates(config, &mut found);
-    ftp_certificate(config, &mut found);
+    listener_certificates(config, &mut found);
     log_file(config, &mut found);
     outlets(config, &mut found);
     found.problems
@@ -61,7 +62,7 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     if !(is_shown && found.problems.iter().any(|problem| problem.key == "node.data")) {
         certificates(config, &mut found);
     }
-    ftp_certificate(config, &mut found);
+    listener_certificates(config, &mut found);
     log_file(config, &mut found);
     hook(config, &mut found);
     outlets(config, &mut found);
@@ -77,8 +78,12 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
 pub fn expiry_warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     let admin = config.admin.tls.as_ref().and_then(|tls| tls.certificate_file.as_deref());
-    let ftp = ftp_tls::files(config).map(|(certificate, _)| certificate);
-    for (key, file) in [("admin.tls.certificate_file", admin), ("ftp.tls.certificate_file", ftp)] {
+    let [ftp, portal] = Section::ALL.map(|section| section.files(config).map(|(certificate, _)| certificate));
+    for (key, file) in [
+        ("admin.tls.certificate_file", admin),
+        ("ftp.tls.certificate_file", ftp),
+        ("portal.tls.certificate_file", portal),
+    ] {
         if let Some(pem) = file.and_then(|file| pem_files::read(key, file).ok())
             && let Ok(end) = flotilla_raft::pki::valid_until(&pem)
             && let Ok(left) = end.duration_since(SystemTime::now())
@@ -117,9 +122,15 @@ fn certificates(config: &Config, found: &mut ProblemCollector<'_>) {
     note_unusable("admin.tls", tls.key_file.as_deref(), usable, found);
 }
 
-fn ftp_certificate(config: &Config, found: &mut ProblemCollector<'_>) {
-    let key_file = ftp_tls::files(config).map(|(_, key)| key);
-    note_unusable("ftp.tls", key_file, ftp_tls::load_valid(config).map(|_| ()), found);
+fn listener_certificates(config: &Config, found: &mut ProblemCollector<'_>) {
+    for section in Section::ALL {
+        note_unusable(
+            section.key(),
+            section.files(config).map(|(_, key)| key),
+            section.load_valid(config).map(drop),
+            found,
+        );
+    }
 }
 
 /// Notes why a section's certificate did not load. A problem with the key's file has its own remedy.

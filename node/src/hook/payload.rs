@@ -16,7 +16,7 @@ use super::FileLocator;
 use crate::stores::Location;
 
 /// The texts of a file operation that a tenant's automation sends. The others name places outside the user's view.
-const TENANT_FIELDS: &str = "action username virtual_path virtual_target_path protocol ip session_id role";
+const TENANT_FIELDS: &str = "action username virtual_path virtual_target_path protocol ip session_id role link";
 
 /// The details of a file operation that are sent to the hook, as pairs of JSON field name and value.
 #[derive(Default)]
@@ -77,7 +77,12 @@ impl HookPayload {
             ("id", id.unwrap_or_default().hook_id),
             ("event_number", id.unwrap_or_default().event_number),
         ];
-        HookPayload { texts: texts.into(), numbers: numbers.into(), tls: event.protocol().tls }
+        let link = event.protocol().link.map(|id| ("link", id.to_string().into()));
+        HookPayload {
+            texts: texts.into_iter().chain(link).collect(),
+            numbers: numbers.into(),
+            tls: event.protocol().tls,
+        }
     }
 
     /// Returns the fields of the file operation that caused a notice, and those of the automation.

@@ -12,21 +12,21 @@ use super::front_ends::FrontEnds;
 use super::services::NodeServices;
 use crate::bootstrap::HOST_KEYS;
 use crate::config::{Config, FtpSection};
-use crate::ftp_tls::FtpCertificate;
+use crate::listener_tls::{Certificates, Section};
 
 /// Starts the FTP server, if it has a listener. It shares the SSH server's connection limits and bans.
 pub(super) fn start(
     config: &Config,
     services: &NodeServices,
     ssh: &flotilla_ssh::Handle,
-    certificate: Option<Arc<FtpCertificate>>,
+    certificates: &Certificates,
     front_ends: &mut FrontEnds,
 ) -> Result<()> {
     let Some(ftp) = config.served_ftp() else { return Ok(()) };
     let settings = flotilla_ftp::Config {
         listen: ftp.listen.clone(),
         login_banner: config.sftp.login_banner.clone(),
-        certificate: certificate.map(|certificate| certificate as _),
+        certificate: certificates.of(Section::Ftp),
         require_reuse: ftp.tls.require_reuse,
         passive_ports: ftp.passive_ports.0.clone(),
         active: ftp.active,

@@ -107,6 +107,7 @@ fn core_config(config: &Config, user_stores: &Arc<UserStores>, cluster: &Arc<dyn
         ledger: config.quota.ledger(),
         time_zone: config.rules.time_zone()?,
         strict_events: config.history.strict,
+        checksums: config.history.checksums,
         ..config.sftp.core()
     })
 }

@@ -20,12 +20,13 @@ use super::front_ends::FrontEnds;
 use super::host_keys::{follow_host_keys, wait_host_keys};
 use super::services::{NodeServices, storage_paths};
 use super::signals::StopSignals;
-use super::{RunningNode, ftp};
+use super::{RunningNode, ftp, portal};
 use crate::bootstrap::{Bootstrap, parse_host_keys};
 use crate::config::{Config, ConfigArgs};
+use crate::listener_tls::Certificates;
 use crate::reload::{Reloader, RunningConfig};
 use crate::telemetry::Logs;
-use crate::{admin_tls, ftp_tls, gauges, notify, telemetry, upkeep, watchdog};
+use crate::{admin_tls, gauges, notify, telemetry, upkeep, watchdog};
 
 impl RunningNode {
     /// Starts the node, and returns once it accepts clients. On each SIGHUP from `hangup`, the node reloads the
@@ -40,14 +41,14 @@ impl RunningNode {
         let metrics = telemetry::init_metrics()?;
         crate::addresses::check(config)?;
         crate::descriptors::raise(config);
-        let ftp_certificate = ftp_tls::start(config)?;
+        let certificates = Certificates::start(config)?;
         let (services, raft) = NodeServices::start(config).await?;
         let NodeServices { identity, keyring, handle, cluster, vault, readiness, .. } = &services;
         let polled = gauges::start(config, Arc::clone(cluster), Arc::clone(readiness));
         let status_updates = tokio::spawn(notify::report_readiness(Arc::clone(readiness)));
 
         let (tls, stop_api) = (admin_tls::start(config)?, CancellationToken::new());
-        crate::health::publish(config, readiness, polled, tls.clone(), ftp_certificate.clone());
+        crate::health::publish(config, readiness, polled, tls.clone(), certificates.clone());
         let api = tokio::spawn(api_server(config, &services, metrics, tls.clone()).await?.run(stop_api.clone()));
         let mut front_ends = FrontEnds::default();
         watchdog::start(tokio::runtime::Handle::current(), handle.clone(), front_ends.drain_token())?;
@@ -59,11 +60,10 @@ impl RunningNode {
         let running = Arc::new(RunningConfig::new(config.clone()));
         let upkeep = tokio::spawn(upkeep::run(Arc::clone(vault), Arc::clone(&running), tls.clone()));
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
-        ftp::start(config, &services, &ssh, ftp_certificate.clone(), &mut front_ends)?;
+        ftp::start(config, &services, &ssh, &certificates, &mut front_ends)?;
+        portal::start(config, &services, &ssh, &certificates, &mut front_ends)?;
         let outlets = Arc::clone(&services.outlets);
-        tokio::spawn(
-            Reloader { arguments, running, logs, outlets, ssh: ssh.clone(), tls, ftp: ftp_certificate }.run(hangup),
-        );
+        tokio::spawn(Reloader { arguments, running, logs, outlets, ssh: ssh.clone(), tls, certificates }.run(hangup));
         let key_updates =
             tokio::spawn(follow_host_keys(handle.clone(), Arc::clone(keyring), cluster_id, ssh, revision));
         let archive = flotilla_archive::Upkeep::new(
@@ -104,6 +104,7 @@ async fn api_server(
         .with_filesystems(Arc::clone(&services.user_stores) as _)
         .with_core(Arc::clone(&services.core))
         .with_ftp(ftp::offer(config))
+        .with_portal(config.served_portal().is_some())
         .with_codes(Arc::clone(&services.codes))
         .with_archive(Arc::clone(&services.archive))
         .with_min_password_length(config.admin.min_password_length);
@@ -112,6 +113,7 @@ async fn api_server(
     services.core.set_directories(crate::directory::open(config, &service, &services.user_stores)?);
     let console = flotilla_console::Config {
         login_lifetime: Duration::from_secs(config.admin.console_hours * 3_600),
+        portal_url: config.served_portal().map(|portal| portal.public_url.clone()).filter(|url| !url.is_empty()),
         ftps: ftp::for_partners(config),
         sftp_address: flotilla_console::PublicAddress::parse(&config.sftp.public_address),
         ftp_address: config.ftp.as_ref().and_then(|ftp| flotilla_console::PublicAddress::parse(&ftp.public_address)),

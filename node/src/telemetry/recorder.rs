@@ -8,7 +8,7 @@ use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 
 /// The unlabelled counters that are registered with the value 0 at startup. Otherwise Prometheus's `rate()` would miss
 /// their first increment.
-const INITIAL_COUNTERS: [&str; 24] = [
+const INITIAL_COUNTERS: [&str; 27] = [
     "flotilla_action_retries_total",
     "flotilla_retention_failures_total",
     "flotilla_retention_removed_bytes_total",
@@ -19,6 +19,9 @@ const INITIAL_COUNTERS: [&str; 24] = [
     "flotilla_ftp_sources_penalised_total",
     "flotilla_history_damaged_total",
     "flotilla_panics_total",
+    "flotilla_portal_accept_errors_total",
+    "flotilla_portal_closed_before_login_total",
+    "flotilla_portal_sources_penalised_total",
     "flotilla_raft_entries_total",
     "flotilla_raft_fsyncs_total",
     "flotilla_raft_snapshots_total",

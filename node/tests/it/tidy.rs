@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 25] = [
+const ORDER: [&str; 26] = [
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",
@@ -22,6 +22,7 @@ const ORDER: [&str; 25] = [
     "flotilla-ssh",
     "flotilla-ftp",
     "flotilla-html",
+    "flotilla-portal",
     "flotilla-sftpgo",
     "flotilla-api",
     "flotilla-console",
@@ -34,7 +35,8 @@ const ORDER: [&str; 25] = [
 ];
 
 /// The forbidden dependencies of each crate.
-const ABSENT: [(&str, &[&str]); 16] = [
+const ABSENT: [(&str, &[&str]); 17] = [
+    ("flotilla-portal", &["flotilla-api", "flotilla-console", "flotilla-proto", "tonic", "flotilla-raft"]),
     ("flotilla-stores", &["flotilla-model", "flotilla-cluster", "flotilla-session"]),
     ("flotilla-quota", &["tokio", "rand", "tracing", "rustix"]),
     ("flotilla-model", &["tokio", "openraft", "sled", "prost", "rand", "tracing", "rustix"]),

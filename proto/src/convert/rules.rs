@@ -36,6 +36,8 @@ pub fn rules(rules: &model::RuleValues) -> v1::AccountRules {
         ftp_upload_end: rules.ftp_upload_end.clone(),
         ftp_ascii: rules.ftp_ascii.clone(),
         ftp_data_addresses: rules.ftp_data_addresses.clone(),
+        portal: rules.portal.clone(),
+        web_client: rules.web_client.clone(),
     }
 }
 
@@ -74,6 +76,8 @@ pub fn rules_from(rules: Option<v1::AccountRules>) -> model::Rules {
         Rule::FtpUploadEnd(rules.ftp_upload_end),
         Rule::FtpAscii(rules.ftp_ascii),
         Rule::FtpDataAddresses(rules.ftp_data_addresses),
+        Rule::Portal(rules.portal),
+        Rule::WebClient(rules.web_client),
     ])
 }
 

@@ -12,6 +12,8 @@ pub const MAX_ROWS: usize = 10_000;
 /// The first word of an FTP client's description. It carries the protocol, because peers encode a [`RefusedLogin`] by
 /// position and so cannot read a further field.
 pub const FTP_CLIENT: &str = "FTP";
+/// The same for a client of the portal.
+pub const HTTP_CLIENT: &str = flotilla_model::HTTP;
 
 /// An operator's query to a node's login monitor. Another node may forward it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +47,7 @@ pub struct RefusedLogin {
     pub address: IpAddr,
     /// `password` or `publickey`. Empty if the client did not get that far.
     pub method: String,
-    /// The client's SSH version string, or a text that begins with [`FTP_CLIENT`].
+    /// The client's SSH version string, or a text that begins with [`FTP_CLIENT`] or [`HTTP_CLIENT`].
     pub client: String,
     /// A one-word, machine-readable cause.
     pub cause: String,
@@ -54,9 +56,9 @@ pub struct RefusedLogin {
 }
 
 impl RefusedLogin {
-    /// Returns `SFTP` or `FTP`.
+    /// Returns `SFTP`, `FTP` or `HTTP`.
     pub fn protocol(&self) -> &'static str {
-        if self.client.starts_with(FTP_CLIENT) { "FTP" } else { "SFTP" }
+        [FTP_CLIENT, HTTP_CLIENT].into_iter().find(|word| self.client.starts_with(word)).unwrap_or("SFTP")
     }
 }
 

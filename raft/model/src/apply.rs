@@ -34,6 +34,7 @@ mod narrowing;
 mod note;
 mod once;
 mod open_session;
+mod portal;
 mod put_api_key;
 mod put_node;
 mod put_secret;
@@ -159,6 +160,7 @@ fn dispatch(scope: &mut Scope<'_>, id: CommandId, command: &Command) -> Reply {
         Command::PutAutomation(command) => named::put(scope, &**command),
         Command::DeleteAutomation(command) => named::delete::<crate::AutomationSpec>(scope, command),
         Command::Automation(command) => automations::apply(scope, id, command),
+        Command::Portal(command) => portal::apply(scope, command),
         Command::UpdateMembers(group) => update_members::apply(scope, group),
     }
 }

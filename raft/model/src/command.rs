@@ -14,6 +14,7 @@ mod moves;
 mod named;
 mod node;
 mod password;
+mod portal;
 mod rules;
 mod session;
 mod settings;
@@ -33,6 +34,7 @@ pub use moves::*;
 pub use named::*;
 pub use node::*;
 pub use password::*;
+pub use portal::*;
 pub use rules::*;
 use serde::{Deserialize, Serialize};
 pub use session::*;
@@ -133,4 +135,5 @@ pub enum Command {
     PutAutomation(Box<Put<crate::AutomationSpec>>),
     DeleteAutomation(Delete),
     Automation(Box<AutomationCommand>),
+    Portal(Box<PortalCommand>),
 }

@@ -61,6 +61,8 @@ pub enum Detail {
     Handshake(std::sync::Arc<crate::Handshake>),
     /// The file that an upload or a rename has left. Only the users of automations have it.
     Version(crate::FileVersion),
+    /// The SHA-256 of the bytes that an upload has received.
+    Sha256([u8; 32]),
 }
 
 impl Detail {
@@ -254,6 +256,11 @@ pub enum EventKind {
         name: Name,
         report: Box<crate::OutcomeReport>,
     },
+    Link {
+        username: Username,
+        id: crate::LinkId,
+        event: crate::command::LinkEvent,
+    },
 }
 
 impl EventKind {
@@ -273,6 +280,7 @@ impl EventKind {
             | FileEventsInDoubt { username, .. }
             | UploadRemoved { username, .. }
             | Rules { username, .. }
+            | Link { username, .. }
             | Move { username, .. } => Some(username),
             Login(event) => event.username(),
             Automation { report, .. } => report.username.as_ref(),

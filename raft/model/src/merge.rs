@@ -185,6 +185,8 @@ fn join_lists(spec: &mut UserSpec, group: &GroupSpec) {
     unless_set(&mut spec.rules.ftp_upload_end, group.rules.ftp_upload_end.clone());
     unless_set(&mut spec.rules.ftp_ascii, group.rules.ftp_ascii.clone());
     join(&mut spec.rules.ftp_data_addresses, &group.rules.ftp_data_addresses);
+    join(&mut spec.rules.portal, &group.rules.portal);
+    join(&mut spec.rules.web_client, &group.rules.web_client);
 }
 
 fn unless_set<T: Default + PartialEq>(own: &mut T, inherited: T) {

@@ -11,10 +11,10 @@ use crate::*;
 impl State {
     /// Returns the initial state of a new cluster that is restored from this one.
     ///
-    /// Nodes with their leases and stored replies, sessions, moves and storage registrations are dropped. Reserved
-    /// quota counts as used. Every account needs a scan, because files may have changed since the save. An account with
-    /// a limit accepts no upload until then. Owed hook calls count as given up, because the saved cluster may have made
-    /// them since. The time since the last saved event becomes a [`LostPeriod`].
+    /// Nodes with their leases and stored replies, sessions, tickets, links, moves and storage registrations are
+    /// dropped. Reserved quota counts as used. Every account needs a scan, because files may have changed since the
+    /// save. An account with a limit accepts no upload until then. Owed hook calls count as given up, because the saved
+    /// cluster may have made them since. The time since the last saved event becomes a [`LostPeriod`].
     ///
     /// `secrets` holds the re-encrypted secrets by name. All others are dropped.
     ///
@@ -46,6 +46,8 @@ impl State {
         state.moves = Table::default();
         state.retention_runs = Table::default();
         state.last_batches = Table::default();
+        state.portal_users = Table::default();
+        state.links = Table::default();
         state.stop_automations();
         state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
         state.indices.bans_by_end.clear();

@@ -79,6 +79,8 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::JobBlock>(),
     section::<crate::LaneRun>(),
     section::<crate::AutomationMark>(),
+    section::<crate::record::portal::PortalUser>(),
+    section::<crate::Link>(),
 ];
 
 /// An error in reading a snapshot.

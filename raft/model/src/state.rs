@@ -56,6 +56,8 @@ pub struct State {
     pub(crate) job_blocks: Table<crate::JobBlock>,
     pub(crate) lane_runs: Table<crate::LaneRun>,
     pub(crate) automation_marks: Table<crate::AutomationMark>,
+    pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
+    pub(crate) links: Table<crate::Link>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

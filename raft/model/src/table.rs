@@ -221,3 +221,5 @@ row!(crate::AutomationMark, 52, automation_marks, (crate::AutomationId, String),
     row.id.clone(),
     row.subject.clone()
 ));
+row!(crate::record::portal::PortalUser, 53, portal_users, Username, |row| row.username.clone());
+row!(crate::Link, 54, links, crate::LinkId, |row| row.id());

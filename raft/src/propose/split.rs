@@ -41,7 +41,7 @@ fn is_registration(envelope: &Envelope) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use flotilla_model::command::{DeleteUser, KillSession, PutToken, RegisterNode};
+    use flotilla_model::command::{AddSlot, DeleteUser, PutToken, RegisterNode};
     use flotilla_model::{CommandId, Entry, Epoch, LogTime, NodeId, SessionId, Username, WallTime};
 
     use super::*;
@@ -52,7 +52,7 @@ mod tests {
 
     fn small() -> Envelope {
         let session = SessionId { node: NodeId(1), epoch: Epoch(1), number: 1 };
-        envelope(Command::KillSession(KillSession { session }))
+        envelope(Command::AddSlot(AddSlot { session }))
     }
 
     fn deletion() -> Envelope {

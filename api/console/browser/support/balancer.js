@@ -5,11 +5,17 @@ import { connect, createServer } from "node:net";
 import { Child, freePort, listen, ROOT, until } from "./system.js";
 
 const SOURCE = "127.0.0.2";
+const PORTAL_HOST = "127.0.0.22";
 /** The settings of a node behind the balancer. */
 export const BALANCER_SETTINGS = `admin.trusted_proxies = ["${SOURCE}"]\nadmin.tls = {}`;
+/** The settings of a node whose portal is behind the balancer. */
+export const PORTAL_SETTINGS = `sftp.trusted_proxies = ["127.0.0.0/8"]
+  portal.listen = [{ address = "${PORTAL_HOST}:SFTP_PORT", proxy_protocol = "required" }]
+  portal.tls = { certificate_file = "FOLDER/ftps.pem", key_file = "FOLDER/ftps.key" }`;
 
 export class Balancer {
   origin = "";
+  portal = "";
   /** While this is set, requests arrive, but their answers and new connections are lost. */
   losesAnswers = false;
   /** @type {import("node:net").Socket[]} */
@@ -28,16 +34,21 @@ export class Balancer {
       FLOTILLA_LB_ADMIN: `127.0.0.1:${port}`,
       FLOTILLA_LB_STATS: `127.0.0.1:${this.#statsPort}`,
       FLOTILLA_LB_SOURCE: SOURCE,
+      FLOTILLA_LB_PORTAL: `127.0.0.1:${await freePort()}`,
     };
+    this.portal = `https://${env.FLOTILLA_LB_PORTAL}`;
     for (const [index, node] of cluster.nodes.entries()) {
       env[`FLOTILLA_NODE${index + 1}`] = `127.0.0.1:${node.sftp}`;
       env[`FLOTILLA_ADMIN${index + 1}`] = `127.0.0.1:${node.admin}`;
       env[`FLOTILLA_HEALTH${index + 1}`] = String(node.health);
+      env[`FLOTILLA_PORTAL${index + 1}`] = `${PORTAL_HOST}:${node.sftp}`;
     }
     // Only root could change to HAProxy's own user.
     const config = readFileSync(`${ROOT}/deploy/haproxy/haproxy.cfg`, "utf8").replace(/^ *(user|group) .*/gm, "");
     writeFileSync(`${cluster.folder}/haproxy.cfg`, config);
-    new Child("haproxy", ["-db", "-f", `${cluster.folder}/haproxy.cfg`], { env });
+    new Child("haproxy", ["-db", "-f", `${cluster.folder}/haproxy.cfg`, "-f", `${ROOT}/deploy/haproxy/portal.cfg`], {
+      env,
+    });
     const link = createServer({ noDelay: true }, (client) => this.#relay(client, port));
     this.origin = `https://127.0.0.1:${await listen(link)}`;
     await this.untilPool({ ready: 3, live: 3 });

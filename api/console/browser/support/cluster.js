@@ -22,7 +22,7 @@ export class Cluster {
     this.name = name;
   }
 
-  /** @param {number} size @param {string} settings Further lines of TOML, with dotted keys. */
+  /** @param {number} size @param {string} settings Further lines of TOML, with dotted keys. SFTP_PORT and FOLDER are replaced. */
   async start(size, settings = "") {
     for (const path of [REPORTS, `${this.folder}/files`, `${this.folder}/archive`])
       mkdirSync(path, { recursive: true });
@@ -51,7 +51,7 @@ export class Cluster {
       log.file = "${REPORTS}/${this.name}-${name}.log"
       storage = [{ name = "files", path = "${this.folder}/files" },
                  { name = "archive", path = "${this.folder}/archive" }]
-      ${settings}`,
+      ${settings.replace("SFTP_PORT", String(sftp)).replaceAll("FOLDER", this.folder)}`,
     );
     const token = this.nodes.length > 0 ? await this.command(["cluster", "token"]) : "";
     await new Child(BINARY, [...(token ? ["join", "-"] : ["init"]), "--config", config]).finish(token);

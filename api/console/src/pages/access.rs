@@ -53,7 +53,8 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
         (ui::hidden([("name", cx.query("name"))]))
         div.columns {
             (form.field("address", "From address").hint("Such as 192.0.2.7.").text())
-            (form.field("protocol", "Over").select(&[("", "SFTP"), ("FTP", "FTP"), (PLAIN_FTP, "FTP without TLS")]))
+            (form.field("protocol", "Over")
+                .select(&[("", "SFTP"), ("FTP", "FTP"), (PLAIN_FTP, "FTP without TLS"), ("HTTP", "The portal")]))
             (form.field("method", "With").select(&methods))
             (form.field("permission", "Operation").select(&Vec::from_iter(operations)))
             (form.field("folder", "In folder").placeholder("/").text())

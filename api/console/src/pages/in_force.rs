@@ -94,6 +94,10 @@ impl<'a> InForce<'a> {
             @if !rules.ftp_data_addresses.is_empty() {
                 dt { "FTP data also from" } dd { (self.list("ftp_data_addresses", &rules.ftp_data_addresses)) }
             }
+            @if !rules.portal.is_empty() { dt { "Portal" } dd { (self.list("portal", &rules.portal)) } }
+            @if !rules.web_client.is_empty() {
+                dt { "Denied there" } dd { (self.list("web_client", &rules.web_client)) }
+            }
             @if !rules.checked_by.is_empty() { dt { "Checked by" } dd { (ui::text(&rules.checked_by)) } }
             @if rules.external_auth_cache_seconds > 0 {
                 (self.fact("Directory cache", "external_auth_cache_time", cache))

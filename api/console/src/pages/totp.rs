@@ -43,12 +43,12 @@ async fn user_page(cx: &Context, error: Option<&ApiError>) -> Outcome {
         values.set("protocol", enrolment.filter(|row| row.protocols.len() == 1).map_or("", |row| &row.protocols[0]));
     }
     let form = Form::new(&values, error);
-    let protocols = [("", "SSH and FTP"), ("SSH", "SSH"), ("FTP", "FTP")];
+    let protocols = [("", "SSH and FTP"), ("SSH", "SSH"), ("FTP", "FTP"), ("HTTP", "Only the portal")];
     let fields = html! {
         (ui::new_secret(name, cx.form.get("secret")))
         (form.field("code", "Code from the app").hint("Optional. It proves that the app has this secret.").autocomplete("off").text())
         (form.field("protocol", "Needed over").select(&protocols))
-        small { "A change ends the user's sessions. Over FTP, the code follows the password without a space." }
+        small { "A change ends the user's sessions. The portal always asks. Over FTP, the code follows the password." }
         (buttons(cx, enrolment.is_some()))
     };
     Ok(page(cx, name, enrolment.is_some(), fields).with_error(error).into())

@@ -2,6 +2,7 @@
 
 mod actions;
 mod activity;
+mod links;
 mod partner;
 mod rule_status;
 mod settings;
@@ -33,6 +34,7 @@ pub fn routes() -> Vec<Route> {
         Route::post("/user/delete", Verb::DeleteUser, actions::delete),
         Route::post("/user/transfer-reset", Verb::UpdateUser, rule_status::reset_transfer),
         Route::post("/user/retention", Verb::UpdateUser, rule_status::run_retention),
+        Route::post("/user/link/revoke", Verb::RevokeLink, links::revoke),
     ]
 }
 
@@ -59,6 +61,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
                 (cx.live("timeline", activity.timeline_card(&cx, name)))
                 (cx.live("folder", settings::home(&cx, user, &values, &usage, &last_used)))
                 (rule_status::cards(&cx, &state, user))
+                (links::card(&cx, &state, user))
             }
             div.stack {
                 (partner)

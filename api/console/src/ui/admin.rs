@@ -27,7 +27,7 @@ pub fn protocols(names: &[String]) -> Option<&'static str> {
         [true, true] => Some("SFTP and FTP"),
         [true, false] => Some("SFTP"),
         [false, true] => Some("FTP"),
-        [false, false] => None,
+        [false, false] => names.iter().any(|name| name == "HTTP").then_some("The portal"),
     }
 }
 

@@ -53,6 +53,7 @@ impl Site {
                 login_lifetime: Duration::from_secs(7_200),
                 ftps,
                 sftp_address: flotilla_console::PublicAddress::parse("files.example.com:22"),
+                portal_url: None,
                 ftp_address: None,
             },
         );

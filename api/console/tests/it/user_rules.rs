@@ -40,6 +40,8 @@ pub fn every_rule(site: &Site) -> Rules {
         Rule::FtpUploadEnd("any".into()),
         Rule::FtpAscii("on-request".into()),
         Rule::FtpDataAddresses(vec!["192.0.2.0/28".into(), "2001:db8::1".into()]),
+        Rule::Portal(vec!["files".into(), "keys".into()]),
+        Rule::WebClient(vec!["mfa-disabled".into()]),
     ]);
     assert!(rules.all().iter().all(Rule::is_set), "a new rule needs a value here");
     rules

@@ -52,6 +52,10 @@ pub(crate) struct FiltersBody {
     ftp_ascii: Option<String>,
     /// The ranges from which a passive FTP data connection may also come. A PUT that omits it keeps it.
     ftp_data_addresses: Option<Vec<String>>,
+    /// What the portal allows: `files`, `links`, `password`, `keys` and `codes`. A PUT that omits it keeps it.
+    portal: Option<Vec<String>>,
+    /// Denials that take from `portal`, such as `shares-disabled`.
+    web_client: Vec<String>,
 }
 
 /// The limits for uploads, downloads and both together, in MiB.
@@ -79,6 +83,8 @@ impl FiltersBody {
             Rule::FtpUploadEnd(self.ftp_upload_end.unwrap_or_default()),
             Rule::FtpAscii(self.ftp_ascii.unwrap_or_default()),
             Rule::FtpDataAddresses(self.ftp_data_addresses.unwrap_or_default()),
+            Rule::Portal(self.portal.unwrap_or_default()),
+            Rule::WebClient(self.web_client),
         ]);
         let Self { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size, .. } = self;
         Ok((Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size }, rules))
@@ -94,6 +100,7 @@ impl FiltersBody {
             ("ftp_upload_end", self.ftp_upload_end.is_none()),
             ("ftp_ascii", self.ftp_ascii.is_none()),
             ("ftp_data_addresses", self.ftp_data_addresses.is_none()),
+            ("portal", self.portal.is_none()),
         ];
         OmittedFields {
             names: additions.into_iter().filter_map(|(name, is_omitted)| is_omitted.then_some(name)).collect(),
@@ -152,6 +159,10 @@ pub(crate) struct FiltersShown {
     ftp_ascii: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ftp_data_addresses: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    portal: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    web_client: Vec<String>,
     hooks: Hooks,
     totp_config: Totp,
 }
@@ -189,6 +200,8 @@ impl RulesShown {
             ftp_upload_end: rules.ftp_upload_end.clone(),
             ftp_ascii: rules.ftp_ascii.clone(),
             ftp_data_addresses: rules.ftp_data_addresses.clone(),
+            portal: rules.portal.clone(),
+            web_client: rules.web_client.clone(),
             hooks: Hooks::default(),
             totp_config,
         };

@@ -37,13 +37,12 @@ pub(crate) const OUTPUT_ONLY: [&str; 22] = [
 
 /// SFTPGo's filters that this server does not implement. They must be empty, because accepting a value would suggest
 /// that it is enforced. docs/sftpgo-fields.md gives the reasons.
-const UNSUPPORTED_FILTERS: [&str; 19] = [
+const UNSUPPORTED_FILTERS: [&str; 18] = [
     "file_extensions",
     "tls_username",
     "tls_certs",
     "hooks",
     "disable_fs_checks",
-    "web_client",
     "allow_api_key_auth",
     "user_type",
     "bandwidth_limits",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flotilla_model::{FolderSpec, State, TotpOwner, User};
+use flotilla_model::{FolderSpec, State, TotpOwner, User, WEB_CLIENT_DENIALS};
 use serde_json::{Value, json};
 
 use super::{Answer, DirectoryBounds};
@@ -13,8 +13,8 @@ use crate::service::Service;
 use crate::service::input::UserInput;
 use crate::service::totp::check_enrolled;
 
-/// SFTPGo's filters that restrict nothing over SFTP or FTP. Most concern its web client.
-const IGNORED_FILTERS: [&str; 10] = [
+/// SFTPGo's filters that restrict nothing over SFTP or FTP.
+const IGNORED_FILTERS: [&str; 9] = [
     "additional_emails",
     "allow_api_key_auth",
     "default_shares_expiration",
@@ -24,7 +24,6 @@ const IGNORED_FILTERS: [&str; 10] = [
     "password_strength",
     "recovery_codes",
     "user_type",
-    "web_client",
 ];
 
 impl Service {
@@ -47,6 +46,7 @@ impl Service {
         };
         overlay(&mut user, &answer.fields);
         if let Some(filters) = user.get_mut("filters").and_then(Value::as_object_mut) {
+            narrow_portal(state, filters);
             filters.retain(|name, _| !IGNORED_FILTERS.contains(&name.as_str()));
             // An answer cannot set a secret, and one that demands codes must not let the user in without them.
             if filters.remove("totp_config").is_some_and(|codes| codes["enabled"] == true) {
@@ -61,6 +61,20 @@ impl Service {
             input.home_dir = format!("{}/{}", bounds.home_below.trim_end_matches('/'), answer.username);
         }
         Ok(input)
+    }
+}
+
+/// Closes those parts of the portal that the answer restricts in a way that is not served. Other logins stay open.
+fn narrow_portal(state: &State, filters: &mut serde_json::Map<String, Value>) {
+    let given = filters.remove("web_client").and_then(|list| list.as_array().cloned()).unwrap_or_default();
+    let known =
+        given.iter().map(|one| one.as_str().filter(|one| WEB_CLIENT_DENIALS.contains(one)).unwrap_or("write-disabled"));
+    let limits = [("max_shares_expiration", "shares-disabled"), ("password_strength", "password-change-disabled")];
+    let is_set = |name: &str| filters.get(name).and_then(Value::as_u64).is_some_and(|limit| limit > 0);
+    let denials =
+        Vec::from_iter(known.chain(limits.into_iter().filter(|(name, _)| is_set(name)).map(|(_, denial)| denial)));
+    if state.feature_level() >= flotilla_model::level::PORTAL {
+        filters.insert("web_client".into(), json!(denials));
     }
 }
 

@@ -6,9 +6,9 @@ use std::net::{IpAddr, Ipv4Addr};
 use flotilla_model::Status::Disabled;
 use flotilla_model::command::OpenSession;
 use flotilla_model::{
-    Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, Refusal, State, User,
+    Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, PortalRight, Refusal, State, User,
 };
-use flotilla_session::login::filters::{LoginAttempt, address_allowed, login_ruling};
+use flotilla_session::login::filters::{LoginAttempt, address_allowed, check_portal_right, login_ruling};
 use flotilla_session::rules::{LocalTime, Operation, Ruling, Source, TimeZone};
 use flotilla_session::{HomeStorage, Protocol, VPath};
 use schemars::JsonSchema;
@@ -33,7 +33,7 @@ pub struct AccessQuestion {
     pub permission: String,
     /// The folder as the user sees it. The default is `/`. Without folder and permission, only the login is checked.
     pub folder: String,
-    /// `SSH` (the default) or `FTP`.
+    /// `SSH` (the default), `FTP`, or `HTTP` for the portal.
     pub protocol: String,
     /// A name in the folder, to check against the file patterns.
     pub file: String,
@@ -115,6 +115,7 @@ impl Service {
             let (name, case_folding) = (question.file.as_bytes(), storage.case_folding);
             let operation = Operation { state: &state, user: &user, wanted: *wanted, folder, name, case_folding };
             rulings.extend([
+                ("login", files_in_portal(&state, &user, question.protocol()?)),
                 ("mount", failure.or_else(|| operation.mount())),
                 ("permission", Some(operation.permission())),
                 ("pattern", operation.pattern()),
@@ -160,6 +161,7 @@ impl Service {
             ("ban", self.address_ruling(caller, state, address, protocol).filter(|_| is_given)),
             ("login", Some(login_by(method))),
             ("credential", Some(credential(user, method, home))),
+            ("credential", store_in_portal(user, protocol, home)),
             ("credential", later_steps(state, user, protocol, home)),
             ("session", session(state, user, protocol, method)),
             ("storage", home.is_refused.then(refused_storage)),
@@ -196,7 +198,12 @@ impl AccessQuestion {
             "" | "SSH" | "SFTP" => Ok(Protocol::Ssh),
             "FTP" | "FTPS" if self.method == "publickey" => Err(ApiError::field("method", "FTP has no login by key")),
             "FTP" | "FTPS" => Ok(Protocol::Ftp),
-            _ => Err(ApiError::field("protocol", "it is neither SSH nor FTP")),
+            "HTTP" | "HTTPS" if self.no_tls => Err(ApiError::field("no_tls", "it needs the protocol FTP")),
+            "HTTP" | "HTTPS" if self.method == "publickey" => {
+                Err(ApiError::field("method", "HTTP has no login by key"))
+            }
+            "HTTP" | "HTTPS" => Ok(Protocol::Http),
+            _ => Err(ApiError::field("protocol", "it is none of SSH, FTP and HTTP")),
         }
     }
 
@@ -236,10 +243,26 @@ pub(in crate::service) fn obstacle_to_all_logins(state: &State, user: &User) -> 
         let mut rulings = rulings.into_iter().chain(later_steps(state, user, protocol, home)).enumerate();
         rulings.find(|(_, ruling)| !ruling.allows)
     };
-    let ways = [(Protocol::Ftp, "password"), (Protocol::Ssh, "password"), (Protocol::Ssh, "publickey")];
+    let ways = [
+        (Protocol::Http, "password"),
+        (Protocol::Ftp, "password"),
+        (Protocol::Ssh, "password"),
+        (Protocol::Ssh, "publickey"),
+    ];
     let obstacles: Vec<_> = ways.into_iter().map(obstacle).collect::<Option<_>>()?;
     // The way that gets furthest is the one that the user has.
     obstacles.into_iter().max_by_key(|(step, _)| *step).map(|(_, ruling)| ruling).filter(|_| user.status != Disabled)
+}
+
+/// Refuses an operation in the portal to a user who may only log in there.
+fn files_in_portal(state: &State, user: &User, protocol: Protocol) -> Option<Ruling> {
+    let may_log_in = protocol == Protocol::Http && user.rules.portal_rights().next().is_some();
+    check_portal_right(user, PortalRight::Files).err().filter(|_| may_log_in).map(|why| why.ruling(state, user))
+}
+
+fn store_in_portal(user: &User, protocol: Protocol, home: HomeStorage) -> Option<Ruling> {
+    let is_refused = protocol == Protocol::Http && home.checks_password && user.password_hash.is_none();
+    is_refused.then(|| Source::User.refuses("the portal takes no password that a store checks"))
 }
 
 fn credential(user: &User, method: &str, home: HomeStorage) -> Ruling {

@@ -27,8 +27,16 @@ impl Service {
         Service { ftp: Some(offer), ..self }
     }
 
+    /// Says whether this node has a listener for the portal.
+    pub fn with_portal(self, is_served: bool) -> Service {
+        Service { lacks_portal: !is_served, ..self }
+    }
+
     /// Returns the refusal of the listeners, if none serves this client.
     pub(super) fn listener_ruling(&self, protocol: Protocol, has_tls: bool) -> Option<Ruling> {
+        if protocol == Protocol::Http && self.lacks_portal {
+            return Some(Source::Listener.refuses("this node has no listener for the portal (portal.listen)"));
+        }
         let rule = match self.ftp.filter(|_| protocol == Protocol::Ftp)? {
             FtpOffer { with_tls: false, without_tls: false } => "this node has no FTP listener (ftp.listen)",
             FtpOffer { without_tls: false, .. } if !has_tls => "this node's FTP listeners demand TLS (ftp.listen)",

@@ -1,10 +1,10 @@
 //! Validates all records of a dump, before the first is written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_auth::name;
 use flotilla_model::command::{CreateUser, Put, WriteCondition};
-use flotilla_model::{AdminSpec, Command, FolderSpec, GroupSpec, Name, RoleSpec, UserSpec, Username};
+use flotilla_model::{AdminSpec, BanSpec, Command, FolderSpec, GroupSpec, HTTP, Name, RoleSpec, UserSpec, Username};
 use serde_json::Value;
 
 use super::{DumpInput, VERSION};
@@ -30,7 +30,7 @@ pub(super) type UserRow = (Username, crate::WithSecret<UserSpec>, OmittedFields)
 pub(super) type Row<S> = (Name, (S, OmittedFields));
 
 /// An entry of the block list or the safe list.
-pub(super) type ListRow = (flotilla_model::Cidr, flotilla_model::BanSpec);
+pub(super) type ListRow = (flotilla_model::Cidr, BanSpec);
 
 /// The validated records of a dump, in write order.
 #[derive(Default)]
@@ -185,16 +185,29 @@ fn parse_ip_lists(service: &Service, loading: &LoadGuard, rows: Option<Vec<Value
         let of_row = |error| in_row("ip_lists", at, error);
         let entry = IpListEntryInput::from_json(row).map_err(of_row)?;
         if entry.is_for_other_services() {
-            let text = "ip_lists: entries for rate limiters, WebDAV or HTTP are left out. Admins have an allow_list";
+            let text = "ip_lists: entries for rate limiters or WebDAV are left out, and so is an allow list for HTTP";
             crate::service::request_context::warn(text.into());
             continue;
         }
         service.require_feature_level(flotilla_model::level::ACCOUNTS, "a block or safe list")?;
         let (range, spec) = entry.parse().map_err(of_row)?;
         // SFTPGo can hold one range under several spellings.
-        if read.insert(range, spec.clone()).is_some_and(|other| other.to_sftpgo() != spec.to_sftpgo()) {
-            return Err(of_row(ApiError::field("ipornet", format_args!("{range} has two entries that differ"))));
-        }
+        let differ = || of_row(ApiError::field("ipornet", format_args!("{range} has two entries that differ")));
+        let spec = match read.remove(&range) {
+            Some(other) => joined(other, spec).ok_or_else(differ)?,
+            None => spec,
+        };
+        read.insert(range, spec);
     }
     Ok(read.into_iter().collect())
+}
+
+/// Joins two entries for one range, if they differ only in HTTP.
+fn joined(one: BanSpec, other: BanSpec) -> Option<BanSpec> {
+    let rest = |spec: &BanSpec| BTreeSet::from_iter(spec.protocols.iter().filter(|name| *name != HTTP).cloned());
+    let is_http = |spec: &BanSpec| spec.protocols == [HTTP];
+    let fits = one.mode == other.mode && (rest(&one) == rest(&other) || is_http(&one) || is_http(&other));
+    let is_for_all = one.protocols.is_empty() || other.protocols.is_empty();
+    let all = BTreeSet::from_iter(one.protocols.into_iter().chain(other.protocols.clone()).filter(|_| !is_for_all));
+    fits.then(|| BanSpec { protocols: all.into_iter().collect(), ..other })
 }

@@ -61,7 +61,9 @@ impl Service {
         }
         let protocols: Vec<String> =
             serde_json::from_value(config["protocols"].clone()).map_err(|_| refuse("it lists no protocols"))?;
-        let protocols = Vec::from_iter(protocols.into_iter().filter(|name| name != "HTTP"));
+        // Every enrolment holds for the portal too.
+        let keeps_http = protocols.len() == 1 && self.local_state().feature_level() >= flotilla_model::level::PORTAL;
+        let protocols = Vec::from_iter(protocols.into_iter().filter(|name| name != "HTTP" || keeps_http));
         if protocols.is_empty() {
             return Ok(None);
         }

@@ -29,7 +29,7 @@ pub(super) fn compare(before: &State, after: &State, range: Cidr, preview: &mut 
     let mut users = BTreeSet::new();
     for session in before.live_sessions() {
         let Ok(remote) = session.remote.parse::<SocketAddr>() else { continue };
-        let protocol = if session.protocol.starts_with("FTP") { "FTP" } else { "SSH" };
+        let protocol = flotilla_session::Protocol::of_name(session.protocol().name).filter_name();
         let [was_blocked, is_blocked] =
             [before, after].map(|state| state.blocking_range(remote.ip(), protocol).is_some());
         if is_blocked && !was_blocked {

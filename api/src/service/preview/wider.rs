@@ -54,6 +54,14 @@ pub(super) fn wider(old: &UserSpec, new: &UserSpec) -> Vec<String> {
                 .map(|name| format!("{name} no longer demands a code"))
                 .collect(),
         ),
+        (
+            "portal",
+            new.rules
+                .portal_rights()
+                .filter(|right| !old.rules.portal_allows(*right))
+                .map(|right| format!("it allows {}", right.name()))
+                .collect(),
+        ),
         ("ftp_security", one(old.rules.require_ftp_tls && !new.rules.require_ftp_tls, "FTP no longer demands TLS")),
     ];
     let found = changes.into_iter().filter(|(_, ways)| !ways.is_empty());

@@ -204,6 +204,19 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let upload = |row: &v1::Upload| row!(row; username, id, name, kept_size, in_use, modified_at);
             answer.map(|answer| answer.into_inner().uploads.iter().map(upload).collect())
         }
+        ListLinks => {
+            let answer = server.links().list_links(v1::ListLinksRequest { username: super::moving(name).into() }).await;
+            let link = |row: &v1::Link| row!(row; id, kind, path, expires_at, uses, max_uses, has_password, ended);
+            answer.map(|answer| answer.into_inner().links.iter().map(link).collect())
+        }
+        RevokeLink => {
+            let request = v1::RevokeLinkRequest {
+                username: super::moving(name).into(),
+                id: crate::links::ID.into(),
+                request_id: once.into(),
+            };
+            server.links().revoke_link(request).await.map(|answer| done(answer.into_inner().result))
+        }
         RemoveUpload => {
             let request = v1::RemoveUploadRequest { username: named(), id: "part".into(), request_id: once.into() };
             server.uploads().remove_upload(request).await.map(|answer| done(answer.into_inner().result))

@@ -72,6 +72,9 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         ListUploads => call(get, "/uploads", name, none),
         RemoveUpload => call(Method::DELETE, "/uploads/{username}/{id}", name, none)
             .map(|call| Call { path: format!("/uploads/{name}/part"), ..call }),
+        ListLinks => call(get, "/links/{username}", super::moving(name), none),
+        RevokeLink => call(Method::DELETE, "/links/{username}/{id}", name, none)
+            .map(|call| Call { path: format!("/links/{}/{}", super::moving(name), crate::links::ID), ..call }),
         GetStatus => call(get, "/cluster", name, none),
         Login => {
             let basic = super::basic(name);

@@ -38,4 +38,5 @@ ftp:
   advertise: 192.0.2.10
   firstPassivePort: 61000
   portsPerPod: 4
+portal: {enabled: true, tlsSecret: portal-tls, publicUrl: "https://files.example.com", proxyProtocol: required}
 networkPolicy: {enabled: true}

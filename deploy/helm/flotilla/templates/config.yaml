@@ -23,6 +23,13 @@ data:
     {{- if (.Values.ftp).enabled }}
     {{- include "flotilla.ftp.config" . | nindent 4 }}
     {{- end }}
+    {{- if (.Values.portal).enabled }}
+
+    [portal]
+    listen = [{ address = "0.0.0.0:8443", proxy_protocol = {{ .Values.portal.proxyProtocol | quote }} }]
+    tls = { certificate_file = "/etc/flotilla-portal-tls/tls.crt", key_file = "/etc/flotilla-portal-tls/tls.key" }
+    public_url = {{ .Values.portal.publicUrl | quote }}
+    {{- end }}
 
     [admin]
     listen = "0.0.0.0:8080"

@@ -25,6 +25,9 @@ spec:
         - port: sftp
         - port: admin
         - port: health
+        {{- if (.Values.portal).enabled }}
+        - port: portal
+        {{- end }}
         {{- if (.Values.ftp).enabled }}
         - port: ftp
         {{- if .Values.ftp.implicit }}

@@ -121,6 +121,9 @@ spec:
             {{- end }}
             - {name: ftp-relay, containerPort: 7022}
             {{- end }}
+            {{- if (.Values.portal).enabled }}
+            - {name: portal, containerPort: 8443}
+            {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -160,6 +163,9 @@ spec:
             {{- if and (.Values.ftp).enabled (.Values.ftp).tlsSecret }}
             - {name: ftp-tls, mountPath: /etc/flotilla-ftp-tls, readOnly: true}
             {{- end }}
+            {{- if (.Values.portal).enabled }}
+            - {name: portal-tls, mountPath: /etc/flotilla-portal-tls, readOnly: true}
+            {{- end }}
             {{- range $index, $name := .Values.secrets }}
             - {name: secret-{{ $index }}, mountPath: /etc/flotilla-secrets/{{ $name }}, readOnly: true}
             {{- end }}
@@ -194,6 +200,12 @@ spec:
         - name: ftp-tls
           secret:
             secretName: {{ .Values.ftp.tlsSecret }}
+            defaultMode: 0440
+        {{- end }}
+        {{- if (.Values.portal).enabled }}
+        - name: portal-tls
+          secret:
+            secretName: {{ required "portal.tlsSecret: name a TLS secret with the portal's certificate" .Values.portal.tlsSecret }}
             defaultMode: 0440
         {{- end }}
         {{- range $index, $name := .Values.secrets }}

@@ -119,6 +119,9 @@ expect(200, "DELETE", "/automations/one", "/automations/{name}")
 assert expect(200, "GET", "/uploads?username=one") == []
 expect(404, "DELETE", "/uploads/one/none", "/uploads/{username}/{id}")
 seen.add(("delete", "/uploads/{username}/{id}"))
+assert expect(200, "GET", "/links/one", "/links/{username}") == []
+expect(404, "DELETE", "/links/one/0123456789ab", "/links/{username}/{id}")
+seen.add(("delete", "/links/{username}/{id}"))
 assert expect(200, "GET", "/directories") == []
 expect(400, "DELETE", "/directories/edits/one", "/directories/edits/{username}")
 seen.add(("delete", "/directories/edits/{username}"))

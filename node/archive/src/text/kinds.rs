@@ -12,7 +12,7 @@ const KINDS: &str = "
     token_created token_updated token_deleted api_key_created api_key_updated api_key_deleted
     ip_list_entry_created ip_list_entry_updated ip_list_entry_deleted
     totp_set totp_removed authority_added authority_removed certificates_revoked
-    action_given_up actions_resent actions_dismissed upload_removed
+    action_given_up actions_resent actions_dismissed upload_removed link_created link_revoked
     automation_created automation_updated automation_deleted
     automation_fired automation_notified automation_given_up automation_resent automation_dismissed
     transfer_usage_set retention_requested retention_finished retention_failed

@@ -75,7 +75,7 @@ fn is_shown(event: &v1::Event, name: &str, value: &str) -> bool {
         // A file event's user is its actor.
         "username" => event.object_type != "file",
         "size" => value != "0" || ["upload", "download", "truncate"].contains(&event.kind.as_str()),
-        "protocol" => value == "FTP",
+        "protocol" => value == "FTP" || value == "HTTP",
         "reached_end" => value == "false",
         _ => !MINOR_DETAILS.contains(&name),
     }

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 
 use crate::command::{Command, Parser};
 use crate::reply::{Outcome, Reply};
-use crate::stream::{self, CONTROL_CHUNK, Stream};
 use crate::tls::{DataTls, Tls};
+use flotilla_net::stream::{self, CONTROL_CHUNK, Stream};
 
 /// The time that a client gets to read the last reply and close.
 const LINGER: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use crate::command::{Command, argument};
 use crate::data::{DataConnection, Endpoint};
 use crate::listing::Format;
 use crate::reply::{Outcome, Reply, require};
-use crate::stream::Meter;
+use flotilla_net::stream::Meter;
 
 pub(super) struct Client<'a, 'c> {
     pub control: &'c mut Control<'a>,

@@ -10,7 +10,7 @@ use super::transfer::{AbortOn, end};
 use crate::data::Pending;
 use crate::line_ends::LineEnds;
 use crate::reply::{Outcome, Reply, require};
-use crate::stream::CHUNK;
+use flotilla_net::stream::CHUNK;
 
 impl Client<'_, '_> {
     pub async fn download(&mut self, name: &[u8]) -> Outcome {

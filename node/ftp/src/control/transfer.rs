@@ -12,7 +12,7 @@ use crate::command::argument;
 use crate::data::{Abort, Pending};
 use crate::reply::{Outcome, Reply, require};
 use crate::shared::ServerState;
-use crate::stream::Meter;
+use flotilla_net::stream::Meter;
 
 pub(super) const EARLY_QUIT: &str = "the client sent QUIT before the reply";
 /// The maximum number of commands that are read ahead during a transfer.

@@ -12,7 +12,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::stream::Stream;
+use flotilla_net::stream::Stream;
 
 /// The stream below TLS.
 pub(super) struct LateTicket {

@@ -46,6 +46,8 @@ fn cut_text(reason: CutReason) -> &'static str {
         CutReason::QuotaLowered => "the quota was lowered",
         CutReason::Killed => "an administrator ended the session",
         CutReason::FilesMoving => "the files are being moved to another storage",
+        CutReason::AccessEnded => "the login or the link has ended",
+        CutReason::OwnerNeedsSlot => "the link's owner needed the session",
         CutReason::EpochEnded => "this node lost its lease in the cluster",
     }
 }

@@ -28,7 +28,7 @@ pub(crate) struct Proof {
     pub username: Username,
     version: (LogIndex, LogIndex),
     pub steps: Vec<&'static str>,
-    /// Identifies the key or the certificate, so that revoking another one does not end the session.
+    /// Identifies the key, the certificate or the ticket, so that revoking another one does not end the session.
     pub key: Option<String>,
     /// The revision of the enrolment whose code was spent.
     pub enrolment: Option<LogIndex>,

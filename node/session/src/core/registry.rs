@@ -189,7 +189,7 @@ impl Entry {
     }
 
     async fn probe(&self) -> ProbeAnswer {
-        if self.is_ending() || self.connection.has_client_closed() {
+        if self.is_ending() || self.connection.has_client_closed() || self.connection.gives_way() {
             return ProbeAnswer::Closing;
         }
         if self.connection.liveness() == ClientLiveness::Alive || self.connection.probe_client().await {

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use flotilla_model::User;
 use tokio::time::Instant;
 
 use super::admit::{self, Admission};
 use super::steps;
 use super::verify::{Login, LoginVerdict};
+use crate::connection::login_progress::Proof;
 use crate::connection::{Connection, Protocol};
 use crate::core::Core;
 use crate::login::{AdmittedSession, AuthOutcome, CodeError, Credential, NextStep, Prompt};
@@ -15,7 +17,7 @@ use crate::login_monitor::{RefusalCause, RefusalReason, RefusedClient};
 use crate::text::bounded_text;
 
 /// The maximum number of admission attempts while the user's record keeps changing.
-const MAX_ROUNDS: usize = 4;
+pub(super) const MAX_ROUNDS: usize = 4;
 
 /// The refusal reason for a client that offers a valid key and never signs with it.
 const UNSIGNED: &str = "the client offered a key of the user's and gave no valid signature by it";
@@ -23,6 +25,8 @@ const UNSIGNED: &str = "the client offered a key of the user's and gave no valid
 /// An [`AuthOutcome`] with the detailed reasons that only operators see.
 pub(super) enum Decision {
     Accepted(AdmittedSession),
+    /// The credentials are enough, and the login has asked for no session.
+    Proven(Arc<User>, Proof),
     More,
     KeyAcceptable,
     Rejected(RefusalReason),
@@ -37,7 +41,7 @@ impl From<Decision> for AuthOutcome {
             Decision::Accepted(admitted) => AuthOutcome::Accepted(admitted),
             Decision::KeyAcceptable => AuthOutcome::KeyAcceptable,
             Decision::More => AuthOutcome::More,
-            Decision::Rejected(_) => AuthOutcome::Rejected,
+            Decision::Rejected(_) | Decision::Proven(..) => AuthOutcome::Rejected,
             Decision::SpentCode => AuthOutcome::NoGuess,
             Decision::AcceptedButRefused(why) => AuthOutcome::AcceptedButRefused(bounded_text(why.text.into_owned())),
             Decision::Unavailable(why) => AuthOutcome::Unavailable(bounded_text(why)),
@@ -66,11 +70,10 @@ impl Core {
         let code = if let Credential::Answer(code) = &credential { Some(code) } else { None };
         let before = before.as_ref();
         connection.login.has_right_password.store(false, Ordering::Relaxed);
-        let login = Login { core: self, connection, username, credential: &credential, method, before, code, deadline };
-        let decision = tokio::time::timeout_at(deadline, decide_with_ftp_code(&login)).await;
-        let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
-        record(&login, &decision);
-        login.count_guess(&decision);
+        let (credential, opens_session) = (&credential, true);
+        let login =
+            Login { core: self, connection, username, credential, method, before, code, deadline, opens_session };
+        let decision = login.run().await;
         match decision {
             // sshd has authenticated this client, so it may learn the reason.
             Decision::Rejected(why) if matches!(credential, Credential::System) => {
@@ -82,6 +85,17 @@ impl Core {
             Decision::Rejected(_) if login.is_habit() => AuthOutcome::NoGuess,
             decision => decision.into(),
         }
+    }
+}
+
+impl Login<'_> {
+    /// Decides the login by its deadline, and records the decision.
+    pub async fn run(&self) -> Decision {
+        let decision = tokio::time::timeout_at(self.deadline, decide_with_ftp_code(self)).await;
+        let decision = decision.unwrap_or_else(|_| Decision::Unavailable("the login took too long".into()));
+        record(self, &decision);
+        self.count_guess(&decision);
+        decision
     }
 }
 
@@ -147,6 +161,10 @@ async fn decide(login: &Login<'_>) -> Decision {
             }
             Err(decision) => return decision,
         };
+        if !login.opens_session {
+            super::upgrade::begin(login, &user);
+            return Decision::Proven(user, proof);
+        }
         match admit::run(login, &user, &proof).await {
             Admission::Admitted(session) => {
                 super::upgrade::begin(login, &user);
@@ -163,7 +181,7 @@ async fn decide(login: &Login<'_>) -> Decision {
 }
 
 /// Reports the decision to the node's log, the login monitor and the metrics.
-fn record(login: &Login<'_>, decision: &Decision) {
+pub(super) fn record(login: &Login<'_>, decision: &Decision) {
     let offers = &login.connection.offers;
     let note = |why, key| offers.note(login.username, login.record().is_some(), why, key);
     let result = match decision {
@@ -185,6 +203,7 @@ fn record(login: &Login<'_>, decision: &Decision) {
             log_success(login, admitted);
             "accepted"
         }
+        Decision::Proven(..) => "accepted",
         Decision::AcceptedButRefused(why) => {
             refused(login, why);
             "refused"

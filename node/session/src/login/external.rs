@@ -8,6 +8,7 @@ use flotilla_model::level::FILESYSTEMS;
 use flotilla_model::{Command, CommandId, Status, User};
 
 use super::verify::{Login, LoginVerdict};
+use crate::connection::Protocol;
 use crate::credentials::directory::{DirectoryVerdict, LoginUnavailable, MonitoredDirectory, Question, StoreUser};
 use crate::login::Credential;
 use crate::login::filters;
@@ -62,6 +63,10 @@ impl Login<'_> {
                 Ok(DirectoryVerdict::Accepted(user)) => {
                     self.connection.login.is_invited.fetch_or(self.is_offer(), Ordering::Relaxed);
                     return Some(self.unless_forbidden(user));
+                }
+                Ok(DirectoryVerdict::AcceptedByStore(_)) if question.protocol == Protocol::Http => {
+                    let why = "a store checks this user's password, and its token would serve only one node";
+                    return Some(LoginVerdict::Rejected(RefusalCause::Protocol.because(why)));
                 }
                 Ok(DirectoryVerdict::AcceptedByStore(user)) => {
                     return Some(self.register_store_user(*user).await.unwrap_or_else(LoginVerdict::Unavailable));

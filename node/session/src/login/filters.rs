@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use flotilla_auth::Cidr;
-use flotilla_model::{Filters, LoginMethods, State, Status, TotpOwner, User, UserSpec};
+use flotilla_model::{Filters, LoginMethods, PortalRight, State, Status, TotpOwner, User, UserSpec};
 
 use crate::connection::Protocol;
 use crate::login_monitor::{RefusalCause, RefusalReason};
@@ -36,6 +36,10 @@ pub enum LoginForbidden {
     Tls,
     #[error("user needs a one-time code, which cannot be asked for behind sshd")]
     CodeBehindSshd,
+    #[error("user may not use the portal")]
+    Portal,
+    #[error("user lacks the portal's right {}", .0.name())]
+    PortalRight(PortalRight),
 }
 
 impl LoginForbidden {
@@ -59,6 +63,9 @@ impl LoginForbidden {
             LoginForbidden::Protocol(protocol) => source(&|spec| denies_protocol(&spec.filters, protocol)),
             LoginForbidden::Tls => source(&|spec| spec.rules.require_ftp_tls),
             LoginForbidden::CodeBehindSshd => source(&|spec| !spec.rules.two_factor_protocols.is_empty()),
+            LoginForbidden::Portal | LoginForbidden::PortalRight(_) => {
+                Source::of(state, user, |spec| spec.rules.web_client.clone())
+            }
         };
         source.refuses(self.to_string())
     }
@@ -70,7 +77,9 @@ impl LoginForbidden {
             LoginForbidden::AccessTime(_) => RefusalCause::AccessTime,
             LoginForbidden::Address(_) => RefusalCause::Address,
             LoginForbidden::Method(_) | LoginForbidden::SshdOnly => RefusalCause::Method,
-            LoginForbidden::Protocol(_) => RefusalCause::Protocol,
+            LoginForbidden::Protocol(_) | LoginForbidden::Portal | LoginForbidden::PortalRight(_) => {
+                RefusalCause::Protocol
+            }
             LoginForbidden::Tls => RefusalCause::Tls,
             LoginForbidden::CodeBehindSshd => RefusalCause::Code,
         };
@@ -112,7 +121,8 @@ pub fn missing_secret(state: &State, user: &User, protocol: Protocol) -> Option<
 
 /// Returns who demands a one-time code.
 pub fn code_source(state: &State, user: &User, protocol: Protocol) -> Source {
-    Source::of(state, user, |spec| spec.rules.two_factor_protocols.iter().any(|it| it == protocol.filter_name()))
+    let demands = |name: &String| name == protocol.filter_name() || protocol == Protocol::Http;
+    Source::of(state, user, |spec| spec.rules.two_factor_protocols.iter().any(demands))
 }
 
 fn address_ruling(state: &State, user: &User, address: IpAddr) -> Ruling {
@@ -158,7 +168,15 @@ pub(crate) fn check_origin(user: &User, attempt: LoginAttempt) -> Result<(), Log
     if denies_protocol(&user.filters, attempt.protocol) {
         return Err(LoginForbidden::Protocol(attempt.protocol));
     }
+    if attempt.protocol == Protocol::Http && user.rules.portal_rights().next().is_none() {
+        return Err(LoginForbidden::Portal);
+    }
     Ok(())
+}
+
+/// Checks a part of the portal, for a user who may log in there.
+pub fn check_portal_right(user: &User, right: PortalRight) -> Result<(), LoginForbidden> {
+    if user.rules.portal_allows(right) { Ok(()) } else { Err(LoginForbidden::PortalRight(right)) }
 }
 
 fn denies_protocol(filters: &Filters, protocol: Protocol) -> bool {

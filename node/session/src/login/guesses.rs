@@ -25,6 +25,7 @@ impl Login<'_> {
             Decision::Accepted(admitted) if !matches!(self.credential, Credential::System) => {
                 shared.note_login(address, &admitted.session().username)
             }
+            Decision::Proven(user, _) => shared.note_login(address, &user.username),
             Decision::Rejected(why) if self.is_guess() && why.cause != RefusalCause::Banned => {
                 shared.note_wrong(address, self.guessed())
             }

@@ -44,7 +44,9 @@ impl Login<'_> {
             return Err(Decision::Rejected(RefusalCause::WrongCredential.because("user was changed during the login")));
         }
         self.add_step(&mut proof, user)?;
-        if let Some(code) = self.code {
+        // The portal's forms offer a code to every user.
+        let is_optional = self.connection.protocol() == Protocol::Http && !self.needs_code(user);
+        if let Some(code) = self.code.filter(|_| !is_optional) {
             proof.enrolment = Some(self.spend(user, code).await?);
             proof.steps.push(CODE);
             return Ok(proof);
@@ -70,7 +72,8 @@ impl Login<'_> {
     }
 
     pub fn needs_code(&self, user: &User) -> bool {
-        self.core.services.cluster.state().needs_code(user, self.connection.protocol().filter_name())
+        let is_guest = self.connection.link.get().is_some();
+        !is_guest && self.core.services.cluster.state().needs_code(user, self.connection.protocol().filter_name())
     }
 
     /// Returns whether the user's enrolment is still the one that the login went by.

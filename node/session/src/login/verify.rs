@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_auth::{PublicKey, Secret, Verdict, name};
-use flotilla_model::{CertificateId, LogIndex, User};
+use flotilla_model::{CertificateId, LogIndex, PortalRight, User};
 use tokio::time::Instant;
 
-use crate::connection::Connection;
 use crate::connection::login_progress::Proof;
+use crate::connection::{Connection, Protocol};
 use crate::core::Core;
 use crate::login::filters::{self, LoginAttempt, LoginForbidden};
 use crate::login::{Certificate, Credential};
@@ -40,6 +40,8 @@ pub(super) struct Login<'a> {
     /// The one-time code that came with this step.
     pub code: Option<&'a Secret>,
     pub deadline: Instant,
+    /// Whether the login ends in a session. Otherwise it ends in its proof.
+    pub opens_session: bool,
 }
 
 impl Login<'_> {
@@ -59,6 +61,11 @@ impl Login<'_> {
         let checked = filters::check_login(user, self.attempt()).and_then(|()| {
             let cannot_ask = matches!(self.credential, Credential::System) && self.needs_code(user);
             if cannot_ask { Err(LoginForbidden::CodeBehindSshd) } else { Ok(()) }
+        });
+        let checked = checked.and_then(|()| match self.connection.link.get() {
+            _ if !self.opens_session || self.connection.protocol() != Protocol::Http => Ok(()),
+            Some(_) => filters::check_portal_right(user, PortalRight::Links),
+            None => filters::check_portal_right(user, PortalRight::Files),
         });
         checked.map_err(|forbidden| forbidden.reason(&self.core.services.cluster.state(), user))
     }
@@ -182,7 +189,7 @@ impl Login<'_> {
             Credential::PublicKeyOffer(key) | Credential::PublicKey(key) => verify_key(user, key),
             // System usernames are case-sensitive, so `Bob` must not log in as `bob`.
             Credential::System if user.is_some_and(|user| user.username.as_str() == self.username) => Verdict::Right,
-            Credential::System => Verdict::Wrong,
+            Credential::System | Credential::Pass => Verdict::Wrong,
         }
     }
 

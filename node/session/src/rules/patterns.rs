@@ -54,7 +54,7 @@ impl<'a> Patterns<'a> {
     }
 
     /// Returns the entry that applies to the names in a folder. That is the nearest one at or above it.
-    pub(crate) fn entry_in(self, folder: &VPath) -> Option<&'a FilePatterns> {
+    pub fn entry_in(self, folder: &VPath) -> Option<&'a FilePatterns> {
         let above = self.entries.iter().filter_map(|entry| Some((entry, self.below(entry, folder)?)));
         let (entry, rest) = above.min_by_key(|(_, rest)| rest.len())?;
         // An entry that denies `*` and allows some names selects subfolders, and leaves their contents free.

@@ -13,6 +13,8 @@
 //!
 //! A symlink in the home can lead to what a mount point hides, and that may be the mounted folder itself. For a user
 //! with a read-only mount, all such places are read-only and pinned.
+//!
+//! A guest has those of its owner's permissions that its link allows, and only in the link's own folder.
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -20,12 +22,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_model::rights::{PathMatch, Permissions, deciding_entry, entry_from, rights_in};
-use flotilla_model::{Permission, User};
+use flotilla_model::{Link, Permission, User};
 use flotilla_vfs::{FileKind, Guard, GuardRef, NameUse, RealPath, Stopped, VfsError, VfsResult};
 use parking_lot::Mutex;
 
 use crate::files::FileError;
 use crate::files::path::VPath;
+use crate::rules::guest;
 use crate::rules::patterns::{NameAccess, Patterns, lowercase, path_below};
 
 /// A user's record, with the properties of one mount.
@@ -38,16 +41,28 @@ pub(crate) struct StorageUser {
     read_only: bool,
     /// Whether this is the home of a user with a read-only mount.
     protects_mount_points: bool,
+    link: Option<Arc<Link>>,
 }
 
 impl StorageUser {
     pub fn new(user: Arc<User>, case_folding: bool) -> Self {
-        StorageUser { user, case_folding, at: VPath::root(), read_only: false, protects_mount_points: false }
+        StorageUser {
+            user,
+            case_folding,
+            at: VPath::root(),
+            read_only: false,
+            protects_mount_points: false,
+            link: None,
+        }
     }
 
     pub fn in_mount(self, at: VPath, read_only: bool) -> Self {
         let protects_mount_points = at.is_root() && self.rules.mounts.iter().any(|mount| mount.read_only);
         StorageUser { at, read_only, protects_mount_points, ..self }
+    }
+
+    pub fn narrowed_to(self, link: Option<Arc<Link>>) -> Self {
+        StorageUser { link, ..self }
     }
 
     /// Grants every permission, and drops the file patterns. Read-only mounts stay so.
@@ -82,6 +97,9 @@ impl StorageUser {
 
     /// Checks a name against the file patterns. An empty name stands for the folder's listing.
     pub fn check_name(&self, folder: &VPath, name: &[u8], access: NameAccess) -> Result<(), FileError> {
+        if let Some(link) = &self.link {
+            guest::check_name(link, self.patterns(), &self.client_path(folder), name, access)?;
+        }
         if self.rules.file_patterns.is_empty() {
             return Ok(());
         }
@@ -143,6 +161,9 @@ pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> 
     if is_change(wanted) && user.is_read_only(folder) {
         return false;
     }
+    if user.link.as_ref().is_some_and(|link| !guest::allows(link, &user.client_path(folder), wanted)) {
+        return false;
+    }
     let (entries, folder) = user.normalized(folder);
     rights_in(&entries, &folder).iter().any(|held| covers(*held, wanted))
 }
@@ -156,7 +177,10 @@ pub(super) fn explain(user: Arc<User>, case_folding: bool, folder: &VPath, wante
 
 /// Returns whether a symlink could lead to a folder with other permissions or file patterns.
 pub(crate) fn differ_by_folder(user: &StorageUser) -> bool {
-    user.permissions.len() > 1 || !user.rules.file_patterns.is_empty() || user.protects_mount_points
+    user.permissions.len() > 1
+        || !user.rules.file_patterns.is_empty()
+        || user.protects_mount_points
+        || user.link.is_some()
 }
 
 /// Requires all of the `needed` permissions in `folder`.

@@ -48,6 +48,8 @@ pub struct CoreConfig {
     pub file_events: bool,
     /// Whether a client's reply waits until the event of its operation is in the Raft log.
     pub strict_events: bool,
+    /// Whether uploads over every protocol get a checksum, if they are written in order.
+    pub checksums: bool,
     /// The archive from which the events of backlogged hook calls are read.
     pub archive: Option<Arc<Archive>>,
     /// The prefix of the `sender` field in log lines about files.
@@ -84,6 +86,7 @@ impl Default for CoreConfig {
             reviews_uploads: false,
             file_events: true,
             strict_events: false,
+            checksums: false,
             archive: None,
             sender_prefix: "",
             storage_paths: StoragePaths::default(),

@@ -7,8 +7,9 @@ mod holders;
 
 use std::time::Duration;
 
-use flotilla_cluster::Cluster;
-use flotilla_model::{Refusal, SessionId, Username};
+use flotilla_cluster::{Cluster, new_request_id};
+use flotilla_model::command::PortalStep;
+use flotilla_model::{CommandId, CommandOutput, Refusal, SessionId, Username};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -57,7 +58,9 @@ where
         };
         let until = *until.get_or_insert_with(|| (Instant::now() + DEAD_SESSION_WAIT).min(request.latest));
         // Check the deadline too, because other logins may take each freed slot, and the loop would never end.
-        if !slot_becomes_free(request, until).await || Instant::now() >= until {
+        let is_free = slot_becomes_free(request, until).await
+            || ends_guest(request, until).await && slot_becomes_free(request, until).await;
+        if !is_free || Instant::now() >= until {
             return Err(SlotError::Full(format!("{refusal}: {}", holders::describe(request.cluster, &refusal))));
         }
     }
@@ -70,4 +73,17 @@ async fn slot_becomes_free(request: &SlotRequest<'_>, until: Instant) -> bool {
         _ = request.connection.gate().closed() => false,
         is_clear = holders::probe_and_wait(request.cluster, request.username, request.session, until) => is_clear,
     }
+}
+
+/// Has the log cut a session of one of the user's guests, and returns whether it has (protocol rule 24.9).
+async fn ends_guest(request: &SlotRequest<'_>, until: Instant) -> bool {
+    let state = request.cluster.state();
+    let has_guest = state.user_sessions(request.username).any(|row| row.link().is_some());
+    let Some(user) = state.user(request.username).filter(|_| has_guest && request.connection.link.get().is_none())
+    else {
+        return false;
+    };
+    let (id, wait) = (CommandId::Request(new_request_id()), until.saturating_duration_since(Instant::now()));
+    let outcome = request.cluster.submit(id, "login", PortalStep::MakeRoom.of(user), wait).await;
+    outcome.is_ok_and(|outcome| matches!(outcome.reply, Ok(CommandOutput::Revoked { .. })))
 }

@@ -9,6 +9,7 @@ mod open_dir;
 mod open_read;
 mod open_upload;
 mod open_write;
+mod plan_upload;
 mod posix_rename;
 mod read_link;
 mod real_path;
@@ -32,6 +33,7 @@ use flotilla_macros::async_impl;
 use flotilla_model::FileVerb;
 
 pub(crate) use self::make_dir::NEW_FOLDER_MODE;
+pub use self::plan_upload::UploadPlan;
 pub(crate) use self::rename_guard::RenameGuard;
 use crate::files::*;
 use crate::session::Session;

@@ -194,6 +194,7 @@ pub const WRITE: OpenFlags = OpenFlags {
     truncate: true,
     exclusive: false,
     continues: None,
+    whole: None,
 };
 pub const READ: OpenFlags = OpenFlags {
     read: true,
@@ -203,6 +204,7 @@ pub const READ: OpenFlags = OpenFlags {
     truncate: false,
     exclusive: false,
     continues: None,
+    whole: None,
 };
 
 /// Uploads a file with OPEN, WRITE and CLOSE.

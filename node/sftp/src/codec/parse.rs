@@ -103,5 +103,6 @@ fn open_flags(bits: u32) -> OpenFlags {
         truncate: bits & open::TRUNCATE != 0,
         exclusive: bits & open::EXCLUSIVE != 0,
         continues: None,
+        whole: None,
     }
 }

@@ -17,7 +17,9 @@ pub(super) fn logged_in(scope: &mut Scope<'_>, user: &User, session: &Session) -
     let key = line.and_then(|line| KeyFingerprint::of(line));
     let mut activity = Activity { last_login: scope.wall.0, ..scope.state.activity(&user.username) };
     activity.keys.extend(key.map(|key| (key, scope.wall.0)));
-    scope.put(activity);
+    if session.link().is_none() {
+        scope.put(activity);
+    }
     let key = key.or(crate::CertificateId::in_method(&session.method).map(|id| id.key));
     [Detail::Method(session.login_method().to_owned())].into_iter().chain(key.map(Detail::Key)).collect()
 }

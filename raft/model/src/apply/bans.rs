@@ -37,7 +37,7 @@ pub(super) fn bounds(command: &BanCommand) -> Result<(), Refusal> {
         BanCommand::Put { spec, .. } | BanCommand::Add { spec, .. } => {
             let known = BanSpec::PROTOCOLS.iter().filter(|name| spec.protocols.iter().any(|one| one == *name));
             if known.count() != spec.protocols.len() {
-                return Err(invalid("protocols", "only SSH and FTP are served, and each may stand once"));
+                return Err(invalid("protocols", "only SSH, FTP and HTTP are served, and each may stand once"));
             }
             validate::text("description", &spec.description, 0, MAX_DESCRIPTION)
         }

@@ -124,6 +124,7 @@ fn changed(scope: &mut Scope<'_>, before: &User, merged: UserSpec) -> User {
 
 /// Stores a changed user, and returns the nodes that must end sessions or return quota.
 fn write(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
+    super::portal::user_changed(scope, after);
     let mut nodes = cut(scope, before, after);
     scope.put(after.clone());
     root::record_change_of_home(scope, before, after);
@@ -139,6 +140,9 @@ fn cut(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeI
     let level = scope.state.feature_level();
     if let Some(reason) = narrowing::reason(before, after, scope.wall, level) {
         let taken = narrowing::credentials_alone(before, after, scope.wall, level);
+        if taken.as_ref().is_some_and(|taken| taken.password) {
+            super::portal::end_all_tickets(scope, &before.username);
+        }
         if let Some(rows) = taken.and_then(|taken| cut::opened_by(scope, &before.username, &taken)) {
             return cut::mark_all(scope, &rows, reason);
         }
@@ -160,6 +164,7 @@ fn cut(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeI
 
 pub(super) fn cut_all(scope: &mut Scope<'_>, after: &mut User, reason: CutReason) {
     cut::report_all(scope, &after.username, reason);
+    super::portal::end_all_tickets(scope, &after.username);
     after.sessions_cut_through = scope.index;
     after.cut_reason = Some(reason);
 }

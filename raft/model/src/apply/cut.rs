@@ -36,7 +36,7 @@ pub(super) fn report_all(scope: &mut Scope<'_>, username: &Username, reason: Cut
 }
 
 /// Returns the user's sessions that are not terminated yet, newest first, or `None` if there are too many to examine.
-fn few_uncut(scope: &mut Scope<'_>, username: &Username) -> Option<Vec<Arc<Session>>> {
+pub(super) fn few_uncut(scope: &mut Scope<'_>, username: &Username) -> Option<Vec<Arc<Session>>> {
     let count: u32 = scope.state.user_slots(username).map(|(_, _, count)| count.sessions).sum();
     if count as usize > MAX_MARKS || !scope.heavy_allowed() {
         return None;

@@ -19,6 +19,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
     super::import::forget_saved_secrets(scope, &crate::SealedSecret::name_for(&username));
+    super::portal::user_deleted(scope, &username);
     moves::user_deleted(scope, &username);
     super::rules::user_deleted(scope, &username);
     let mut nodes: std::collections::BTreeSet<_> = scope.state.nodes_of_user(&username).into_iter().collect();

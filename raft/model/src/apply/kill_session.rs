@@ -10,5 +10,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &KillSession) -> Reply {
     if scope.state.session_cut(&row).is_none() {
         cut::mark(scope, &row, CutReason::Killed);
     }
-    Ok(CommandOutput::Revoked { revision: scope.index, nodes: vec![session.node] })
+    let mut nodes = super::portal::session_killed(scope, &row);
+    nodes.extend((!nodes.contains(&session.node)).then_some(session.node));
+    Ok(CommandOutput::Revoked { revision: scope.index, nodes })
 }

@@ -113,6 +113,10 @@ fn narrows_rules(before: &Rules, after: &Rules) -> bool {
         || before.allow_certificates && !after.allow_certificates
         || !before.require_ftp_tls && after.require_ftp_tls
         || lacks(&after.ftp_data_addresses, &before.ftp_data_addresses)
+        || before.portal_rights().any(|right| !after.portal_allows(right))
+        || before.portal_allows(crate::PortalRight::Links)
+            && !before.web_client_has(crate::NO_OPEN_LINKS)
+            && after.web_client_has(crate::NO_OPEN_LINKS)
         || before.checked_by != after.checked_by
 }
 

@@ -40,7 +40,9 @@ fn admit(scope: &Scope<'_>, session: SessionId, command: &OpenSession) -> Result
     let username = &command.username;
     let user =
         scope.state.user(username).cloned().ok_or_else(|| Refusal::UserNotFound { username: username.clone() })?;
-    if is_stale(&user, command, scope.index) || scope.state.is_certificate_revoked(&command.method) {
+    let is_revoked =
+        scope.state.is_certificate_revoked(&command.method) || !super::portal::admits(scope, &user, command);
+    if is_stale(&user, command, scope.index) || is_revoked {
         return Err(Refusal::UserChanged { username: username.clone() });
     }
     if user.status == crate::Status::Disabled {
@@ -152,9 +154,9 @@ fn refused(scope: &mut Scope<'_>, command: &OpenSession, refusal: Refusal) -> Re
     refusal
 }
 
-/// Names the protocol only for FTP, so that older log entries replay to the same events.
+/// Names the protocol except for SSH, so that older log entries replay to the same events.
 fn protocol_details(scope: &Scope<'_>, command: &OpenSession) -> Vec<Detail> {
     let may_have_suffix = scope.state.feature_level() >= crate::level::RECORDS_TLS;
     let name = if may_have_suffix { crate::StoredProtocol::parse(&command.protocol).name } else { &command.protocol };
-    Vec::from_iter((name == "FTP").then(|| Detail::Protocol(command.protocol.clone())))
+    Vec::from_iter((name == "FTP" || name == crate::HTTP).then(|| Detail::Protocol(command.protocol.clone())))
 }

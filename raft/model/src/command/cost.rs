@@ -1,6 +1,7 @@
 //! Upper bounds on the number of state rows that a command touches, computed from the command alone. Proposers use them
 //! to decide how many commands fit into one log entry.
 
+use super::PortalStep::{BeginTransfer, EndTransfer, IssueTicket};
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MAX_NODES, MAX_SECRETS};
 
@@ -62,8 +63,13 @@ impl Command {
             | Command::Directory(_)
             | Command::Move(MoveCommand { step: MoveStep::Run(RunnerStep::Lock | RunnerStep::Switch(_)), .. })
             | Command::ReleaseHome(_)
+            | Command::KillSession(_)
             | Command::ChangeOfRole(_)
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
+            Command::Portal(command) => match command.step {
+                IssueTicket(_) | BeginTransfer { .. } | EndTransfer { .. } => FEW,
+                _ => COMMAND_ROWS,
+            },
             Command::Ban(command) => FEW + command.max_rows(),
             Command::Renew(renew) => 1 + renew.renewals.len() as u64,
             Command::Account(AccountCommand::Settle(settle)) => ACCOUNT * settle.accounts.len() as u64,

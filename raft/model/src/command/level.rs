@@ -11,6 +11,7 @@ use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 type Need = Option<(u32, &'static str)>;
 
 const FTP_QUIRK: Need = Some((FTP_QUIRKS, "a setting for an FTP client"));
+const PORTAL: Need = Some((crate::level::PORTAL, "the portal"));
 
 impl Command {
     pub fn needs_level(&self) -> Need {
@@ -22,6 +23,13 @@ impl Command {
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
             Command::WithFilesystem(with) => of_change(&with.change).max(Some((FILESYSTEMS, "a user's own storage"))),
+            Command::Portal(_) => PORTAL,
+            Command::PutGroup(put) if put.spec.rules.has_portal_rules() => PORTAL,
+            Command::Ban(super::BanCommand::Put { spec, .. } | super::BanCommand::Add { spec, .. })
+                if spec.protocols.iter().any(|name| name == crate::HTTP) =>
+            {
+                PORTAL
+            }
             Command::PutGroup(put) if put.spec.rules.has_ftp_quirks() => FTP_QUIRK,
             Command::PutGroup(put) if is_extended_group(&put.spec) => Some((ACCOUNTS, "a group with settings")),
             Command::PutFolder(put) if is_extended_folder(&put.spec) => Some((ACCOUNTS, "a virtual folder")),
@@ -97,6 +105,7 @@ fn of_spec(username: &Username, spec: &UserSpec) -> Need {
         .or(of_hash(&spec.password_hash))
         .max(of_rules(!spec.rules.is_empty()))
         .max(FTP_QUIRK.filter(|_| spec.rules.has_ftp_quirks()))
+        .max(PORTAL.filter(|_| spec.rules.has_portal_rules()))
 }
 
 fn of_patch(username: &Username, patch: &UserPatch) -> Need {
@@ -105,6 +114,7 @@ fn of_patch(username: &Username, patch: &UserPatch) -> Need {
         .or(patch.password_hash.as_ref().and_then(of_hash))
         .max(of_rules(!patch.rules.is_empty()))
         .max(FTP_QUIRK.filter(|_| patch.rules.iter().any(|rule| rule.level() == FTP_QUIRKS)))
+        .max(PORTAL.filter(|_| patch.rules.iter().any(|rule| rule.level() == crate::level::PORTAL)))
 }
 
 fn of_user(username: &Username, groups: &[MemberOf], role: Option<&Name>) -> Need {

@@ -32,6 +32,12 @@ pub enum NoteStep {
     DropPart {
         has_failed: bool,
     },
+    /// Like `Replace` if `keep_ms` is set, and else like `Begin`.
+    Tagged {
+        target: UploadTarget,
+        keep_ms: Option<u64>,
+        tag: crate::UploadTag,
+    },
 }
 
 /// A step in borrowing the quota of the file that an upload replaces.

@@ -96,6 +96,7 @@ impl EventKind {
             | SessionClosed { .. }
             | AdminLoggedIn { .. }
             | File(_)
+            | Link { .. }
             | FileEventsLost { .. }
             | FileEventsInDoubt { .. }
             | ActionGivenUp { .. }

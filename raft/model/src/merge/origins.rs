@@ -78,6 +78,8 @@ fn entries(mut spec: UserSpec) -> Vec<(&'static str, String)> {
         rows("retention", &mut spec.rules.retention),
         rows("two_factor_protocols", &mut spec.rules.two_factor_protocols),
         rows("ftp_data_addresses", &mut spec.rules.ftp_data_addresses),
+        rows("portal", &mut spec.rules.portal),
+        rows("web_client", &mut spec.rules.web_client),
     ];
     [spec.fields(), lists.concat()].concat()
 }

@@ -33,13 +33,15 @@ pub struct BanSpec {
 
 impl BanSpec {
     /// The protocols, in the order of their bits in SFTPGo's `protocols`.
-    pub const PROTOCOLS: [&str; 2] = ["SSH", "FTP"];
+    pub const PROTOCOLS: [&str; 3] = ["SSH", "FTP", crate::HTTP];
+    const SFTPGO_BITS: [i64; 3] = [1, 2, 8];
     /// SFTPGo's `type` of the defender's list, which holds both blocked and safe ranges.
     pub const SFTPGO_TYPE: i64 = 2;
 
-    /// Returns whether an entry of SFTPGo's `ip_lists` is only for its rate limiters, for WebDAV or for HTTP.
+    /// Returns whether an entry of SFTPGo's `ip_lists` is only for its rate limiters or for WebDAV. An allow list for
+    /// HTTP counts too, because the portal has none.
     pub fn is_for_other_services(list_type: i64, protocols: i64) -> bool {
-        list_type == 3 || matches!(protocols, 4 | 8 | 12)
+        list_type == 3 || protocols == 4 || list_type == 1 && matches!(protocols, 8 | 12)
     }
 
     /// Converts an entry of SFTPGo's `ip_lists`. An error has the field that cannot be served, and the reason.
@@ -68,15 +70,15 @@ impl BanSpec {
         let bits = match protocols {
             0..=14 if !Self::is_for_other_services(list_type, protocols) => protocols,
             15 => 0,
-            _ => return Err(("protocols", "only SSH (1) and FTP (2) are served, not WebDAV (4) or HTTP (8)")),
+            _ => return Err(("protocols", "only SSH (1), FTP (2) and HTTP (8) are served, not WebDAV (4)")),
         };
-        let named = Self::PROTOCOLS.into_iter().zip([1, 2]).filter(|(_, bit)| bits & bit != 0);
+        let named = Self::PROTOCOLS.into_iter().zip(Self::SFTPGO_BITS).filter(|(_, bit)| bits & bit != 0);
         Ok(BanSpec { mode, protocols: named.map(|(name, _)| name.to_owned()).collect(), description })
     }
 
     /// Returns SFTPGo's `mode` and `protocols`.
     pub fn to_sftpgo(&self) -> (i64, i64) {
-        let named = Self::PROTOCOLS.into_iter().zip([1, 2]).filter(|(name, _)| self.names(name));
+        let named = Self::PROTOCOLS.into_iter().zip(Self::SFTPGO_BITS).filter(|(name, _)| self.names(name));
         (if self.mode == BanMode::Safe { 1 } else { 2 }, named.map(|(_, bit)| bit).sum())
     }
 
@@ -85,7 +87,8 @@ impl BanSpec {
     /// protocol that this one does not name.
     pub fn added_to(&self, state: &State, range: Cidr) -> Result<BanSpec, Refusal> {
         let Some(stored) = state.bans.get(&BanKey::Listed(range)).map(|row| &row.spec) else { return Ok(self.clone()) };
-        let Some(other) = Self::PROTOCOLS.into_iter().find(|name| stored.covers(name) && !self.covers(name)) else {
+        let served = Self::served(state);
+        let Some(other) = served.iter().find(|name| stored.covers(name) && !self.covers(name)) else {
             return Ok(self.clone());
         };
         match (stored.mode, self.mode) {
@@ -93,8 +96,17 @@ impl BanSpec {
                 "protocols: {range} is blocked for {other}, and a range has only one entry: remove that entry first"
             ))),
             (BanMode::Safe, BanMode::Block) => Ok(self.clone()),
-            _ => Ok(BanSpec { protocols: Vec::new(), ..self.clone() }),
+            _ => {
+                let both = served.iter().filter(|name| stored.covers(name) || self.covers(name));
+                let both = Some(Vec::from_iter(both.map(ToString::to_string))).filter(|all| all.len() < served.len());
+                Ok(BanSpec { protocols: both.unwrap_or_default(), ..self.clone() })
+            }
         }
+    }
+
+    /// Returns the protocols that all members know.
+    fn served(state: &State) -> &'static [&'static str] {
+        &Self::PROTOCOLS[..if state.feature_level() >= crate::level::PORTAL { 3 } else { 2 }]
     }
 
     pub(crate) fn covers(&self, protocol: &str) -> bool {

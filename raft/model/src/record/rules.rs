@@ -85,6 +85,10 @@ rules! {
     FtpAscii, ftp_ascii: String = "ftp_ascii";
     /// The address ranges from which a passive data connection may come, besides the client's own address.
     FtpDataAddresses, ftp_data_addresses: Vec<String> = "ftp_data_addresses";
+    /// What the user may do in the portal: some of [`crate::PortalRight::NAMES`]. Empty means no access.
+    Portal, portal: Vec<String> = "portal";
+    /// SFTPGo's denials, which take from `portal`: some of [`crate::WEB_CLIENT_DENIALS`].
+    WebClient, web_client: Vec<String> = "web_client";
 }
 
 pub const FTP_UPLOAD_ENDS: [&str; 2] = ["careful", "any"];
@@ -96,12 +100,17 @@ impl Rule {
     pub fn level(&self) -> u32 {
         match self {
             Rule::FtpUploadEnd(_) | Rule::FtpAscii(_) | Rule::FtpDataAddresses(_) => crate::level::FTP_QUIRKS,
+            Rule::Portal(_) | Rule::WebClient(_) => crate::level::PORTAL,
             _ => crate::level::ACCOUNTS,
         }
     }
 }
 
 impl RuleValues {
+    pub fn has_portal_rules(&self) -> bool {
+        !(self.portal.is_empty() && self.web_client.is_empty())
+    }
+
     pub fn has_ftp_quirks(&self) -> bool {
         !(self.ftp_upload_end.is_empty() && self.ftp_ascii.is_empty() && self.ftp_data_addresses.is_empty())
     }

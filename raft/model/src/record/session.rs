@@ -20,6 +20,10 @@ pub enum CutReason {
     /// The session's node lost its lease, or registered for a new lease.
     EpochEnded,
     FilesMoving,
+    /// The session's ticket or link has ended.
+    AccessEnded,
+    /// The session was a guest's, and the link's owner was at the session limit.
+    OwnerNeedsSlot,
 }
 
 /// A session's replicated record. It is valid only while its node's lease lasts.
@@ -36,7 +40,7 @@ pub struct Session {
     pub opened_wall: WallTime,
     /// `address:port` of the client.
     pub remote: String,
-    /// `SFTP` or `FTP`, as stored. [`Session::protocol()`] gives the parts to show.
+    /// `SFTP`, `FTP` or `HTTP`, as stored. [`Session::protocol()`] gives the parts to show.
     pub protocol: String,
     /// The login method: `password` or `publickey`. From feature level [`PRECISE_CUTS`] on, a key login is
     /// `publickey:SUFFIX`, where the end of the key's base64 text identifies the key. See [`Session::login_method`].
@@ -86,7 +90,8 @@ impl Session {
         match self.method.split_once(':') {
             Some(("publickey", mark)) => keys.iter().any(|line| key_suffix(line).is_none_or(|taken| taken == mark)),
             Some((crate::CERTIFICATE_METHOD, _)) => false,
-            _ if self.method == "password" => password,
+            _ if self.link().is_some() => false,
+            _ if self.method == "password" || self.protocol().name == crate::HTTP => password,
             _ if self.method == "publickey" => !keys.is_empty(),
             _ => true,
         }

@@ -62,8 +62,9 @@ impl State {
     }
 
     /// Returns whether a login over `protocol` needs a code. A rule can demand one of a user who is not enrolled.
+    /// The portal can change credentials, so it needs a code if any protocol does.
     pub fn needs_code(&self, user: &User, protocol: &str) -> bool {
         let enrolled = self.totp(&TotpOwner::User(user.username.clone())).into_iter().flat_map(|row| &row.protocols);
-        enrolled.chain(&user.rules.two_factor_protocols).any(|name| name == protocol)
+        enrolled.chain(&user.rules.two_factor_protocols).any(|name| name == protocol || protocol == crate::HTTP)
     }
 }

@@ -23,7 +23,7 @@ pub struct UploadTarget {
 }
 
 /// The replicated record (the note) of an upload that can be resumed or that overwrites a file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotedUpload {
     /// The name of the upload's temporary file. It is in the writing node's staging folder, or in the account's `parts`
     /// folder once the upload is interrupted.
@@ -37,6 +37,18 @@ pub struct NotedUpload {
     pub length: u64,
     pub modified: WallTime,
     pub expires: LogTime,
+    /// Set while only HTTP clients have written the upload.
+    pub tag: Option<UploadTag>,
+}
+
+super::extensible::extensible!(NotedUpload: [file + tag] username incarnation target writer length modified expires);
+
+/// What an HTTP client must know to resume an upload (protocol rule 24.6).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct UploadTag {
+    /// Covers the client's own tag and the file's total length.
+    pub digest: crate::SecretDigest,
+    pub is_guest: bool,
 }
 
 /// An upload's claim on the quota of the file that it replaces. The file cannot be renamed meanwhile.

@@ -178,10 +178,8 @@ fn a_target_folder_stays_and_the_numbers_of_automations_are_bounded() {
 }
 
 #[test]
-fn no_automation_is_stored_while_a_member_cannot_run_it() {
-    let (mut world, _) = logged_in(level::AUTOMATIONS - 1);
-    assert!(world.run(put("a", moves())).unwrap_err().to_string().contains("an automation"));
-    assert!(world.state.record::<AutomationSpec>(&kept("a")).is_none());
+fn an_automation_needs_its_feature_level() {
+    assert_eq!(put("a", moves()).needs_level(), Some((level::AUTOMATIONS, "an automation")));
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn the_narrowest_entry_for_the_protocol_decides() {
         list(&mut world, range, BanMode::Block, &[]).unwrap();
     }
     list(&mut world, "192.0.2.9/24", BanMode::Safe, &["SSH"]).unwrap();
-    list(&mut world, "192.0.2.1", BanMode::Block, &["HTTP"]).unwrap_err();
+    list(&mut world, "192.0.2.1", BanMode::Block, &["DAV"]).unwrap_err();
     for (address, protocol, expected) in [
         ("192.0.2.1", "SSH", None),
         ("192.0.2.1", "FTP", Some("0.0.0.0/0")),

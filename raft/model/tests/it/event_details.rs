@@ -100,7 +100,7 @@ fn a_login_over_ftp_says_whether_it_used_tls_from_that_level_on() {
     for (level, tls) in [(level::ACCOUNTS, true), (level::RECORDS_TLS, true), (level::RECORDS_TLS, false)] {
         let (mut world, _) = logged_in(level);
         let (id, Command::OpenSession(open)) = (world.id(1), world.open_command("demo")) else { unreachable!() };
-        let parts = StoredProtocol { name: "FTP", tls: Some(tls) };
+        let parts = StoredProtocol { name: "FTP", tls: Some(tls), link: None };
         assert_eq!(StoredProtocol::parse(&parts.to_string()), parts);
         world.run_as(id, Command::OpenSession(OpenSession { protocol: parts.to_string(), ..open })).unwrap();
         let is_told = world.last.events[0].details.contains(&Detail::Protocol(parts.to_string()));

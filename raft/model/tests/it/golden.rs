@@ -8,6 +8,7 @@ mod automations;
 mod clients;
 mod full_history;
 mod hashes;
+mod portal;
 mod rules;
 mod snapshot;
 

@@ -22,6 +22,7 @@ mod logins;
 mod membership;
 mod moves;
 mod once;
+mod portal;
 mod random_run;
 mod records;
 mod reference;

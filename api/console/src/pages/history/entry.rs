@@ -86,7 +86,12 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
 pub fn origin(event: &EventView) -> Option<Markup> {
     let name = event.details.get("protocol").map_or("SFTP", String::as_str);
     let protocol = protocol(name, detail(event, "tls").parse().ok());
-    address(event).map(|address| html! { "From " (ui::code(address)) " over " (protocol) })
+    address(event).map(|address| {
+        html! {
+            "From " (ui::code(address)) " over " (protocol)
+            @if let Some(link) = event.details.get("link") { ", by a guest of the link " (ui::code(link)) }
+        }
+    })
 }
 
 /// Renders a protocol's name, and whether FTP used TLS if that is known.

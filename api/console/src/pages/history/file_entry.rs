@@ -51,6 +51,7 @@ pub fn are_similar(one: &EventView, other: &EventView) -> bool {
     is_about_one_file(one)
         && (&one.kind, username(one), folder(one)) == (&other.kind, username(other), folder(other))
         && detail(one, "protocol") == detail(other, "protocol")
+        && detail(one, "link") == detail(other, "link")
 }
 
 /// Describes similar events, which are newest first and not empty. With `may_go_on`, older ones may belong to them.
@@ -79,6 +80,7 @@ pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool
         small {
             @if bytes > 0 { (size::display(bytes)) " within " } @else { "Within " }
             (ui::duration(elapsed.max(1_000))) ", over " (ui::text(detail(newest, "protocol"))) ". "
+            @if let Some(link) = newest.details.get("link") { "By a guest of the link " (ui::code(link)) ". " }
             @if partial > 0 { (ui::count(partial)) " not to the file's end. " }
             a href=(ui::url("/history", &files)) { "Show the files" }
         }

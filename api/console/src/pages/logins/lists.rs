@@ -63,7 +63,11 @@ fn row(cx: &Context, entry: &Ban) -> Markup {
         tr {
             td { a.name href=(ui::url("/logins", &fields[..1])) { (ui::code(&address)) } }
             td { (ui::pill(tone, word)) }
-            td.wide { (ui::protocols(&entry.spec.protocols).unwrap_or("SFTP and FTP")) }
+            td.wide {
+                @if entry.spec.protocols.is_empty() { "All" } @else {
+                    (ui::text(entry.spec.protocols.join(" and ").replace("SSH", "SFTP")))
+                }
+            }
             td.wide.prose { (ui::text(&entry.spec.description)) }
             td.wide { (ui::time(entry.updated_at)) }
             td.n { (cx.post_button("/logins/unban", &fields, "slim", label)) }
@@ -78,7 +82,7 @@ pub async fn show_new(cx: Arc<Context>) -> Outcome {
 fn form_page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
     let (title, form) = ("Block an address, or make it safe", Form::new(values, error));
     let address = form.field("address", "Address or range").hint("Such as 192.0.2.0/24. Its former entry is replaced.");
-    let protocols = [("", "SFTP and FTP"), ("SSH", "SFTP only"), ("FTP", "FTP only")];
+    let protocols = [("", "All"), ("SSH", "SFTP only"), ("FTP", "FTP only"), ("HTTP", "The portal only")];
     let fields = html! {
         div.columns {
             (address.required().autofocus().text())

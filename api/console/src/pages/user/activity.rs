@@ -57,7 +57,7 @@ impl RecentActivity {
 
     /// Renders a notice if an address that the user came from is refused now. Such a refusal bears no user's name.
     fn ban(&self, cx: &Context, state: &State) -> Markup {
-        let protocol = |name: &str| if name == "FTP" { Protocol::Ftp } else { Protocol::Ssh };
+        let protocol = Protocol::of_name;
         let refused = self.refusals.first().map(|login| (login.address, protocol(login.protocol())));
         let mut logins =
             self.events.iter().flat_map(|found| &found.page.events).filter(|it| it.kind == "session_opened");

@@ -21,6 +21,8 @@ struct Connection {
     sftp: Option<(String, u16)>,
     /// The host, the port and the kind of TLS for FTPS.
     ftps: Option<(String, u16, &'static str)>,
+    /// The portal's address, if the user may use it.
+    portal: Option<String>,
     /// Each host key's label and fingerprint.
     host_keys: Vec<(String, String)>,
     /// What the admin must know about the address.
@@ -63,7 +65,10 @@ impl Connection {
             )
         });
         let has_ssh = !user.filters.denied_protocols.iter().any(|denied| denied == "SSH");
-        Connection { sftp: has_ssh.then_some(sftp), ftps, host_keys: host_keys.collect(), note }
+        let has_portal = user.rules.portal_rights().next().is_some()
+            && !user.filters.denied_protocols.iter().any(|denied| denied == "HTTP");
+        let portal = config.portal_url.clone().filter(|_| has_portal);
+        Connection { sftp: has_ssh.then_some(sftp), ftps, portal, host_keys: host_keys.collect(), note }
     }
 
     fn ways(&self, name: &str) -> Markup {
@@ -73,6 +78,9 @@ impl Connection {
                 "FTPS with " (tls) " TLS: host " (ui::code(host)) ", port " (ui::code(port)) ", user " (ui::code(name))
                 ", by password, in passive mode."
             } } @else if self.sftp.is_none() { p { "This user can use neither SFTP nor FTPS on this node." } }
+            @if let Some(url) = &self.portal {
+                p.under { "In a browser: " (ui::code(url)) ", user " (ui::code(name)) "." }
+            }
         }
     }
 }

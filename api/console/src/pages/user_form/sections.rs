@@ -48,7 +48,7 @@ impl SettingsForm<'_> {
         self.fold(list.name, label(list.name), otherwise, list.render(&self.form, &self.records, self.notes(list.name)))
     }
 
-    /// Renders seven sections. `login` renders the login rules that only a user or only a group has.
+    /// Renders eight sections. `login` renders the login rules that only a user or only a group has.
     pub fn limits_and_rules(&self, login: impl Fn() -> Markup) -> Markup {
         html! {
             (self.fold("limits", "Limits", "None", self.limits()))
@@ -58,6 +58,7 @@ impl SettingsForm<'_> {
             (self.list(&lists::PATTERNS, "Any name"))
             (self.list(&lists::RETENTION, "Files are kept"))
             (self.fold("ftp", "FTP", "As the listener says", self.ftp()))
+            (self.fold("portal", "Portal", "No access", self.portal()))
         }
     }
 
@@ -84,14 +85,20 @@ impl SettingsForm<'_> {
     }
 
     fn login_rules(&self, further: impl Fn() -> Markup) -> Markup {
-        let denied = ["SFTP and FTP", "FTP only", "SFTP only", "None"];
-        let code = ["Not required", "Required for SFTP", "Required for FTP", "Required for both"];
+        let denied = ["SFTP and FTP", "FTP only", "SFTP only", "None", "SFTP and FTP, never the portal"];
+        let code = [
+            "Not required",
+            "Required for SFTP",
+            "Required for FTP",
+            "Required for both",
+            "Required only in the portal",
+        ];
         html! { div.columns {
             (self.field("allowed_ip", "One per line, such as 192.0.2.0/24.").placeholder("No list of its own").textarea(2))
             (self.field("denied_ip", "A denial wins.").placeholder("None").textarea(2))
             (self.methods())
             (self.protocols("denied_protocols", "FTP includes FTPS. It needs a password.", denied))
-            (self.protocols("two_factor_protocols", "Set it up on the user's page.", code))
+            (self.protocols("two_factor_protocols", "Set it up on the user's page. The portal then asks too.", code))
             (self.choice("allow_certificates", "", &[("", "Not accepted"), ("yes", "Of trusted authorities")]))
             (further())
             (self.field("external_auth_cache_time", "How long a login is remembered.").placeholder("None").text())
@@ -128,11 +135,25 @@ impl SettingsForm<'_> {
         } }
     }
 
-    /// Renders a choice of no protocol, SSH, FTP or both. A stored list gets the label of its effect.
-    fn protocols(&self, name: &str, hint: &str, labels: [&str; 4]) -> Markup {
+    fn portal(&self) -> Markup {
+        let rights = [
+            ("", "As a group says, or no access"),
+            ("files", "Files"),
+            ("password,keys,codes", "Only the own account"),
+            ("files,password,keys,codes", "Files and the own account"),
+            ("files,links,password,keys,codes", "Files, the own account, and links for guests"),
+        ];
+        html! { div.columns {
+            (self.choice("portal", "In a browser and over HTTPS. It needs a password.", &rights))
+            (self.field("web_client", "SFTPGo's denials, such as shares-disabled.").placeholder("Nothing").text())
+        } }
+    }
+
+    /// Renders a choice of no protocol, SSH, FTP, both, or only HTTP. A stored list gets the label of its effect.
+    fn protocols(&self, name: &str, hint: &str, labels: [&str; 5]) -> Markup {
         let (current, effect) = (self.form.values.get(name), |list: &str| ui::protocols(&words(list)));
-        let values =
-            ["", "SSH", "FTP", "SSH,FTP"].map(|value| if effect(value) == effect(current) { current } else { value });
+        let values = ["", "SSH", "FTP", "SSH,FTP", "HTTP"]
+            .map(|value| if effect(value) == effect(current) { current } else { value });
         self.choice(name, hint, &Vec::from_iter(values.into_iter().zip(labels)))
     }
 

@@ -49,6 +49,7 @@ pub(crate) struct Transfer {
     skips_hook: AtomicBool,
     /// The upload's inode, if a store has rewritten it for attributes that came late.
     pub rewritten_as: OnceLock<InodeName>,
+    pub checksum: OnceLock<[u8; 32]>,
 }
 
 impl Transfer {
@@ -70,6 +71,7 @@ impl Transfer {
             interruption: OnceLock::new(),
             skips_hook: AtomicBool::new(false),
             rewritten_as: OnceLock::new(),
+            checksum: OnceLock::new(),
         }
     }
 
@@ -236,6 +238,8 @@ impl Transfer {
         {
             (event.size, found.inode) = (found.size, self.rewritten_as.get().copied().unwrap_or(found.inode));
             details.extend(mount.version_of(&found, !self.is_edit && self.size.is_none_or(|size| size == 0)));
+            let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
+            details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));
         }
         let reported = if self.skips_hook.load(Ordering::Relaxed) {
             mount.session.record(event, details).await

@@ -4,6 +4,7 @@
 //! file under its final name (protocol rules 8.2 and 8.3).
 
 mod checkpoint_timer;
+mod checksum;
 mod end;
 mod note;
 mod publish_guard;
@@ -14,8 +15,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use flotilla_model::UploadTarget;
 use flotilla_model::command::NoteStep;
+use flotilla_model::{UploadTag, UploadTarget};
 use flotilla_vfs::{File, FileStat, InodeName, SetStat, StagedUpload, VfsResult};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
@@ -59,6 +60,9 @@ pub(crate) struct Upload {
     pub is_rename: AtomicBool,
     /// Whether publishing fails if the name is taken.
     pub is_exclusive: AtomicBool,
+    /// Set for an upload by HTTP, before it has a note.
+    pub tag: OnceLock<UploadTag>,
+    checksum: checksum::Checksum,
     /// The minimum file size for CLOSE to succeed, or 0 for no minimum. With a minimum, the written data must also have
     /// no gaps. Used if an OPEN without TRUNC has found an unfinished upload.
     pub min_size: AtomicU64,
@@ -110,6 +114,8 @@ impl Upload {
             replaces: AtomicBool::new(false),
             is_rename: AtomicBool::new(false),
             is_exclusive: AtomicBool::new(false),
+            tag: OnceLock::new(),
+            checksum: Default::default(),
             min_size: AtomicU64::new(0),
             must_ask_size: AtomicBool::new(false),
             may_resume_blindly: AtomicBool::new(false),
@@ -155,6 +161,15 @@ impl Upload {
         target_of(folder, &VPath::from_storage(path))
     }
 
+    /// Returns the step that begins the upload's note. `keep_ms` is set if it replaces a file.
+    fn first_note(&self, keep_ms: Option<u64>) -> NoteStep {
+        match (self.noted_target(), keep_ms, self.tag.get()) {
+            (target, keep_ms, Some(&tag)) => NoteStep::Tagged { target, keep_ms, tag },
+            (target, Some(keep_ms), None) => NoteStep::Replace { target, keep_ms },
+            (target, None, None) => NoteStep::Begin(target),
+        }
+    }
+
     fn written(&self) -> MutexGuard<'_, WrittenRanges> {
         self.written.lock()
     }
@@ -192,6 +207,7 @@ impl Upload {
         if data.is_empty() {
             return self.state.check();
         }
+        self.checksum.add(offset, &data);
         let change = mount.begin_change(work).await?;
         let phase = loop {
             let phase = self.phase.read().await;
@@ -335,6 +351,7 @@ impl Upload {
         }
         self.charge_to(mount, change, largest).await?;
         if size < largest {
+            self.checksum.end();
             self.give_up_part(mount).await?;
         }
         self.min_size.fetch_min(size, Ordering::AcqRel);

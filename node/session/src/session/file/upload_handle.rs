@@ -86,6 +86,9 @@ impl UploadHandle {
         if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(FileError::RefusedByHook)) {
             self.transfer.skip_hook();
         }
+        if let Some(digest) = self.upload.checksum().filter(|_| self.upload.staged().is_published()) {
+            self.transfer.checksum.get_or_init(|| digest);
+        }
         self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await.and(reported)
     }
 
@@ -192,6 +195,16 @@ impl OpenFile for UploadHandle {
         }
         // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
         self.end(self.upload.end_on_error(&self.mount, self.finish().await).await).await
+    }
+
+    fn checksum(&self) -> Option<[u8; 32]> {
+        self.upload.checksum()
+    }
+
+    async fn reject(&self, reason: &str) {
+        let _job = self.mount.session.connection().job();
+        self.upload.fail(&self.mount, reason).await;
+        self.abandon().await;
     }
 
     fn frees_room(&self) -> bool {

@@ -61,7 +61,9 @@ impl Mount {
         let of_part = |length, hides| Some(ShownSize::OfPart { file: noted.file.clone(), length, hides });
         let without_size = |stored, why| ShownStat { stat: FileStat { size: 0, ..stored }, size_withheld: Some(why) };
         match (view, self.kept_length(noted)) {
-            (StatView::NoSize | StatView::Listing, _) => (stored.into(), Some(ShownSize::Listed(size))),
+            (StatView::NoSize | StatView::Stored | StatView::Listing, _) => {
+                (stored.into(), Some(ShownSize::Listed(size)))
+            }
             // These clients download until the data ends, so a wrong size does not cut their copy short.
             (StatView::ResumeListing, kept) => {
                 (part_stat(noted, kept.unwrap_or(0), stored), of_part(kept.unwrap_or(0), None))
@@ -99,7 +101,8 @@ impl Mount {
         view: StatView,
         stat: impl Future<Output = Result<FileStat, FileError>>,
     ) -> Result<ShownStat, FileError> {
-        let Some(target) = self.followed_target(work, path).await? else { return stat.await.map(ShownStat::from) };
+        let target = if view == StatView::Stored { None } else { self.followed_target(work, path).await? };
+        let Some(target) = target else { return stat.await.map(ShownStat::from) };
         let answer = match (self.current_notes(|at| at.covers(&target)).await.pop(), stat.await) {
             (_, Ok(other)) if other.kind != FileKind::File => return Ok(other.into()),
             (Some(noted), Ok(stored)) => Some(self.show_replaced(path, &noted, stored, view)),
@@ -118,7 +121,7 @@ impl Mount {
     /// Returns the entries that a folder's listing shows for unfinished uploads, and remembers their sizes. Each entry
     /// takes the place of a stored file of its name.
     pub(crate) async fn kept_in(&self, work: &Work, path: &VPath, view: StatView) -> Result<Vec<DirEntry>, FileError> {
-        if self.own_notes(&self.session.state(), |_| true).is_empty() {
+        if view == StatView::Stored || self.own_notes(&self.session.state(), |_| true).is_empty() {
             return Ok(Vec::new());
         }
         let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
@@ -144,13 +147,18 @@ impl Mount {
 
     /// Replaces a `NotFound` with a clearer error if an interrupted upload has that path.
     pub(crate) async fn explain(&self, work: &Work, path: &VPath, failure: FileError) -> FileError {
-        let kept = self.show(work, path, StatView::NoSize, async { Err(failure) }).await;
+        let view = if self.session.is_http() { StatView::Stored } else { StatView::NoSize };
+        let kept = self.show(work, path, view, async { Err(failure) }).await;
         kept.map_or_else(|failure| failure, |kept| interrupted(kept.stat.size))
     }
 
     /// Fails a download of a stored file if the client may hold a wrong size for it, because the client would cut its
     /// copy short. A client with several sessions may have got a part's length in another one.
     pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        // An HTTP response states the size of the file that it sends.
+        if self.session.is_http() {
+            return Ok(());
+        }
         let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
         let ends_with_part = |notes: Vec<NotedUpload>| notes.last().is_some_and(|it| self.kept_length(it) > Some(0));
         // The first look spares other downloads the wait for the cluster.

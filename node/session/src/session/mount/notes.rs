@@ -102,14 +102,17 @@ impl Mount {
         Ok(notes.iter().any(|noted| noted.length > 0 && state.living_writer(noted).is_none()))
     }
 
-    /// Returns the account's interrupted uploads whose data can be removed now, oldest first.
+    /// Returns the account's interrupted uploads whose data can be removed now, in the order of their removal: those of
+    /// guests, and then the oldest. A guest can remove only those of guests.
     pub(crate) fn kept_at_rest(&self) -> Vec<NotedUpload> {
         let state = self.session.state();
         let notes = state.noted_uploads(self.account_id).iter();
-        notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned().collect()
+        let at_rest = notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned();
+        let (of_guests, others): (Vec<_>, _) = at_rest.partition(|noted| noted.tag.is_some_and(|tag| tag.is_guest));
+        if self.session.connection.link.get().is_some() { of_guests } else { [of_guests, others].concat() }
     }
 
-    /// Removes interrupted uploads, oldest first, until at most [`MAX_KEPT`] remain and `room`, an amount of quota, is
+    /// Removes interrupted uploads in that order, until at most [`MAX_KEPT`] remain and `room`, an amount of quota, is
     /// freed. Ignores `room` if removing all the uploads would not free that much.
     pub(crate) async fn evict(&self, mut room: Amount) -> Result<(), FileError> {
         let (kept, size) = (self.kept_at_rest(), |noted: &NotedUpload| Amount::of(noted.length, 1));

@@ -35,7 +35,7 @@ impl Mount {
     /// Like [`Self::user`], with the user's permissions even in an automation's session.
     pub(crate) fn real_user(&self) -> Result<StorageUser, FileError> {
         let user = StorageUser::new(self.session.user_record()?, self.folds_case());
-        Ok(user.in_mount(self.at.clone(), self.read_only))
+        Ok(user.in_mount(self.at.clone(), self.read_only).narrowed_to(self.session.connection.link.get().cloned()))
     }
 
     /// Returns whether the storage ignores case.

@@ -1,7 +1,8 @@
 //! Decides how an OPEN without TRUNC treats the user's unfinished upload to its name (protocol rules 11.5, 11.9 and
 //! 16.3).
 
-use flotilla_model::NotedUpload;
+use flotilla_model::{NotedUpload, SecretDigest};
+use flotilla_vfs::VfsError;
 
 use super::Mount;
 use super::notes::BARRIER_TIMEOUT;
@@ -32,6 +33,11 @@ impl Mount {
         flags: OpenFlags,
         is_stored: bool,
     ) -> Result<Resume, FileError> {
+        if let Some(whole) = flags.whole {
+            let kept = self.tagged_part(work, path, whole.tag).await?;
+            let kept = kept.filter(|kept| flags.continues == Some(Continuation::Upload(kept.length)));
+            return kept.map(|kept| Resume::Part { kept, is_shown: true }).ok_or(FileError::CannotResume);
+        }
         if is_stored && self.session.log_supports_replacements() {
             // A node that lags would miss the note of a replacement, and let the client write into the old file.
             let caught_up = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
@@ -52,6 +58,21 @@ impl Mount {
         // The size stays known after a refusal, because a client may repeat its request without asking again.
         self.shown_sizes.forget(|at| Some(at) == target.as_ref());
         Ok(resume)
+    }
+
+    /// Returns the part that an HTTP client with this tag can continue. Fails while its upload still runs.
+    pub(crate) async fn tagged_part(
+        &self,
+        work: &Work,
+        path: &VPath,
+        tag: SecretDigest,
+    ) -> Result<Option<NotedUpload>, FileError> {
+        let Some(target) = self.followed_target(work, path).await? else { return Ok(None) };
+        match self.current_notes(|at| at.covers(&target)).await.pop() {
+            Some(noted) if noted.has_failed() || noted.tag.is_none_or(|own| own.digest != tag) => Ok(None),
+            Some(noted) if self.kept_length(&noted).is_none() => Err(VfsError::BeingWritten.into()),
+            noted => Ok(noted.filter(|noted| noted.length > 0)),
+        }
     }
 
     fn choose(

@@ -30,9 +30,10 @@ impl Mount {
         self.uploads.lock().clone()
     }
 
-    /// Returns the session's unpublished upload at `path`, following symlinks.
+    /// Returns the session's unpublished upload at `path`, following symlinks. HTTP requests see none, because they
+    /// only share their session.
     pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
-        if path.is_root() || self.all_uploads().is_empty() {
+        if path.is_root() || self.session.is_http() || self.all_uploads().is_empty() {
             return Ok(None);
         }
         if let Some(upload) = self.find_upload_at(work, path).await? {

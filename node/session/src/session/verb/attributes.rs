@@ -32,7 +32,11 @@ impl Mount {
 
     /// Fails if `size` exceeds the user's `max_upload_file_size`.
     pub(crate) fn check_size(&self, size: u64) -> Result<(), FileError> {
-        let limit = self.user()?.filters.max_upload_file_size;
+        let limits = [
+            self.user()?.filters.max_upload_file_size,
+            self.session.connection.link.get().map_or(0, |link| link.spec.max_size),
+        ];
+        let limit = limits.into_iter().filter(|limit| *limit > 0).min().unwrap_or(0);
         if limit != 0 && size > limit { Err(FileError::FileTooLarge { limit }) } else { Ok(()) }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_model::Permission;
+use flotilla_model::{Permission, UploadTag};
 use flotilla_vfs::SetStat;
 
 use super::resume;
@@ -34,7 +34,7 @@ pub(super) async fn begin(
     TargetState { resume, replaces, is_free }: TargetState,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     let (handle, config) = (mount.session.take_handle()?, mount.config());
-    let is_staged = !config.in_place || mount.root.has_versions();
+    let is_staged = !config.in_place || mount.root.has_versions() || flags.whole.is_some();
     let replaces = replaces && mount.session.log_supports_replacements();
     let (upload, min_size) = match &resume {
         Resume::Part { kept, .. } => {
@@ -53,6 +53,15 @@ pub(super) async fn begin(
             (stage(mount, change, rights, &path, attributes, begin).await?, min_size)
         }
     };
+    if let Some(whole) = flags.whole {
+        upload.is_exclusive.store(whole.is_exclusive, Ordering::Release);
+        upload
+            .tag
+            .get_or_init(|| UploadTag { digest: whole.tag, is_guest: mount.session.connection.link.get().is_some() });
+    }
+    if flags.whole.is_some() || is_staged && config.checksums {
+        upload.end_on_error(mount, upload.begin_checksum(mount, change).await).await?;
+    }
     upload.plan_review(mount, change, None, false).await;
     upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
     if is_staged {

@@ -41,6 +41,9 @@ pub(super) async fn run(
         return exclusive(mount, &change, path, flags, attributes).await;
     }
     let existing = existing(mount, work, &path, flags).await?;
+    if existing.is_some() && flags.whole.is_some_and(|whole| whole.is_exclusive) {
+        return Err(FileError::Exists);
+    }
     let replaces = matches!(existing, Some(ExistingKind::File | ExistingKind::Link));
     let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags, replaces).await? };
     let is_resumed = !matches!(resume, Resume::No);

@@ -29,8 +29,11 @@ pub(super) fn apply(
     let noted = update.uploads.noted.iter_mut().find(|noted| noted.file == file);
     let own = noted.filter(|noted| (&noted.username, noted.incarnation) == (&session.username, session.incarnation));
     match (step, own) {
-        (NoteStep::Begin(target), None) => begin(update, session, file, target, None)?,
-        (NoteStep::Replace { target, keep_ms }, None) => begin(update, session, file, target, Some(*keep_ms))?,
+        (NoteStep::Begin(target), None) => begin(update, session, file, target, None, None)?,
+        (NoteStep::Replace { target, keep_ms }, None) => begin(update, session, file, target, Some(*keep_ms), None)?,
+        (NoteStep::Tagged { target, keep_ms, tag }, None) => {
+            begin(update, session, file, target, *keep_ms, Some(*tag))?
+        }
         (&NoteStep::DropPart { has_failed }, _) => drop_part(update, session, file, has_failed)?,
         (&NoteStep::Synced { length, keep_ms, is_over }, Some(noted)) if noted.writer == Some(session.id) => {
             (noted.length, noted.modified) = (length, update.wall);
@@ -39,6 +42,8 @@ pub(super) fn apply(
         }
         (&NoteStep::Resume { length }, Some(noted)) if noted.length == length && state.is_at_rest(account, noted) => {
             noted.writer = Some(session.id);
+            // Another protocol may go on with other content.
+            noted.tag = noted.tag.filter(|_| session.protocol().name == crate::HTTP);
         }
         (NoteStep::Forget, _) => update.uploads.noted.retain(|noted| noted.file != file),
         _ => return Err(AccountRefusal::UploadTaken),
@@ -84,6 +89,7 @@ fn begin(
     file: &str,
     target: &UploadTarget,
     keep_ms: Option<u64>,
+    tag: Option<crate::UploadTag>,
 ) -> Result<(), AccountRefusal> {
     if !evict_if_full(update) || file.len().max(target.name.len()) > keep_ms.map_or(MAX_NAME, |_| MAX_KEY) {
         return Err(AccountRefusal::TooLarge);
@@ -102,6 +108,7 @@ fn begin(
         length: 0,
         modified: update.wall,
         expires: LogTime(update.state().time().0.saturating_add(keep_ms.unwrap_or(0))),
+        tag,
     });
     Ok(())
 }

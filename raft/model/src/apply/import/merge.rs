@@ -106,6 +106,10 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
     let has_new_password = state.origin(&user.username).is_none_or(|origin| origin.password != wanted.password);
     spec.password_hash = if has_new_password { wanted.spec.password_hash.clone() } else { own.password_hash };
     spec.public_keys = merged_keys(own.public_keys, &last.public_keys, &row.public_keys);
+    // Whoever had a credential that the source has changed may have added keys in the portal.
+    if has_new_password || last.public_keys != row.public_keys {
+        spec.public_keys.retain(|line| !crate::is_own_key(line) || has_key(&row.public_keys, line));
+    }
     given.public_keys.clone_from(&row.public_keys);
     // Only an admin ends an admin's disabling.
     if own.status == Status::Enabled {

@@ -4,7 +4,7 @@ use crate::apply::narrowing;
 use crate::{Rule, State, User, UserSpec, WallTime, merge};
 
 /// Each function copies one field that decides access from its second argument.
-const FIELDS: [fn(&mut UserSpec, &UserSpec); 10] = [
+const FIELDS: [fn(&mut UserSpec, &UserSpec); 12] = [
     |to, from| to.permissions.clone_from(&from.permissions),
     |to, from| to.groups.clone_from(&from.groups),
     |to, from| to.filters.allowed_ip.clone_from(&from.filters.allowed_ip),
@@ -15,6 +15,8 @@ const FIELDS: [fn(&mut UserSpec, &UserSpec); 10] = [
     |to, from| to.rules.extend([Rule::FilePatterns(from.rules.file_patterns.clone())]),
     |to, from| to.rules.extend([Rule::AccessTimes(from.rules.access_times.clone())]),
     |to, from| to.rules.extend([Rule::TwoFactorProtocols(from.rules.two_factor_protocols.clone())]),
+    |to, from| to.rules.extend([Rule::Portal(from.rules.portal.clone())]),
+    |to, from| to.rules.extend([Rule::WebClient(from.rules.web_client.clone())]),
 ];
 
 /// Gives `spec` and `given` each field of `row` that only takes access away, if the source has narrowed it since

@@ -30,6 +30,13 @@ pub(in crate::apply) fn rules(rules: &Rules) -> CheckResult {
     one_of("ftp_upload_end", &rules.ftp_upload_end, &crate::FTP_UPLOAD_ENDS)?;
     one_of("ftp_ascii", &rules.ftp_ascii, &crate::FTP_ASCII_MODES)?;
     list("ftp_data_addresses", &rules.ftp_data_addresses, MAX_ENTRIES, 64)?;
+    for (field, words, known) in [
+        ("portal", &rules.portal, &crate::PortalRight::NAMES[..]),
+        ("web_client", &rules.web_client, &crate::WEB_CLIENT_DENIALS),
+    ] {
+        list(field, words, known.len(), 64)?;
+        words.iter().try_for_each(|word| one_of(field, word, known))?;
+    }
     rule_paths(rules)?;
     size("filters", rules)
 }

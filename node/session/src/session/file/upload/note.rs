@@ -97,7 +97,7 @@ impl Upload {
             if can_keep && self.replaces.load(Ordering::Acquire) {
                 *note = NoteState::Confirmed;
             } else if can_keep && self.is_name_free(mount).await {
-                let begun = mount.note(self.staged.name(), NoteStep::Begin(self.noted_target())).await?;
+                let begun = mount.note(self.staged.name(), self.first_note(None)).await?;
                 *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
             }
         }

@@ -13,7 +13,7 @@ impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
     /// earlier uploads to that name. Call it before replying to the client.
     pub async fn note_replacement(&self, mount: &Mount) -> Result<(), FileError> {
-        let step = NoteStep::Replace { target: self.noted_target(), keep_ms: mount.note_lifetime_ms() };
+        let step = self.first_note(Some(mount.note_lifetime_ms()));
         if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(self.staged.name(), step).await? {
             return Err(FileError::Invalid("too many files are being replaced here: try again".into()));
         }

@@ -1,0 +1,156 @@
+// The portal in Chromium, through HAProxy and TLS: every page, uploads, and a node that dies during one.
+
+import assert from "node:assert/strict";
+import { createHash, randomBytes } from "node:crypto";
+import { mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
+import { after, before, test } from "node:test";
+import { audit } from "./support/audit.js";
+import { BALANCER_SETTINGS, Balancer, PORTAL_SETTINGS } from "./support/balancer.js";
+import { button, field, launch, link, logIn, openTab, see } from "./support/browser.js";
+import { Cluster, PASSWORD } from "./support/cluster.js";
+import { until } from "./support/system.js";
+
+/** @typedef {import("./support/browser.js").Page} Page */
+
+const cluster = new Cluster("portal");
+const balancer = new Balancer();
+const browser = await launch();
+before(async () => {
+  await cluster.start(3, `${BALANCER_SETTINGS}\n${PORTAL_SETTINGS}`);
+  await balancer.start(cluster);
+});
+after(() => Promise.all([browser.close(), cluster.stop()]));
+
+/** @param {Buffer} data */
+const sha256 = (data) => createHash("sha256").update(data).digest("hex");
+/** @param {string} name @param {Buffer} buffer */
+const file = (name, buffer = Buffer.from(name)) => ({ name, buffer, mimeType: "application/octet-stream" });
+/** @param {import("node:test").TestContext} t */
+const newTab = (t, options = {}) =>
+  openTab(t, browser, balancer.portal, { ignoreHTTPSErrors: true, baseURL: balancer.portal, ...options });
+
+/** @param {string[]} words */
+const list = async (...words) => JSON.parse(await cluster.command([...words, "-o", "json"]));
+/** @param {string} user */
+const untilKept = (user) =>
+  until("a part is kept", async () => (await list("upload", "list", "--user", user)).length > 0);
+
+/** Creates a user, and logs it in. @param {Page} page @param {string} name @param {string[]} options */
+async function enter(page, name, options = []) {
+  const home = `${cluster.folder}/files/${name}`;
+  await cluster.command(["user", "add", name, "--password-file", "-", "--portal", "all", ...options], PASSWORD);
+  mkdirSync(`${home}/in/invoices`, { recursive: true });
+  await logIn(page, "/browse/in", name);
+  return `${home}/in`;
+}
+
+test("every page passes the audit, and a guest's file arrives", async (t) => {
+  const [page, guest] = [await newTab(t), await newTab(t)];
+  await guest.goto("/login");
+  await audit(guest, "portal-login");
+  const folder = await enter(page, "partner1", ["--quota-size", "10MiB", "--file-patterns", "/in=!*.docx"]);
+  writeFileSync(`${folder}/<img src=x>\u202e.csv`, "x");
+  await page.setInputFiles("#chosen", [file("orders-0412.csv", randomBytes(812_000)), file("notes.docx")]);
+  await see(page, "1 of 2 stored");
+  await see(page, "1 folder, 2 files");
+  await audit(page, "portal-files");
+  const [download] = await Promise.all([page.waitForEvent("download"), link(page, "orders-0412.csv").click()]);
+  assert.deepEqual(readFileSync(await download.path()), readFileSync(`${folder}/orders-0412.csv`));
+
+  await link(page, "Ask for files").click();
+  await field(page, "Message").fill("Signed delivery notes for March");
+  await audit(page, "portal-new-link");
+  await button(page, "Create the link").click();
+  const address = await page.locator("#address").innerText();
+  await audit(page, "portal-link-ready");
+  await guest.goto(address);
+  await guest.setInputFiles("#chosen", [file("delivery-note-17.pdf")]);
+  await see(guest, sha256(Buffer.from("delivery-note-17.pdf")));
+  await audit(guest, "portal-guest-drop");
+
+  await page.goto("/share/in?kind=folder");
+  await field(page, "Password for guests").fill("a word");
+  await button(page, "Create the link").click();
+  await guest.goto(await page.locator("#address").innerText());
+  await audit(guest, "portal-guest-password");
+  await field(guest, "Password").fill("a word");
+  await button(guest, "Open").click();
+  await see(guest, "delivery-note-17-");
+  await audit(guest, "portal-guest-folder");
+
+  const forms = ["password", "add-key", "codes"].map((form) => `/account?do=${form}`);
+  for (const path of ["/receipts", "/links", "/account", ...forms, "/browse/in?do=rename", "/browse/none"]) {
+    await page.goto(path);
+    await audit(page, `portal${path.replace(/\W+/g, "-")}`);
+  }
+});
+
+test("the page asks before it replaces a file, and takes a dropped folder", async (t) => {
+  const page = await newTab(t);
+  const folder = await enter(page, "careful");
+  writeFileSync(`${folder}/a`, "old");
+  await page.setInputFiles("#chosen", [file("a")]);
+  await see(page, "Not stored: a file of this name exists.");
+  assert.equal(readFileSync(`${folder}/a`, "utf8"), "old");
+  await button(page, "Replace").click();
+  await see(page, "1 of 1 stored");
+  assert.equal(readFileSync(`${folder}/a`, "utf8"), "a");
+
+  mkdirSync(`${cluster.folder}/tree/deep/empty`, { recursive: true });
+  writeFileSync(`${cluster.folder}/tree/deep/b`, "b");
+  const devTools = await page.context().newCDPSession(page);
+  const data = { items: [], files: [`${cluster.folder}/tree`], dragOperationsMask: 1 };
+  for (const type of /** @type {const} */ (["dragEnter", "dragOver", "drop"])) {
+    await devTools.send("Input.dispatchDragEvent", { type, x: 300, y: 300, data });
+  }
+  await see(page, "3 of 3 stored");
+  assert.equal(readFileSync(`${folder}/tree/deep/b`, "utf8"), "b");
+});
+
+test("the forms work without the script", async (t) => {
+  const page = await newTab(t, { javaScriptEnabled: false });
+  const folder = await enter(page, "plain");
+  await page.setInputFiles("#chosen", [file("a"), file("b")]);
+  await page.locator("#upload .unscripted").click();
+  await see(page, "Stored: 2 files.");
+  await field(page, "Actions for a").click();
+  await link(page, "Rename").click();
+  await field(page, "Name").fill("c");
+  await button(page, "Rename").click();
+  await see(page, "It is renamed.");
+  assert.equal(readFileSync(`${folder}/c`, "utf8"), "a");
+});
+
+test("a part of other content is not continued, though name, size and time are the same", async (t) => {
+  const [page, data, local] = [await newTab(t), randomBytes(64 << 20), `${cluster.folder}/build.bin`];
+  const folder = await enter(page, "builder", ["--upload-bandwidth", "10MiB"]);
+  const choose = () => {
+    writeFileSync(local, data);
+    utimesSync(local, 1e9, 1e9);
+    return page.setInputFiles("#chosen", local);
+  };
+  await choose();
+  await untilKept("builder");
+  await button(page, "Cancel").click();
+  await see(page, "Cancelled");
+  data[0] ^= 1;
+  await choose();
+  await see(page, sha256(data));
+  assert.equal(sha256(readFileSync(`${folder}/build.bin`)), sha256(data));
+});
+
+test("an upload outlives another page and its node, and ends with the right SHA-256", async (t) => {
+  const [page, data] = [await newTab(t), randomBytes(40 << 20)];
+  const folder = await enter(page, "unlucky", ["--max-sessions", "1", "--upload-bandwidth", "4MiB"]);
+  writeFileSync(`${cluster.folder}/scans.tar`, data);
+  await page.setInputFiles("#chosen", `${cluster.folder}/scans.tar`);
+  await untilKept("unlucky");
+  await link(page, "invoices").click();
+  await see(page, "0 files");
+  await audit(page, "portal-uploading");
+  const sessions = await list("session", "list", "--user", "unlucky");
+  cluster.nodes[Number.parseInt(sessions[0].id, 10) - 1].child.process.kill("SIGKILL");
+  await see(page, "Resumed at");
+  await see(page, sha256(data));
+  assert.equal(sha256(readFileSync(`${folder}/scans.tar`)), sha256(data));
+});

@@ -1,0 +1,25 @@
+{{- if (.Values.portal).enabled }}
+{{- $service := .Values.portal.service }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "flotilla.name" . }}-portal
+  labels:
+    {{- include "flotilla.labels" . | nindent 4 }}
+  {{- with $service.annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ $service.type }}
+  {{- if ne $service.type "ClusterIP" }}
+  # Local keeps the client's address, for bans and address rules.
+  externalTrafficPolicy: Local
+  {{- end }}
+  # A browser's requests share a session only on one pod.
+  sessionAffinity: ClientIP
+  selector:
+    {{- include "flotilla.selector" . | nindent 4 }}
+  ports:
+    - {name: portal, port: {{ $service.port }}, targetPort: portal}
+{{- end }}

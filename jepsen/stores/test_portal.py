@@ -1,0 +1,34 @@
+"""Tests the portal on each object store, and on an encrypted folder."""
+
+import os
+
+import pytest
+from cluster import MIB
+from portal_cluster import Client, PortalCluster, PortalUser, sha256
+from processes import soon
+from servers import ok
+
+DATA = os.urandom(6 * MIB)
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    yield from PortalCluster(tmp_path_factory.mktemp("portal")).serve()
+
+
+@pytest.mark.parametrize("name", ["vault", "s3", "swift", "tahoe"])
+def test_files_and_links_work_and_a_broken_upload_starts_again(request, cluster, name):
+    user = PortalUser(cluster, request.getfixturevalue(name), direct=True, quota_size=100 * MIB)
+    client, plan = user.basic(node=1), {"upload-tag": "t", "upload-length": str(len(DATA))}
+    with user.uploading("a", DATA, MIB):
+        pass
+    assert soon(lambda: ok(client.head("/files/a", headers=plan))).headers["upload-offset"] == "0"
+    assert ok(client.put("/files/a", data=DATA, headers={"if-none-match": "*"})).json()["sha256"] == sha256(DATA)
+    assert client.put("/files/a", data=b"x", headers={"if-none-match": "*"}).status_code == 412
+    rest = {"range": "bytes=5-", "if-range": client.head("/files/a").headers["etag"]}
+    assert user.basic(node=2).get("/files/a", headers=rest).content == DATA[5:]
+    link = user.browser().share("/a", "file")
+    assert Client(cluster, node=2).get(link + "/a").content == DATA
+    ok(client.put("/files/a", data=DATA[::-1]))
+    assert Client(cluster).get(link + "/a").status_code == 404
+    user.assert_holds({"a": len(DATA)})

@@ -1,0 +1,356 @@
+// The portal's only script: uploads with progress and retries, and local times. Pages work without it.
+
+/**
+ * @typedef {object} Item One file, or an empty folder, that waits for its upload.
+ * @property {File | null} file
+ * @property {string} target The address of the folder into which it was dropped.
+ * @property {string[]} names Its path below that folder.
+ * @property {string} csrf
+ * @property {string} [tag] A hash of the content.
+ * @property {HTMLElement} row
+ * @property {AbortController} cancel
+ * @property {boolean} replaces Whether the person has agreed to replace a file.
+ */
+/** @typedef {{status: number, body: string, header: (name: string) => string}} Answer */
+
+/** An upload gives up after this time without progress. */
+const PATIENCE_MS = 60 * 60_000;
+const MAX_PAUSE_MS = 10_000;
+/** A request counts as lost after this time without progress. */
+const SILENCE_MS = 120_000;
+const MAX_FILES = 10_000;
+const BLOCK_BYTES = 8 << 20;
+/** The statuses after which the same upload may succeed. 0 stands for a lost connection. */
+const PASSING = [0, 408, 429, 502, 503, 504];
+
+/** @type {{createHTML(html: string): string} | undefined} */
+const policy = Reflect.get(window, "trustedTypes")?.createPolicy("parts", { createHTML: String });
+/** @param {string} selector @param {ParentNode} root @returns {HTMLElement} */
+const one = (selector, root = document) => /** @type {HTMLElement} */ (root.querySelector(selector));
+/** @param {string} selector @param {ParentNode} root @returns {HTMLElement[]} */
+const all = (selector, root = document) => Array.from(root.querySelectorAll(selector));
+/** @param {number} ms */
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** @param {number} bytes */
+function size(bytes) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${Number((bytes / 1024 ** power).toFixed(1))} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+// The queue
+
+/** @type {Item[]} */
+const waiting = [];
+/** The card of the uploads, once it has a row. It moves from page to page. @type {HTMLElement | undefined} */
+let queue;
+let isRunning = false;
+
+/** @param {Array<[File | null, string[]]>} files @param {HTMLElement} form */
+function add(files, form) {
+  queue ??= one("#queue");
+  queue.hidden = false;
+  const pattern = /** @type {HTMLTemplateElement} */ (one("template", queue)).content;
+  const [target, csrf] = [form.dataset.target ?? "", one('[name="csrf"]', form)?.getAttribute("value") ?? ""];
+  for (const [file, names] of files.length > MAX_FILES ? files.slice(0, 1) : files) {
+    const row = one("ul", queue).appendChild(/** @type {HTMLElement} */ (one("li", pattern).cloneNode(true)));
+    const item = {
+      file,
+      target: target.replace(/\/$/, ""),
+      names,
+      csrf,
+      row,
+      cancel: new AbortController(),
+      replaces: false,
+    };
+    one("bdi", row).textContent = names.join("/");
+    one(".no", row).onclick = () => {
+      item.cancel.abort();
+      if (waiting.includes(item)) fail(item, "Cancelled.");
+    };
+    if (files.length > MAX_FILES) fail(item, `Nothing is stored: drop at most ${MAX_FILES} files at once.`);
+    else enqueue(item);
+  }
+}
+
+/** Sends one file at a time, so that the page needs only one of the user's sessions. @param {Item} item */
+async function enqueue(item) {
+  item.row.className = "";
+  one(".yes", item.row).hidden = true;
+  say(item, "Waiting");
+  waiting.push(item);
+  if (isRunning || !queue) return;
+  isRunning = true;
+  const summary = one("header small", queue);
+  summary.textContent = "Keep this page open";
+  for (let next = waiting.shift(); next; next = waiting.shift()) await upload(next);
+  isRunning = false;
+  summary.textContent = `${all(".stored-file", queue).length} of ${all("ul > li", queue).length} stored`;
+  if (one(".portal #upload")) await load(location.href, { isRefresh: true });
+}
+
+/** @param {Item} item @param {string} text */
+function say(item, text) {
+  one(".state", item.row).textContent = text;
+}
+
+/** Ends an item. A button with the label `retry` begins it again. @param {Item} item @param {string} text */
+function fail(item, text, retry = "") {
+  item.row.className = "failed";
+  say(item, text);
+  const onclick = () =>
+    enqueue(Object.assign(item, { cancel: new AbortController(), replaces: item.replaces || retry === "Replace" }));
+  Object.assign(one(".yes", item.row), { hidden: !retry, textContent: retry, onclick });
+}
+
+// One upload
+
+/** Tries until the server has stored or refused the file. @param {Item} item */
+async function upload(item) {
+  const progress = { sent: 0, at: Date.now(), wasWhole: item.file?.size === 0 };
+  // The server may have stored the file, if all of it was sent and no answer came.
+  let isInDoubt = false;
+  for (let pause = 250; !item.cancel.signal.aborted; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {
+    const answer = await attempt(item, progress);
+    const why = decodeURIComponent(answer.header("flotilla-error")) || "the connection was lost";
+    // The earlier request may still hold the kept part.
+    const isHeld = answer.status === 409 && (answer.header("upload-offset") !== "" || why.includes("being written"));
+    if (answer.status === 201) return succeed(item, answer);
+    if (item.cancel.signal.aborted) break;
+    const isPassing = isHeld || PASSING.includes(answer.status);
+    isInDoubt ||= isPassing && progress.wasWhole;
+    const verdict = isInDoubt ? "It may be stored, but that is not confirmed" : "Not stored";
+    if (answer.status === 412 && one(".guest"))
+      return fail(item, `${verdict}: you have sent this name. Rename the file.`);
+    if (answer.status === 412) return fail(item, `${verdict}: a file of this name exists.`, "Replace");
+    if (answer.status === 401) return fail(item, `${verdict}: your login has ended. Log in again.`);
+    if (!isPassing || Date.now() - progress.at > PATIENCE_MS) return fail(item, `${verdict}: ${why}.`, "Try again");
+    say(item, `Trying again: ${why}.`);
+    await sleep(pause);
+  }
+  fail(item, progress.wasWhole ? "Cancelled after the last byte, so it may be stored." : "Cancelled.", "Try again");
+}
+
+/** @param {Item} item @param {{sent: number, at: number, wasWhole: boolean}} progress @returns {Promise<Answer>} */
+async function attempt(item, progress) {
+  const { file, names } = item;
+  /** @param {string[]} parts */
+  const address = (parts) => [item.target, ...parts.map(encodeURIComponent)].join("/");
+  const folders = file ? names.slice(0, -1) : names;
+  const made = folders.length > 0 ? await request(item, "PUT", `${address(folders)}/?parents=true`, {}) : null;
+  if (!file || (made && made.status !== 201)) return /** @type {Answer} */ (made);
+
+  // The server then continues only a part of this very content.
+  item.tag ||= await fingerprint(item, file).catch(() => "");
+  const isReadable = await file
+    .slice(0, 1)
+    .arrayBuffer()
+    .then(Boolean, () => false);
+  if (!item.tag || !isReadable)
+    return { status: 400, body: "", header: () => "the file has changed, or cannot be read" };
+  const tag = { "upload-tag": item.tag };
+  const plan = await request(item, "HEAD", address(names), { ...tag, "upload-length": String(file.size) });
+  if (plan.status !== 204) return plan;
+  if (plan.header("upload-replaces") === "true" && !item.replaces) return { ...plan, status: 412 };
+
+  // A part that has all bytes cannot be continued.
+  const [kept, begun] = [Number(plan.header("upload-offset")), Date.now()];
+  const offset = kept < file.size ? kept : 0;
+  if (offset > 0 || progress.sent > 0) {
+    one(".remark", item.row).textContent =
+      offset > 0 ? `Resumed at ${size(offset)}.` : "Started again: no part was kept.";
+  }
+  const headers = {
+    ...tag,
+    ...(item.replaces ? {} : { "if-none-match": "*" }),
+    ...(kept < file.size ? { "content-range": `bytes ${offset}-${file.size - 1}/${file.size}` } : {}),
+  };
+  return request(item, "PUT", address(names), headers, file.slice(offset), (loaded) => {
+    const [sent, rate] = [offset + loaded, (1000 * loaded) / Math.max(1, Date.now() - begun)];
+    if (sent > progress.sent) Object.assign(progress, { sent, at: Date.now(), wasWhole: sent === file.size });
+    one("rect", item.row).setAttribute("width", `${(100 * sent) / Math.max(1, file.size)}%`);
+    const seconds = Math.ceil((file.size - sent) / Math.max(1, rate));
+    const left = seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`;
+    say(item, sent < file.size ? `${size(sent)} of ${size(file.size)} · ${size(rate)}/s · ${left} left` : "Storing");
+  });
+}
+
+/** Hashes the hashes of a file's blocks, because browsers cannot hash a stream. @param {Item} item @param {File} file */
+async function fingerprint(item, file) {
+  /** @param {Blob} blob */
+  const hash = async (blob) => crypto.subtle.digest("SHA-256", await blob.arrayBuffer());
+  const hashes = [];
+  for (let at = 0; at < file.size; at += BLOCK_BYTES) {
+    item.cancel.signal.throwIfAborted();
+    say(item, `Reading: ${size(at)} of ${size(file.size)}`);
+    hashes.push(await hash(file.slice(at, at + BLOCK_BYTES)));
+  }
+  return btoa(String.fromCharCode(...new Uint8Array(await hash(new Blob(hashes)))));
+}
+
+/**
+ * @param {Item} item @param {string} method @param {string} address @param {Record<string, string>} headers
+ * @param {Blob | null} body @param {(loaded: number) => void} [onProgress] @returns {Promise<Answer>}
+ */
+function request(item, method, address, headers, body = null, onProgress) {
+  const xhr = new XMLHttpRequest();
+  let timer = setTimeout(() => xhr.abort(), SILENCE_MS);
+  xhr.open(method, address);
+  for (const [name, value] of Object.entries({ ...headers, "flotilla-csrf": item.csrf }))
+    xhr.setRequestHeader(name, value);
+  xhr.upload.onprogress = (event) => {
+    clearTimeout(timer);
+    // A store or a virus scanner may take long over a whole file.
+    timer = setTimeout(() => xhr.abort(), event.loaded < event.total ? SILENCE_MS : PATIENCE_MS);
+    onProgress?.(event.loaded);
+  };
+  item.cancel.signal.onabort = () => xhr.abort();
+  return new Promise((resolve) => {
+    xhr.onloadend = () => {
+      clearTimeout(timer);
+      resolve({ status: xhr.status, body: xhr.responseText, header: (name) => xhr.getResponseHeader(name) ?? "" });
+    };
+    xhr.send(body);
+    if (item.cancel.signal.aborted) xhr.abort();
+  });
+}
+
+/** Shows the server's proof. @param {Item} item @param {Answer} answer */
+function succeed(item, answer) {
+  const proof = item.file && JSON.parse(answer.body);
+  item.row.className = "stored-file";
+  say(item, proof ? `${size(proof.size)} stored at ${new Date().toLocaleTimeString("en-GB")}` : "The folder is made.");
+  one(".sum span", item.row).textContent = proof?.sha256 ?? "";
+  one(".sum", item.row).hidden = !proof;
+  const left = one("#left");
+  if (left) left.textContent = String(Number(left.textContent?.replaceAll(",", "")) - 1);
+}
+
+// Dropping
+
+/** Lists what is in a dropped entry. @param {FileSystemEntry} entry @param {Array<[File | null, string[]]>} found */
+async function walk(entry, found) {
+  const names = entry.fullPath.split("/").slice(1);
+  if (entry.isFile) {
+    found.push([await new Promise(/** @type {FileSystemFileEntry} */ (entry).file.bind(entry)), names]);
+    return;
+  }
+  const [reader, before] = [/** @type {FileSystemDirectoryEntry} */ (entry).createReader(), found.length];
+  /** @returns {Promise<FileSystemEntry[]>} */
+  const next = () => new Promise(reader.readEntries.bind(reader));
+  for (let batch = await next(); batch.length > 0 && found.length <= MAX_FILES; batch = await next()) {
+    for (const child of batch) await walk(child, found);
+  }
+  if (found.length === before) found.push([null, names]);
+}
+
+/** @param {DragEvent} event */
+async function onDrop(event) {
+  event.preventDefault();
+  document.body.classList.remove("dragging");
+  const [form, items] = [one("#upload"), Array.from(event.dataTransfer?.items ?? [])];
+  /** @type {Array<[File | null, string[]]>} */
+  const found = [];
+  // The items are valid only during the event.
+  const dropped = items.map((item) => ({ entry: item.webkitGetAsEntry(), file: item.getAsFile() }));
+  try {
+    for (const { entry, file } of form ? dropped : []) {
+      if (entry) await walk(entry, found);
+      else if (file) found.push([file, [file.name]]);
+    }
+    if (found.length > 0) add(found, form);
+  } catch {
+    alert("Nothing is uploaded, because a dropped file cannot be read.");
+  }
+}
+
+// Pages
+
+/**
+ * Shows another page in this one, so that the uploads go on.
+ * @param {string} address @param {{isRefresh?: boolean, body?: URLSearchParams}} options
+ */
+async function load(address, { isRefresh = false, body } = {}) {
+  const response = await fetch(address, {
+    method: body ? "POST" : "GET",
+    body,
+    headers: { accept: "text/html" },
+  }).catch(() => null);
+  const isPage = response?.headers.get("content-type")?.startsWith("text/html");
+  const html = isPage && (await response?.text().catch(() => ""));
+  // A refresh shows only the same folder, and only if the person is still there.
+  if (isRefresh && (!html || !response?.ok || response.redirected || location.href !== address)) return;
+  if (!html || !response) return alert("No answer came. The uploads go on.");
+  const page = new DOMParser().parseFromString(policy?.createHTML(html) ?? html, "text/html");
+  if (response.url !== location.href) history.pushState(null, "", response.url);
+  [document.title, document.body] = [page.title, page.body];
+  if (queue && one("#queue")) one("#queue").replaceWith(queue);
+  else if (queue && isRunning) one("main").append(queue);
+  showLocalTimes();
+  if (!isRefresh) one("[autofocus]")?.focus();
+}
+
+/** @param {MouseEvent} event */
+async function onClick(event) {
+  const target = /** @type {Element} */ (event.target);
+  for (const menu of all(".menu[open]")) if (!menu.contains(target)) menu.removeAttribute("open");
+  const [link, button] = [target.closest("a"), target.closest("button")];
+  if (button?.hasAttribute("data-choose")) one("#chosen").click();
+  if (button?.dataset.copy) {
+    const copied = navigator.clipboard.writeText(one(`#${button.dataset.copy}`).textContent ?? "");
+    button.textContent = await copied.then(
+      () => "Copied",
+      () => "Not copied",
+    );
+  }
+  if (!link || link.hash || !isRunning || event.ctrlKey || event.metaKey) return;
+  // The page of a refused download must not replace this one.
+  if (link.hasAttribute("data-file")) return link.setAttribute("target", "_blank");
+  event.preventDefault();
+  load(link.href);
+}
+
+/** @param {SubmitEvent} event */
+function onSubmit(event) {
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  if (!isRunning) return;
+  event.preventDefault();
+  const fields = new URLSearchParams(
+    Array.from(new FormData(form, event.submitter), ([name, value]) => [name, String(value)]),
+  );
+  if (form.method === "post") load(form.getAttribute("action") ?? location.href, { body: fields });
+  else load(`${location.pathname}?${fields}`);
+}
+
+/** @param {Event} event */
+function onChange(event) {
+  const input = /** @type {HTMLInputElement} */ (event.target);
+  if (input.id !== "chosen") return;
+  add(
+    Array.from(input.files ?? [], (file) => [file, [file.name]]),
+    one("#upload"),
+  );
+  input.value = "";
+}
+
+function showLocalTimes() {
+  for (const element of all("time")) {
+    const date = new Date(element.getAttribute("datetime") ?? "");
+    if (!Number.isNaN(date.getTime()))
+      element.textContent = date.toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+  }
+}
+
+document.addEventListener("click", onClick);
+document.addEventListener("submit", onSubmit);
+document.addEventListener("change", onChange);
+document.addEventListener("drop", onDrop);
+document.addEventListener("dragover", (event) => {
+  event.preventDefault();
+  document.body.classList.add("dragging");
+});
+document.addEventListener("dragleave", () => document.body.classList.remove("dragging"));
+document.addEventListener("keydown", (event) => event.key === "Escape" && one(".menu[open]")?.removeAttribute("open"));
+addEventListener("popstate", () => queue && location.hash === "" && load(location.href));
+addEventListener("beforeunload", (event) => isRunning && event.preventDefault());
+showLocalTimes();

@@ -1,0 +1,47 @@
+//! Sends a folder's entries as JSON, in the storage's order. The array has SFTPGo's fields too.
+
+use axum::body::Body;
+use axum::response::IntoResponse;
+use chrono::{DateTime, SecondsFormat};
+use flotilla_session::{DirEntry, FileKind, Session, StatView, VPath};
+use http::header;
+use serde_json::json;
+
+use crate::failure::{Failure, Outcome};
+use crate::path;
+
+pub(crate) const BATCH: usize = 1_000;
+
+pub(crate) async fn json(session: &Session, folder: &VPath, is_shown: fn(&DirEntry) -> bool) -> Outcome {
+    let entries = session.open_dir_as(&folder.absolute(), StatView::Stored).await?;
+    let parts = futures::stream::try_unfold(Some((entries, "[")), move |state| async move {
+        let Some((mut entries, mut before)) = state else { return Ok::<_, Failure>(None) };
+        let (batch, mut text) = (entries.next(BATCH).await?, String::new());
+        if batch.is_empty() {
+            return Ok(Some((if before == "[" { "[]\n" } else { "\n]\n" }.into(), None)));
+        }
+        for entry in batch.iter().filter(|entry| is_shown(entry)) {
+            text.extend([std::mem::replace(&mut before, ","), "\n", &describe(entry)]);
+        }
+        Ok(Some((text, Some((entries, before)))))
+    });
+    Ok(([(header::CONTENT_TYPE, "application/json")], Body::from_stream(parts)).into_response())
+}
+
+fn describe(DirEntry { name, stat }: &DirEntry) -> String {
+    // SFTPGo's `mode` has the type bits of the Go language.
+    let (kind, bit) = match stat.kind {
+        FileKind::File => ("file", 0),
+        FileKind::Directory => ("folder", 1_u32 << 31),
+        FileKind::Symlink => ("symlink", 1 << 27),
+        FileKind::Other => ("other", 1 << 19),
+    };
+    let size = if stat.kind == FileKind::File { stat.size } else { 0 };
+    let (text, href, mode) = (String::from_utf8_lossy(name), path::encode(name), stat.mode & 0o777 | bit);
+    let time = rfc3339(stat.mtime.0);
+    json!({ "name": text, "href": href, "type": kind, "size": size, "mode": mode, "last_modified": time }).to_string()
+}
+
+pub(crate) fn rfc3339(seconds: i64) -> String {
+    DateTime::from_timestamp(seconds, 0).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
+}

@@ -1,0 +1,170 @@
+//! The pages for browsers, and the frame around them. Their forms work without the script.
+
+pub mod account;
+pub mod browse;
+mod folder;
+pub mod guest;
+pub mod links;
+pub mod login;
+pub mod receipts;
+
+use std::sync::LazyLock;
+
+use axum::response::{Html, IntoResponse, Redirect, Response};
+use flotilla_html::{self as ui, CSRF, Field, Fields, Icon, Site, Tone};
+use flotilla_model::PortalRight;
+use flotilla_session::login::portal::Holder;
+use http::StatusCode;
+use maud::{Markup, html};
+
+use crate::call::Call;
+use crate::failure::Failure;
+
+pub(crate) static SITE: LazyLock<Site> = LazyLock::new(|| {
+    Site::new("", "portal", include_str!("../assets/portal.css"), include_str!("../assets/portal.js"))
+});
+
+const SECTIONS: [(&str, &str, Icon, PortalRight); 3] = [
+    ("/browse/", "Files", Icon::Folder, PortalRight::Files),
+    ("/receipts", "Receipts", Icon::Clock, PortalRight::Files),
+    ("/links", "Links", Icon::Link, PortalRight::Links),
+];
+
+/// Renders a page for a user who is logged in.
+fn framed(call: &Call, holder: &Holder, title: &str, content: Markup) -> Response {
+    let current = |address: &str| call.head.uri.path().starts_with(address).then_some("page");
+    let body = html! {
+        header.bar {
+            a.skip href="#main" { "Skip to the content" }
+            (ui::brand(&call.portal.config.title))
+            nav aria-label="Pages" {
+                @for (address, label, icon, right) in SECTIONS {
+                    @if holder.user.rules.portal_allows(right) {
+                        a href=(address) aria-current=[current(address)] { (icon) (label) }
+                    }
+                }
+            }
+            details.menu {
+                summary { (ui::text(&holder.user.username)) (Icon::Open) }
+                div.card {
+                    a href="/account" { "Account" }
+                    form.inline method="post" action="/logout" { (csrf(call)) button { "Log out" } }
+                }
+            }
+        }
+        main #main .view { (ui::last_result(&call.cookies)) (content) }
+    };
+    document(call, title, "portal", body)
+}
+
+/// Renders a page without navigation.
+fn bare(call: &Call, title: &str, class: &str, content: Markup) -> Response {
+    let body = html! {
+        header { (ui::brand(&call.portal.config.title)) }
+        main #main .view { (ui::last_result(&call.cookies)) (content) }
+    };
+    document(call, title, &format!("bare {class}"), body)
+}
+
+fn document(call: &Call, title: &str, class: &str, body: Markup) -> Response {
+    let document = SITE.document(&format!("{title} · {}", call.portal.config.title), None, class, body);
+    (call.cookies.clear_notice(), Html(document)).into_response()
+}
+
+/// Renders the page of a request that has failed. A guest has no other page to go to.
+pub(crate) fn failure(call: &Call, failure: &Failure, has_start: bool) -> Response {
+    let title = match failure.status {
+        StatusCode::FORBIDDEN => "Not allowed",
+        StatusCode::NOT_FOUND => "Not found",
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => "This is not possible right now",
+        _ => "That did not work",
+    };
+    let content = html! {
+        div.card.narrow.form {
+            div.verdict { (ui::mark(Tone::Warn, Icon::Warn)) h1 { (title) } }
+            p role="alert" { (ui::text(ui::sentence(&failure.text))) }
+            @if has_start { div.row { a.button href="/" { "Go to the start" } a.button href="/account" { "Account" } } }
+        }
+    };
+    with_status(Some(failure), bare(call, title, "", content))
+}
+
+/// Says how many files of a form were stored before the failure.
+pub(crate) fn after_files(mut failure: Failure, stored: usize) -> Failure {
+    if stored > 0 {
+        failure.text =
+            format!("the first {} arrived, and the rest did not: {}", ui::plural(stored, "file"), failure.text);
+    }
+    failure
+}
+
+fn with_status(failure: Option<&Failure>, page: Response) -> Response {
+    (failure.map_or(StatusCode::OK, |failure| failure.status), failure.map(Failure::headers), page).into_response()
+}
+
+/// Renders why a form was refused.
+fn problem(failure: Option<&Failure>) -> Markup {
+    html! {
+        @if let Some(failure) = failure {
+            div role="alert" tabindex="-1" autofocus {
+                (ui::notice(Tone::Bad, ui::text(ui::sentence(&failure.text)), ""))
+            }
+        }
+    }
+}
+
+/// Leads to a page that shows the result of a change once.
+fn done(call: &Call, result: &str, to: &str) -> Response {
+    (call.cookies.set_notice(false, result), Redirect::to(to)).into_response()
+}
+
+fn csrf(call: &Call) -> Markup {
+    ui::hidden([(CSRF, call.cookies.csrf_token().as_str())])
+}
+
+fn field<'a>(values: &'a Fields, name: &'a str, label: &'a str) -> Field<'a> {
+    Field::new(name, label, values.get(name), None, false)
+}
+
+/// Renders an input that never shows what was posted.
+fn secret_field<'a>(name: &'a str, label: &'a str) -> Field<'a> {
+    Field::new(name, label, "", None, false)
+}
+
+/// Renders the form that uploads files to `action`. The script sends each to an address below `target` instead.
+fn upload_form(action: &str, target: &str, tokens: Markup, hint: Markup) -> Markup {
+    html! {
+        form #upload .drop method="post" action=(action) enctype="multipart/form-data" data-target=(target) {
+            (tokens)
+            b.scripted { "Drop files here" }
+            input #chosen type="file" name="filenames" multiple required aria-label="Files to upload";
+            button.button.main.scripted type="button" data-choose { "Choose files" }
+            button.button.main.unscripted { "Upload" }
+            small { (hint) }
+        }
+    }
+}
+
+/// Renders a checksum.
+fn sum(sha256: &str) -> Markup {
+    html! { code.sum { b { "SHA-256" } " " (sha256) } }
+}
+
+/// Renders the list of the script's uploads, and the pattern of its rows.
+fn queue() -> Markup {
+    html! {
+        section #queue .card hidden aria-label="Uploads" {
+            header { h2 { "Uploads" } small role="status" {} }
+            ul.list.queue {}
+            template { li {
+                span.mark.lead { (Icon::Up) } (ui::mark(Tone::Good, Icon::Ok)) (ui::mark(Tone::Bad, Icon::Bad))
+                div {
+                    div.between {
+                        b { bdi {} } span.row { button.button.slim.yes hidden {} button.button.slim.no { "Cancel" } }
+                    }
+                    (ui::meter(0, 0, 1)) small.state {} small.remark {} code.sum { b { "SHA-256" } " " span {} }
+                }
+            } }
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! A folder's page, and the forms that change its entries.
+
+use axum::response::{IntoResponse, Redirect, Response};
+use flotilla_auth::size;
+use flotilla_html::{self as ui, CSRF, Fields, Icon};
+use flotilla_model::{Permission, PortalRight};
+use flotilla_session::login::portal::Holder;
+use flotilla_session::rules::patterns::Patterns;
+use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
+use http::StatusCode;
+use maud::{Markup, html};
+
+use super::folder::{Folder, facts};
+use super::{after_files, csrf, done, field, framed, problem, queue, upload_form, with_status};
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::transfer::form;
+use crate::transfer::upload::Upload;
+use crate::{files, path};
+
+pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
+    let holder = call.visitor().await?;
+    if call.query.has("do") {
+        let name = if call.query.get("do") == "rename" { String::from_utf8_lossy(folder.name()) } else { "".into() };
+        return Ok(question(call, &holder, folder, &Fields::from_iter([("name", name)]), None));
+    }
+    let turn = call.enter_as(&holder).await?;
+    let (session, absolute) = (turn.session(), folder.absolute());
+    let may = session.rights_in(&absolute).await?;
+    let listed = match Folder::read(session, folder, &call.query, |_| true).await {
+        Ok(listed) => Some(listed),
+        // A partner may have a folder into which it only drops files.
+        Err(failure) if failure.status == StatusCode::FORBIDDEN && may(Permission::Upload) => None,
+        Err(_) if session.stat(&absolute).await.is_ok_and(|stat| stat.kind == FileKind::File) => {
+            return Ok(Redirect::to(&path::url("/files", folder)).into_response());
+        }
+        Err(failure) => return Err(failure),
+    };
+    let kept = if listed.is_some() { session.kept_uploads(&absolute).await? } else { Vec::new() };
+    let has_links = holder.user.rules.portal_allows(PortalRight::Links) && call.core().can_have_links(&holder.user);
+    let (here, share) = (path::url("/browse", folder), path::url("/share", folder));
+    let buttons = html! {
+        @if has_links && may(Permission::Upload) {
+            a.button href={ (share) "?kind=drop" } { (Icon::Link) "Ask for files" }
+        }
+        @if may(Permission::CreateDirs) { a.button href={ (here) "?do=folder" } { (Icon::Plus) "New folder" } }
+        @if may(Permission::Upload) { button.button.main.scripted data-choose { (Icon::Up) "Upload" } }
+    };
+    let content = html! {
+        (ui::heading(trail(folder), taken_names(&holder, folder), buttons))
+        div.split {
+            section.card.tall aria-label="Files" {
+                @if let Some(listed) = &listed {
+                    (listed.header(&call.query))
+                    @if !listed.rows.is_empty() || !kept.is_empty() {
+                        table.files {
+                            thead {
+                                tr {
+                                    th { "Name" } th.n { "Size" } th.wide { "Changed" } th { span.unseen { "Actions" } }
+                                }
+                            }
+                            tbody {
+                                @for entry in &listed.rows { (row(folder, entry, &may, has_links)) }
+                                @for entry in &kept { (kept_row(entry)) }
+                            }
+                        }
+                    }
+                    (listed.footer(&call.query))
+                } @else {
+                    header { h2 { "This folder takes files, but does not show them" } }
+                }
+                @if may(Permission::Upload) {
+                    @let hint = html! { span.scripted { "You can also drop folders, anywhere on this page." } };
+                    (upload_form(&format!("{here}?do=upload"), &path::url("/files", folder), csrf(call), hint))
+                }
+            }
+            div.stack.side { (queue()) (space(session, folder).await?) }
+        }
+    };
+    Ok(framed(call, &holder, &name_of(folder), content))
+}
+
+fn name_of(path: &VPath) -> String {
+    if path.is_root() { "Home".into() } else { path::shown(path.name()) }
+}
+
+/// Renders a folder's name, behind links to the folders above it.
+fn trail(folder: &VPath) -> Markup {
+    let above = std::iter::successors(Some(folder.clone()), |folder| (!folder.is_root()).then(|| folder.parent()));
+    html! {
+        @for parent in Vec::from_iter(above.skip(1)).iter().rev() {
+            a href=(path::url("/browse", parent)) { (ui::text(name_of(parent))) } span aria-hidden="true" { " / " }
+        }
+        (ui::text(name_of(folder)))
+    }
+}
+
+/// Says which names a folder takes. Patterns that hide names stay hidden too.
+fn taken_names(holder: &Holder, folder: &VPath) -> Markup {
+    let entry = Patterns::new(&holder.user, false).entry_in(folder).filter(|entry| !entry.hides);
+    let (text, patterns) = match entry {
+        Some(entry) if !entry.allowed.is_empty() => ("This folder takes", &entry.allowed),
+        Some(entry) if !entry.denied.is_empty() => ("This folder does not take", &entry.denied),
+        _ => return Markup::default(),
+    };
+    html! {
+        (text) @for (at, pattern) in patterns.iter().enumerate() {
+            (if at > 0 { ", " } else { " " }) (ui::code(pattern))
+        }
+        "."
+    }
+}
+
+fn row(folder: &VPath, entry: &DirEntry, may: &impl Fn(Permission) -> bool, has_links: bool) -> Markup {
+    let (path, name, kind) = (folder.join(&entry.name), path::shown(&entry.name), entry.stat.kind);
+    let (page, is_folder) = (path::url("/browse", &path), kind == FileKind::Directory);
+    let [rename, delete] = match is_folder {
+        true => [Permission::RenameDirs, Permission::DeleteDirs],
+        false => [Permission::RenameFiles, Permission::DeleteFiles],
+    };
+    let can_open = kind != FileKind::File || may(Permission::Download);
+    let share = format!("{}?kind={}", path::url("/share", &path), if is_folder { "folder" } else { "file" });
+    let actions = [
+        (has_links && can_open && kind != FileKind::Symlink, share, "Share by link"),
+        (may(rename), format!("{page}?do=rename"), "Rename"),
+        (may(delete), format!("{page}?do=remove"), "Remove"),
+    ];
+    let label = html! { (if is_folder { Icon::Folder } else { Icon::File }) (ui::text(&name)) };
+    html! { tr.dir[is_folder] {
+        td {
+            @if !can_open { (label) }
+            @else if kind == FileKind::File { a.name href=(path::url("/files", &path)) data-file { (label) } }
+            @else { a.name href=(page) { (label) } }
+        }
+        (facts(entry))
+        td.n {
+            @if actions.iter().any(|action| action.0) {
+                details.menu {
+                    summary aria-label={ "Actions for " (name) } { (Icon::More) }
+                    div.card {
+                        @for (_, address, text)
+                        in actions.iter().filter(|action| action.0) { a href=(address) { (text) } }
+                    }
+                }
+            }
+        }
+    } }
+}
+
+fn kept_row(entry: &DirEntry) -> Markup {
+    html! { tr.kept.soft {
+        td { (Icon::Pause) (ui::text(path::shown(&entry.name))) span.pill.warn { "Interrupted" } }
+        td.n { (size::display(entry.stat.size)) " so far" }
+        td.wide { "Upload the same file to go on" }
+        td.n { button.button.slim.scripted data-choose { "Resume" } }
+    } }
+}
+
+/// Renders the quota, if there is one.
+async fn space(session: &Session, folder: &VPath) -> Outcome<Markup> {
+    let quota = session.quota_of(&folder.absolute()).await?;
+    let [bytes, files] =
+        [quota.bytes, quota.files].map(|room| room.map(|it| (it.limit.saturating_sub(it.left), it.limit)));
+    let content = html! { div.pad {
+        @if let Some((used, limit)) = bytes {
+            @let (number, unit) = ui::size_parts(used);
+            p.figure { b { (number) } span { (unit) " of " (size::display(limit)) } }
+            (ui::meter(used, 0, limit))
+        }
+        @if let Some((used, limit)) = files { p { (ui::count(used)) " of " (ui::plural(limit, "file")) } }
+        small { "Unfinished uploads count too. A removal can take a moment to show." }
+    } };
+    Ok(html! { @if bytes.or(files).is_some() { (ui::card("Your space", "", content)) } })
+}
+
+/// Renders the form that makes a folder, or renames or removes an entry.
+fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure: Option<&Failure>) -> Response {
+    let (title, button, back) = match call.query.get("do") {
+        "folder" => (format!("New folder in {}", path::shown(&path.absolute())), "Create", path.clone()),
+        "rename" => (format!("Rename {}", name_of(path)), "Rename", path.parent()),
+        _ => (format!("Remove {}?", name_of(path)), "Remove", path.parent()),
+    };
+    let content = html! {
+        form.card.narrow.form method="post" {
+            h1 { (ui::text(&title)) }
+            (problem(failure)) (csrf(call))
+            @if button == "Remove" { p { "It cannot be brought back. A folder must be empty." } }
+            @else { (field(values, "name", "Name").required().autofocus().text()) }
+            div.row {
+                button.button.main.danger[button == "Remove"] { (button) }
+                a.button href=(path::url("/browse", &back)) { "Cancel" }
+            }
+        }
+    };
+    with_status(failure, framed(call, holder, &title, content))
+}
+
+pub(crate) async fn change(call: &Call, path: &VPath) -> Outcome {
+    if call.query.get("do") == "upload" {
+        return upload(call, path).await;
+    }
+    let (holder, form) = call.visitors_form().await?;
+    let changed = async {
+        let (turn, name) = (call.enter_as(&holder).await?, path::name(form.get("name").trim().as_bytes()));
+        let (session, parent) = (turn.session(), path.parent());
+        match call.query.get("do") {
+            "folder" => files::make_folder(session, &path.join(name?), false)
+                .await
+                .map(|()| ("The folder is made.", path.clone())),
+            "rename" => Ok(session
+                .rename(&path.absolute(), &parent.join(name?).absolute())
+                .await
+                .map(|()| ("It is renamed.", parent))?),
+            "remove" => files::remove(session, path, false).await.map(|()| ("It is removed.", parent)),
+            _ => Err(Failure::invalid("the form names no action")),
+        }
+    };
+    Ok(match changed.await {
+        Ok((result, folder)) => done(call, result, &path::url("/browse", &folder)),
+        Err(failure) => question(call, &holder, path, &form, Some(&failure)),
+    })
+}
+
+/// Stores the files of a browser without the script. It cannot ask before it replaces one, so it replaces none.
+async fn upload(call: &Call, folder: &VPath) -> Outcome {
+    call.check_origin()?;
+    let (holder, mut files, mut stored) = (call.visitor().await?, form::Files::of(call)?, 0);
+    call.check_csrf(&files.text(CSRF).await?)?;
+    let turn = call.enter_as(&holder).await?;
+    let all = async {
+        while let Some((name, content)) = files.next().await? {
+            let mut upload = Upload::new(folder.join(&name));
+            upload.is_exclusive = true;
+            upload.store(&turn, None, content).await?;
+            stored += 1;
+        }
+        files.count()
+    };
+    let count = all.await.map_err(|failure| after_files(failure, stored))?;
+    Ok(done(call, &format!("Stored: {}.", ui::plural(count, "file")), &path::url("/browse", folder)))
+}

@@ -1,0 +1,79 @@
+//! Logs a browser in and out.
+
+use axum::response::{IntoResponse, Redirect, Response};
+use flotilla_auth::Secret;
+use flotilla_html::{self as ui, CSRF, Fields};
+use flotilla_model::PortalRight;
+use flotilla_session::VPath;
+use flotilla_session::login::portal::PasswordLogin;
+use http::StatusCode;
+use maud::html;
+
+use super::{bare, field, problem, secret_field, with_status};
+use crate::access::code;
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::path;
+
+/// Leads to the user's start folder.
+pub(crate) async fn start(call: &Call) -> Outcome {
+    let rules = match call.visitor().await {
+        Err(failure) if failure.status == StatusCode::UNAUTHORIZED => return Ok(Redirect::to("/login").into_response()),
+        holder => holder?.user.rules.clone(),
+    };
+    let folder = path::url("/browse", &VPath::parse(rules.start_directory.as_bytes())?);
+    Ok(Redirect::to(if rules.portal_allows(PortalRight::Files) { &folder } else { "/account" }).into_response())
+}
+
+pub(crate) fn show(call: &Call) -> Response {
+    page(call, &Fields::from_iter([("next", call.query.get("next"))]), None)
+}
+
+pub(crate) async fn log_in(call: &Call) -> Outcome {
+    let form = call.form().await?;
+    let (username, password) = (form.get("username").trim().to_owned(), Secret::new(form.get("password")));
+    Ok(match call.log_in(PasswordLogin { username, password, code: code(form.get("code")) }).await {
+        Ok((token, _)) => {
+            let cookie = call.cookies.set_token(&token, call.portal.config.login_time.as_secs());
+            (cookie, Redirect::to(next_page(&form))).into_response()
+        }
+        Err(failure) => page(call, &form, Some(&failure)),
+    })
+}
+
+pub(crate) async fn log_out(call: &Call) -> Outcome {
+    let form = call.form().await?;
+    match call.visitor().await {
+        Ok(holder) => {
+            call.check_csrf(form.get(CSRF))?;
+            call.core().end_ticket(&call.connection, &holder).await?;
+        }
+        Err(failure) if failure.status.is_server_error() => return Err(failure),
+        // The login has ended, or cannot be used from here. This browser forgets it.
+        Err(_) => {}
+    }
+    Ok((call.cookies.set_token("", 0), Redirect::to("/login")).into_response())
+}
+
+/// Returns the page that the form asks for next, if it is a page of the portal.
+fn next_page(form: &Fields) -> &str {
+    let next = form.get("next");
+    let is_page = ["/browse/", "/receipts", "/links", "/share/", "/account"].iter().any(|page| next.starts_with(page));
+    if is_page && next.bytes().all(|byte| byte.is_ascii_graphic()) { next } else { "/" }
+}
+
+fn page(call: &Call, values: &Fields, failure: Option<&Failure>) -> Response {
+    let content = html! {
+        form.card.narrow.form method="post" action="/login" {
+            h1 { "Log in" }
+            (problem(failure))
+            (field(values, "username", "Name").autocomplete("username").required().autofocus().text())
+            (secret_field("password", "Password").autocomplete("current-password").required().password())
+            (secret_field("code", "One-time code").hint("Only if you have set one up.").autocomplete("one-time-code")
+                .text())
+            (ui::hidden([("next", next_page(values))]))
+            button.button.main { "Log in" }
+        }
+    };
+    with_status(failure, bare(call, "Log in", "", content))
+}

@@ -1,0 +1,74 @@
+//! Takes a request to its handler. These are all the addresses that the portal serves.
+
+use std::sync::Arc;
+
+use axum::response::{IntoResponse, Redirect, Response};
+use http::{HeaderValue, Request, StatusCode};
+use hyper::body::Incoming;
+
+use crate::call::Call;
+use crate::client::Client;
+use crate::failure::{Failure, Outcome};
+use crate::pages::{self, account, browse, links, login, receipts};
+use crate::{files, guest, path, sftpgo};
+
+pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Response {
+    let call = match Call::new(client, request) {
+        Ok(call) => call,
+        Err(failure) => return failure.into_json(),
+    };
+    let mut response = route(&call).await.unwrap_or_else(|failure| explain(&call, failure));
+    response.headers_mut().insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
+    response
+}
+
+async fn route(call: &Call) -> Outcome {
+    let address = call.head.uri.path();
+    let below = address.strip_prefix('/').unwrap_or("?");
+    let (first, rest) = below.split_once('/').unwrap_or((below, ""));
+    match (call.method(), first, rest) {
+        (_, "files", _) => files::serve(call, rest).await,
+        (_, "api", _) => sftpgo::serve(call, rest).await,
+        (_, "link", _) => guest::serve(call, rest).await,
+        ("GET" | "HEAD", "assets", _) => pages::SITE.asset(address, call.head.uri.query()).ok_or_else(not_found),
+        ("GET" | "HEAD", "", "") => login::start(call).await,
+        ("GET" | "HEAD", "login", "") => Ok(login::show(call)),
+        ("POST", "login", "") => login::log_in(call).await,
+        ("POST", "logout", "") => login::log_out(call).await,
+        ("GET", "browse", _) => browse::show(call, &path::from_url(rest)?).await,
+        ("POST", "browse", _) => browse::change(call, &path::from_url(rest)?).await,
+        ("GET", "receipts", "") => receipts::show(call).await,
+        ("GET", "receipts.csv", "") => receipts::export(call).await,
+        ("GET", "links", "") => links::list(call).await,
+        ("POST", "links", "") => links::revoke(call).await,
+        ("GET", "share", _) => links::ask(call, &path::from_url(rest)?).await,
+        ("POST", "share", _) => links::create(call, &path::from_url(rest)?).await,
+        ("GET", "account", "") => account::show(call).await,
+        ("POST", "account", "") => account::change(call).await,
+        _ => Err(not_found()),
+    }
+}
+
+fn not_found() -> Failure {
+    Failure::new(StatusCode::NOT_FOUND, "the portal has no such address")
+}
+
+fn explain(call: &Call, failure: Failure) -> Response {
+    let (is_unauthorized, is_browser) =
+        (failure.status == StatusCode::UNAUTHORIZED, !call.header("sec-fetch-site").is_empty());
+    if !call.wants_page() || call.head.headers.contains_key("authorization") && !is_browser {
+        let challenge = "Basic realm=\"portal\", charset=\"UTF-8\"";
+        return if is_unauthorized && !is_browser {
+            failure.with_header("www-authenticate", challenge)
+        } else {
+            failure
+        }
+        .into_json();
+    }
+    match call.head.uri.path() {
+        address if !is_unauthorized => pages::failure(call, &failure, !address.starts_with("/link/")),
+        // A guest has no login. The link's own page asks for its password.
+        address if address.starts_with("/link/") => Redirect::to(&guest::page_of(address)).into_response(),
+        address => Redirect::to(&format!("/login?next={}", path::encode(address.as_bytes()))).into_response(),
+    }
+}

@@ -1,0 +1,81 @@
+//! SFTPGo's routes for users, below `/api/v2/user/`. They call the same functions as the file API.
+
+use axum::Json;
+use axum::response::IntoResponse;
+use flotilla_auth::Secret;
+use flotilla_session::login::portal::PasswordLogin;
+use flotilla_session::{Files, VPath};
+use http::StatusCode;
+use serde_json::{Value, json};
+
+use crate::access::code;
+use crate::call::Call;
+use crate::failure::{Failure, Outcome, require};
+use crate::pages::account;
+use crate::transfer::upload::Upload;
+use crate::transfer::{download, form};
+use crate::{files, listing, path};
+
+pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
+    let only_users = || Failure::new(StatusCode::NOT_FOUND, "the portal serves only the routes below /api/v2/user/");
+    let (route, otp) = (rest.strip_prefix("v2/user/").ok_or_else(only_users)?, code(call.header("x-sftpgo-otp")));
+    match (call.method(), route) {
+        ("GET", "token") => {
+            let given = call.basic()?.ok_or_else(|| Failure::new(StatusCode::UNAUTHORIZED, "a login is needed"))?;
+            let (token, expires) = call.log_in(PasswordLogin { code: otp, ..given }).await?;
+            let expires_at = listing::rfc3339((expires.0 / 1_000).cast_signed());
+            Ok(Json(json!({ "access_token": token, "expires_at": expires_at })).into_response())
+        }
+        ("GET", "logout") => {
+            call.core().end_ticket(&call.connection, &call.bearer().await?).await?;
+            done(StatusCode::OK, "the login has ended")
+        }
+        ("PUT", "changepwd") => {
+            let holder = call.bearer().await?;
+            let body: Value = serde_json::from_slice(&call.small_body().await?).map_err(Failure::invalid)?;
+            let [old, new] = ["current_password", "new_password"].map(|name| body[name].as_str().unwrap_or_default());
+            account::change_password(call, &holder, (Secret::new(old), otp), new).await?;
+            done(StatusCode::OK, "the password is changed")
+        }
+        ("GET" | "POST" | "DELETE" | "PATCH", "dirs" | "files") | ("POST", "files/upload" | "file-actions/move") => {
+            serve_files(call, route).await
+        }
+        _ => Err(Failure::new(StatusCode::NOT_IMPLEMENTED, "this route of SFTPGo is not served")),
+    }
+}
+
+async fn serve_files(call: &Call, route: &str) -> Outcome {
+    let turn = call.enter_as(&call.bearer().await?).await?;
+    let (session, with_parents) = (turn.session(), call.query.get("mkdir_parents").eq_ignore_ascii_case("true"));
+    let start = VPath::parse(session.start_path())?;
+    let path = path::from_field(&start, call.query.get("path"))?;
+    let has_default = matches!((call.method(), route), ("GET", "dirs") | ("POST", "files"));
+    require(has_default || call.query.has("path"), "the parameter path is missing")?;
+    if with_parents && call.method() == "POST" {
+        files::make_folder(session, &if route == "files" { path.clone() } else { path.parent() }, true).await?;
+    }
+    match (call.method(), route) {
+        ("GET", "dirs") => listing::json(session, &path, |_| true).await,
+        ("GET", _) => download::open(call, &turn, &path).await.map(|download| download.send()),
+        ("POST", "dirs") => files::make_folder(session, &path, false).await.and(done(StatusCode::CREATED, "made")),
+        ("POST", "files") => {
+            let mut form = form::Files::of(call)?;
+            while let Some((name, content)) = form.next().await? {
+                Upload::new(path.join(&name)).store(&turn, None, content).await?;
+            }
+            form.count().and(done(StatusCode::CREATED, "stored"))
+        }
+        ("POST", "files/upload") => Upload::of(call, &path)?.store_body(call, &turn, None).await,
+        ("DELETE", "dirs") => files::remove(session, &path, true).await.and(done(StatusCode::OK, "removed")),
+        ("DELETE", _) => session.remove(&path.absolute()).await.map(|()| done(StatusCode::OK, "removed"))?,
+        _ => {
+            require(call.query.has("target"), "the parameter target is missing")?;
+            session.rename(&path.absolute(), &path::from_field(&start, call.query.get("target"))?.absolute()).await?;
+            done(StatusCode::OK, "renamed")
+        }
+    }
+}
+
+fn done(status: StatusCode, message: &str) -> Outcome {
+    Ok((status, Json(json!({ "message": message }))).into_response())
+}

@@ -1,0 +1,6 @@
+//! Moves the bytes of files, for users and for guests.
+
+pub mod download;
+pub mod form;
+mod headers;
+pub mod upload;

@@ -1,0 +1,121 @@
+//! Sends a file, or one range of it. A browser saves it, and never shows it (protocol rule 24.5).
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use flotilla_net::stream::CHUNK;
+use flotilla_session::login::portal::digest_of;
+use flotilla_session::{FileKind, FileStat, Files, OpenFile, OpenFlags, Session, SetStat, VPath};
+use flotilla_vfs::VfsError;
+use http::StatusCode;
+
+use super::headers;
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::path;
+use crate::sessions::Turn;
+
+/// An open file of which nothing is sent yet.
+pub(crate) struct Download {
+    pub stat: FileStat,
+    file: Arc<dyn OpenFile>,
+    path: VPath,
+    part: Option<Range<u64>>,
+    is_sent: Arc<AtomicBool>,
+}
+
+/// Returns a text that changes whenever the file is replaced or changed.
+pub(crate) fn version(stat: &FileStat) -> String {
+    let FileStat { inode, size, mtime, ctime, .. } = stat;
+    let facts = format!("{} {} {size} {}.{} {}.{}", inode.inode, inode.birth_ns, mtime.0, mtime.1, ctime.0, ctime.1);
+    hex::encode(digest_of(facts.as_bytes()))
+}
+
+fn etag(stat: &FileStat) -> String {
+    format!("\"{}\"", version(stat))
+}
+
+/// Returns the headers of a file of which `length` bytes follow.
+fn headers_of(path: &VPath, stat: &FileStat, length: u64) -> [(&'static str, String); 7] {
+    let modified = chrono::DateTime::from_timestamp(stat.mtime.0, 0).unwrap_or_default();
+    [
+        ("content-type", "application/octet-stream".into()),
+        ("content-disposition", path::attachment(path.name())),
+        ("content-security-policy", "sandbox; default-src 'none'".into()),
+        ("content-length", length.to_string()),
+        ("accept-ranges", "bytes".into()),
+        ("etag", etag(stat)),
+        ("last-modified", modified.format("%a, %d %b %Y %T GMT").to_string()),
+    ]
+}
+
+/// Answers HEAD.
+pub(crate) async fn describe(session: &Session, path: &VPath) -> Outcome {
+    let stat = session.stat(&path.absolute()).await?;
+    if stat.kind == FileKind::Directory {
+        return Err(VfsError::IsDirectory.into());
+    }
+    Ok((headers_of(path, &stat, stat.size), Body::empty()).into_response())
+}
+
+pub(crate) async fn open(call: &Call, turn: &Turn, path: &VPath) -> Outcome<Download> {
+    turn.take_slot().await?;
+    let flags = OpenFlags { read: true, ..OpenFlags::default() };
+    let file = turn.session().open(&path.absolute(), flags, SetStat::default()).await?;
+    let is_sent = turn.hold_download(&file);
+    let stat = file.stat().await?;
+    let (tag, wanted) = (etag(&stat), call.header("if-match"));
+    if !matches!(wanted, "" | "*") && !wanted.split(',').any(|one| one.trim() == tag) {
+        file.note_interruption("the file is not the one that the client means");
+        return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "the file has changed"));
+    }
+    let is_same = ["", &tag].contains(&call.header("if-range"));
+    let part = headers::range(call.header("range"), stat.size).filter(|_| is_same);
+    if part.as_ref().is_some_and(Range::is_empty) {
+        file.note_interruption("the range begins beyond the end of the file");
+        let failure = Failure::new(StatusCode::RANGE_NOT_SATISFIABLE, "the range begins beyond the end of the file");
+        return Err(failure.with_header("content-range", format_args!("bytes */{}", stat.size)));
+    }
+    Ok(Download { stat, file, path: path.clone(), part, is_sent })
+}
+
+impl Download {
+    pub fn send(self) -> Response {
+        let Download { stat, file, path, part, is_sent } = self;
+        let range = part.clone().unwrap_or(0..stat.size);
+        let headers = headers_of(&path, &stat, range.end - range.start);
+        is_sent.store(range.is_empty(), Ordering::Release);
+        let chunks = futures::stream::try_unfold((file, range, is_sent), async |(file, mut range, is_sent)| {
+            if range.is_empty() {
+                return Outcome::Ok(None);
+            }
+            let chunk = read(&*file, &range).await.inspect_err(|failure| file.note_interruption(&failure.text))?;
+            range.start += chunk.len() as u64;
+            is_sent.store(range.is_empty(), Ordering::Release);
+            Ok(Some((chunk, (file, range, is_sent))))
+        });
+        let named =
+            part.map(|part| [("content-range", format!("bytes {}-{}/{}", part.start, part.end - 1, stat.size))]);
+        let status = if named.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
+        (status, named, headers, Body::from_stream(chunks)).into_response()
+    }
+}
+
+async fn read(file: &dyn OpenFile, range: &Range<u64>) -> Outcome<Bytes> {
+    // A fast client must not keep other tasks from this thread.
+    tokio::task::yield_now().await;
+    let (wanted, mut cached) = ((range.end - range.start).min(CHUNK as u64) as usize, Vec::new());
+    let chunk = match file.read_now(range.start, wanted, &mut cached).transpose()? {
+        Some(length) => {
+            file.note_read(range.start, length);
+            cached.into()
+        }
+        None => file.read(range.start, wanted).await?,
+    };
+    let shorter = || Failure::new(StatusCode::CONFLICT, "the file has become shorter during the transfer");
+    Some(chunk).filter(|chunk| !chunk.is_empty()).ok_or_else(shorter)
+}

@@ -1,0 +1,236 @@
+//! Stores the body of one request as a file, whole or not at all (protocol rule 24.6).
+
+use std::pin::pin;
+use std::time::Duration;
+
+use axum::Json;
+use axum::response::IntoResponse;
+use bytes::Bytes;
+use flotilla_model::SecretDigest;
+use flotilla_session::login::portal::digest_of;
+use flotilla_session::{Continuation, FileError, Files, OpenFile, OpenFlags, Session, SetStat, VPath, WholeUpload};
+use flotilla_vfs::VfsError;
+use futures::{Stream, StreamExt, TryStreamExt};
+use http::StatusCode;
+use serde_json::json;
+
+use super::headers;
+use crate::call::Call;
+use crate::failure::{Failure, Outcome, require};
+use crate::guest::Use;
+use crate::sessions::Turn;
+
+/// The silence after which an upload with a tag ends. Its client has then probably lost the connection, and waits to
+/// resume it.
+const TAGGED_STALL: Duration = Duration::from_secs(30);
+
+pub(crate) struct Upload {
+    pub path: VPath,
+    pub is_exclusive: bool,
+    /// The client's name for the content, or "".
+    tag: String,
+    offset: u64,
+    /// Whether the client has named the offset.
+    has_range: bool,
+    total: Option<u64>,
+    sha256: Option<[u8; 32]>,
+    /// The time of the last change, in seconds.
+    modified: Option<i64>,
+}
+
+/// The proof of a stored file.
+pub(crate) struct Stored {
+    pub size: u64,
+    pub sha256: String,
+}
+
+impl Upload {
+    /// Describes an upload of which nothing is known beforehand.
+    pub fn new(path: VPath) -> Upload {
+        Upload {
+            path,
+            is_exclusive: false,
+            tag: String::new(),
+            offset: 0,
+            has_range: false,
+            total: None,
+            sha256: None,
+            modified: None,
+        }
+    }
+
+    /// Reads a HEAD that asks about an upload.
+    pub fn planned(call: &Call, path: &VPath) -> Outcome<Upload> {
+        let total = headers::number(call.header("upload-length"));
+        require(total.is_some(), "Upload-Tag needs Upload-Length, the size of the whole file")?;
+        Ok(Upload { tag: call.header("upload-tag").into(), total, ..Upload::new(path.clone()) })
+    }
+
+    /// Reads the head of an upload. A header that restricts it is either honoured or refused.
+    pub fn of(call: &Call, path: &VPath) -> Outcome<Upload> {
+        let length = headers::number(call.header("content-length"));
+        if length.is_none() && call.header("transfer-encoding").is_empty() {
+            return Err(Failure::new(StatusCode::LENGTH_REQUIRED, "an upload needs Content-Length, or chunks"));
+        }
+        let is_plain = matches!(call.header("content-encoding"), "" | "identity")
+            && ["", "chunked"].contains(&&*call.header("transfer-encoding").to_ascii_lowercase());
+        require(is_plain, "an upload cannot be compressed on its way")?;
+        require(matches!(call.header("if-none-match"), "" | "*"), "If-None-Match can only be *")?;
+        let (offset, total) = match call.header("content-range") {
+            "" => (0, length),
+            range => {
+                let range =
+                    headers::content_range(range).filter(|(first, all)| length.is_none_or(|it| it == all - first));
+                let why = "Content-Range must be bytes FIRST-LAST/TOTAL, fit the body, and reach the end of the file";
+                range.map(|(first, total)| (first, Some(total))).ok_or_else(|| Failure::invalid(why))?
+            }
+        };
+        let (content, whole) = (call.header("content-digest"), call.header("repr-digest"));
+        require(offset == 0 || content.is_empty(), "a resumed upload needs Repr-Digest, which covers the whole file")?;
+        let mut digests = [content, whole].into_iter().filter(|text| !text.is_empty()).map(headers::sha256);
+        let sha256 = digests.next();
+        require(
+            sha256 != Some(None) && digests.all(|other| Some(other) == sha256),
+            "a digest must be sha-256=:BASE64:",
+        )?;
+        Ok(Upload {
+            path: path.clone(),
+            is_exclusive: call.header("if-none-match") == "*",
+            tag: call.header("upload-tag").into(),
+            offset,
+            has_range: !call.header("content-range").is_empty(),
+            total,
+            sha256: sha256.flatten(),
+            modified: call.header("x-sftpgo-mtime").parse().ok().map(|ms: i64| ms / 1_000),
+        })
+    }
+
+    /// Returns what a later request must repeat to continue this upload.
+    pub fn identity(&self) -> SecretDigest {
+        digest_of(format!("{:?} {}", self.total, self.tag).as_bytes())
+    }
+
+    /// Answers whether the upload can begin, and where.
+    pub async fn plan(&self, session: &Session) -> Outcome {
+        let plan = session.plan_upload(&self.path.absolute(), self.total.unwrap_or(0), self.identity()).await?;
+        let headers = [("upload-offset", plan.offset.to_string()), ("upload-replaces", plan.replaces.to_string())];
+        Ok((StatusCode::NO_CONTENT, headers).into_response())
+    }
+
+    pub async fn store_body(&self, call: &Call, turn: &Turn, guest: Option<Use<'_>>) -> Outcome {
+        let body = call.body().into_data_stream().map_err(|_| Failure::invalid("the body is incomplete"));
+        let Stored { size, sha256 } = self.store(turn, guest, body).await?;
+        let name = String::from_utf8_lossy(self.path.name());
+        let proof = json!({ "message": "stored", "name": name, "size": size, "sha256": sha256 });
+        Ok((StatusCode::CREATED, Json(proof)).into_response())
+    }
+
+    /// Opens the file before it reads `content`, and publishes it only after the last byte.
+    pub async fn store(
+        &self,
+        turn: &Turn,
+        guest: Option<Use<'_>>,
+        content: impl Stream<Item = Outcome<Bytes>>,
+    ) -> Outcome<Stored> {
+        turn.take_slot().await?;
+        let (session, truncate) = (turn.session(), self.offset == 0);
+        // Browsers repeat a broken request by themselves. That must not discard what the first one has sent.
+        if truncate && self.has_range && !self.tag.is_empty() && self.kept(session).await? > 0 {
+            return Err(self.explain(session, FileError::CannotResume).await);
+        }
+        let whole = Some(WholeUpload { tag: self.identity(), is_exclusive: self.is_exclusive });
+        let continues = (!truncate).then_some(Continuation::Upload(self.offset));
+        let flags = OpenFlags { write: true, create: true, truncate, continues, whole, ..OpenFlags::default() };
+        let file = match session
+            .open(&self.path.absolute(), flags, SetStat { size: self.total, ..SetStat::default() })
+            .await
+        {
+            Ok(file) => file,
+            Err(error) => return Err(self.explain(session, error).await),
+        };
+        match self.receive(&*file, guest, content).await {
+            Ok(stored) => match file.close().await {
+                Ok(()) => Ok(stored),
+                Err(error) => Err(self.explain(session, error).await),
+            },
+            Err(Unfinished::Interrupted(failure)) => {
+                file.note_interruption(&failure.text);
+                file.abandon().await;
+                Err(failure)
+            }
+            Err(Unfinished::Wrong(why)) => {
+                file.reject(why).await;
+                Err(Failure::invalid(why))
+            }
+        }
+    }
+
+    async fn receive(
+        &self,
+        file: &dyn OpenFile,
+        guest: Option<Use<'_>>,
+        content: impl Stream<Item = Outcome<Bytes>>,
+    ) -> Result<Stored, Unfinished> {
+        if let Some(guest) = &guest {
+            guest.begin().await?;
+        }
+        let (mut content, mut size) = (pin!(content), self.offset);
+        let stall = if self.tag.is_empty() { Duration::MAX } else { TAGGED_STALL };
+        let stalled = |_| Failure::new(StatusCode::REQUEST_TIMEOUT, "no data has come for too long");
+        while let Some(chunk) = tokio::time::timeout(stall, content.next()).await.map_err(stalled)?.transpose()? {
+            let end = size + chunk.len() as u64;
+            if self.total.is_some_and(|total| end > total) {
+                return Err(Unfinished::Wrong("the body is longer than announced"));
+            }
+            if end > size {
+                file.write(size, chunk).await.map_err(Failure::from)?;
+            }
+            size = end;
+        }
+        require(self.total.is_none_or(|total| size == total), "the body is incomplete")?;
+        let sha256 = file.checksum().ok_or(Unfinished::Wrong("the kept part has changed: upload the whole file"))?;
+        if self.sha256.is_some_and(|wanted| wanted != sha256) {
+            return Err(Unfinished::Wrong("the content does not match its digest"));
+        }
+        if let Some(time) = self.modified {
+            // SFTPGo stores the file even if the user may not set times.
+            let _ = file.set_stat(SetStat { times: Some((time, time)), ..SetStat::default() }).await;
+        }
+        if let Some(guest) = &guest {
+            guest.end().await?;
+        }
+        Ok(Stored { size, sha256: hex::encode(sha256) })
+    }
+
+    /// Returns the bytes that are kept for this upload. Fails while another request writes it.
+    async fn kept(&self, session: &Session) -> Outcome<u64> {
+        Ok(session.plan_upload(&self.path.absolute(), 0, self.identity()).await?.offset)
+    }
+
+    /// Converts an error. A refused resume gets the offset that would be right.
+    async fn explain(&self, session: &Session, error: FileError) -> Failure {
+        match error {
+            FileError::Exists | FileError::Storage(VfsError::Exists) if self.is_exclusive => {
+                Failure::new(StatusCode::PRECONDITION_FAILED, "a file of this name exists")
+            }
+            FileError::CannotResume | FileError::UploadTaken | FileError::Storage(VfsError::BeingWritten) => {
+                let offset = self.kept(session).await.unwrap_or(0);
+                let text = format!("the upload cannot go on at byte {}: {offset} bytes are kept for it", self.offset);
+                Failure::new(StatusCode::CONFLICT, text).with_header("upload-offset", offset)
+            }
+            other => other.into(),
+        }
+    }
+}
+
+enum Unfinished {
+    /// What has arrived is right, and is kept for a resume.
+    Interrupted(Failure),
+    Wrong(&'static str),
+}
+
+impl From<Failure> for Unfinished {
+    fn from(failure: Failure) -> Unfinished {
+        Unfinished::Interrupted(failure)
+    }
+}

@@ -1,0 +1,267 @@
+//! Logs users in to the portal, and admits the sessions of their tickets (protocol section 24).
+
+mod account;
+mod guests;
+mod receipts;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use flotilla_auth::secret::random_text;
+use flotilla_auth::{Secret, name};
+use flotilla_cluster::new_request_id;
+use flotilla_model::command::PortalStep;
+use flotilla_model::{CommandId, CommandOutput, Refusal, SecretDigest, State, Ticket, User, WallTime};
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+pub use self::guests::Guest;
+pub use self::receipts::Receipts;
+use super::admit::{self, Admission};
+use super::authenticate::{Decision, MAX_ROUNDS, record};
+use super::verify::{ELECTION_WAIT, Login};
+use super::{AdmittedSession, Credential};
+use crate::connection::Connection;
+use crate::connection::login_progress::Proof;
+use crate::core::Core;
+use crate::login_monitor::{RefusalCause, RefusalReason};
+use crate::rules::wall_time;
+
+/// The time for one login, with its waits for an election and for dead sessions.
+const LOGIN_TIME: Duration = Duration::from_secs(14);
+const CONFIRM_TIME: Duration = Duration::from_secs(1);
+
+/// Why the portal does not serve a client. The client may see each text.
+#[derive(Debug, thiserror::Error)]
+pub enum PortalRefusal {
+    /// `is_guess` says whether the client's address gets a penalty.
+    #[error("the name, the password or the code is wrong, or this login is not allowed")]
+    Wrong { is_guess: bool },
+    /// The ticket or the link is unknown, or has ended.
+    #[error("the login has ended")]
+    Unknown,
+    #[error("{0}")]
+    Forbidden(String),
+    #[error("{0}")]
+    Invalid(String),
+    /// The user is at its session limit.
+    #[error("{0}")]
+    Full(String),
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// A name with its password, and perhaps a one-time code.
+pub struct PasswordLogin {
+    pub username: String,
+    pub password: Secret,
+    pub code: Option<Secret>,
+}
+
+/// A user who has shown a valid ticket.
+#[derive(Clone)]
+pub struct Holder {
+    pub user: Arc<User>,
+    pub ticket: Ticket,
+}
+
+pub fn digest_of(secret: &[u8]) -> SecretDigest {
+    *Sha256::digest(secret).first_chunk().expect("a digest has 32 bytes")
+}
+
+fn unavailable(error: impl ToString) -> PortalRefusal {
+    PortalRefusal::Unavailable(error.to_string())
+}
+
+impl From<Decision> for PortalRefusal {
+    fn from(decision: Decision) -> PortalRefusal {
+        match decision {
+            Decision::AcceptedButRefused(why) if why.cause == RefusalCause::SessionLimit => {
+                PortalRefusal::Full(why.text.into())
+            }
+            Decision::AcceptedButRefused(why) => PortalRefusal::Unavailable(why.text.into()),
+            Decision::Unavailable(why) => PortalRefusal::Unavailable(why),
+            other => PortalRefusal::Wrong { is_guess: !matches!(other, Decision::SpentCode) },
+        }
+    }
+}
+
+impl Core {
+    /// Opens a session by a password alone, as Basic authentication does.
+    pub async fn open_by_password(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        given: PasswordLogin,
+    ) -> Result<AdmittedSession, PortalRefusal> {
+        match self.decide_password(connection, given, true).await? {
+            Decision::Accepted(admitted) => Ok(admitted),
+            refused => Err(refused.into()),
+        }
+    }
+
+    /// Logs a user in for `lifetime`, and returns the ticket's token with its expiry.
+    pub async fn issue_ticket(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        given: PasswordLogin,
+        lifetime: Duration,
+    ) -> Result<(String, WallTime), PortalRefusal> {
+        let (user, proof) = self.prove(connection, given).await?;
+        let token = format!("{}.{}", URL_SAFE_NO_PAD.encode(user.username.as_str()), random_text(32));
+        let expires = WallTime(wall_time().0.saturating_add(lifetime.as_millis() as u64));
+        let ticket = Ticket { digest: digest_of(token.as_bytes()), enrolment: proof.enrolment, expires };
+        self.submit_for(connection, &user, PortalStep::IssueTicket(ticket)).await.map(|()| (token, expires))
+    }
+
+    /// Returns the holder of a token, if it may use the portal from this address now.
+    pub async fn check_ticket(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        token: &str,
+    ) -> Result<Holder, PortalRefusal> {
+        let username = token.split_once('.').and_then(|(name, _)| URL_SAFE_NO_PAD.decode(name).ok());
+        let username = username.and_then(|name| name::username(str::from_utf8(&name).ok()?).ok());
+        let (username, digest) = (username.ok_or(PortalRefusal::Unknown)?, digest_of(token.as_bytes()));
+        let find = |state: &State| {
+            let user = state.user(&username)?;
+            Some(Holder { user: Arc::clone(user), ticket: state.ticket(user, &digest, wall_time())?.clone() })
+        };
+        let holder = self.find_fresh(find).await?;
+        let login = Login { opens_session: false, ..self.pass_login(connection, &holder.user) };
+        login.check(&holder.user).map_err(|why| login.refuse(why))?;
+        Ok(holder)
+    }
+
+    pub async fn open_by_ticket(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        Holder { user, ticket }: &Holder,
+    ) -> Result<AdmittedSession, PortalRefusal> {
+        let steps = ["password"].into_iter().chain(ticket.enrolment.map(|_| super::steps::CODE)).collect();
+        let mut proof = Proof::new(user);
+        (proof.steps, proof.key, proof.enrolment) = (steps, Some(ticket.suffix()), ticket.enrolment);
+        self.open_by_pass(connection, user, &proof).await
+    }
+
+    /// Ends a login, with its sessions on all nodes.
+    pub async fn end_ticket(&self, connection: &Connection, holder: &Holder) -> Result<(), PortalRefusal> {
+        self.submit_for(connection, &holder.user, PortalStep::EndTicket(holder.ticket.digest)).await
+    }
+
+    /// Returns this node's copy of the replicated state.
+    pub fn state(&self) -> Arc<State> {
+        self.services.cluster.state()
+    }
+
+    async fn prove(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        given: PasswordLogin,
+    ) -> Result<(Arc<User>, Proof), PortalRefusal> {
+        match self.decide_password(connection, given, false).await? {
+            Decision::Proven(user, proof) => Ok((user, proof)),
+            refused => Err(refused.into()),
+        }
+    }
+
+    /// Fails for a refusal that is no guess, and returns every other decision.
+    async fn decide_password(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        PasswordLogin { username, password, code }: PasswordLogin,
+        opens_session: bool,
+    ) -> Result<Decision, PortalRefusal> {
+        let (credential, deadline) = (&Credential::Password(password), Instant::now() + LOGIN_TIME);
+        let (username, method, code) = (username.as_str(), credential.method(), code.as_ref());
+        let login =
+            Login { core: self, connection, username, credential, method, before: None, code, deadline, opens_session };
+        match login.run().await {
+            Decision::Rejected(_) if login.is_habit() => Err(PortalRefusal::Wrong { is_guess: false }),
+            decision => Ok(decision),
+        }
+    }
+
+    /// Looks for a ticket or a link. The lease bounds how long a revoked one is found (P3). A node that lags refuses
+    /// none (P4).
+    async fn find_fresh<T>(&self, find: impl Fn(&State) -> Option<T>) -> Result<T, PortalRefusal> {
+        let cluster = &self.services.cluster;
+        let has_lease = cluster.lease().is_some_and(|lease| lease.check().is_ok());
+        if let Some(found) = find(&cluster.state()).filter(|_| has_lease) {
+            return Ok(found);
+        }
+        cluster.refusal_barrier(ELECTION_WAIT).await.map_err(unavailable)?;
+        find(&cluster.state()).ok_or(PortalRefusal::Unknown)
+    }
+
+    fn pass_login<'a>(self: &'a Arc<Self>, connection: &'a Arc<Connection>, user: &'a User) -> Login<'a> {
+        Login {
+            core: self,
+            connection,
+            username: user.username.as_str(),
+            credential: &Credential::Pass,
+            method: if connection.link.get().is_some() { guests::METHOD } else { Credential::Pass.method() },
+            before: None,
+            code: None,
+            deadline: Instant::now() + LOGIN_TIME,
+            opens_session: true,
+        }
+    }
+
+    /// Opens the session of a ticket or a link. Apply refuses it if that has ended.
+    async fn open_by_pass(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        known: &User,
+        proof: &Proof,
+    ) -> Result<AdmittedSession, PortalRefusal> {
+        let login = self.pass_login(connection, known);
+        for _ in 0..MAX_ROUNDS {
+            let current = self.state().user(&known.username).cloned();
+            let user = current.filter(|user| user.incarnation == known.incarnation).ok_or(PortalRefusal::Unknown)?;
+            login.check(&user).map_err(|why| login.refuse(why))?;
+            let decision = match admit::run(&login, &user, proof).await {
+                Admission::Admitted(session) => Decision::Accepted(AdmittedSession::new(session)),
+                Admission::Rejected(why) => return Err(login.refuse(why)),
+                Admission::Refused(why) => Decision::AcceptedButRefused(why),
+                Admission::Unavailable(why) => Decision::Unavailable(why),
+                Admission::UserChanged => continue,
+            };
+            record(&login, &decision);
+            return if let Decision::Accepted(admitted) = decision { Ok(admitted) } else { Err(decision.into()) };
+        }
+        Err(PortalRefusal::Unknown)
+    }
+
+    /// Logs a step in the user's name, and gives the nodes a moment to make its cuts.
+    async fn submit_for(&self, connection: &Connection, user: &User, step: PortalStep) -> Result<(), PortalRefusal> {
+        let cluster = &self.services.cluster;
+        let actor = format!("user {} from {}", user.username, connection.remote().ip());
+        let submitted = cluster.submit(CommandId::Request(new_request_id()), &actor, step.of(user), ELECTION_WAIT);
+        match submitted.await.map_err(unavailable)?.reply {
+            Ok(CommandOutput::Revoked { nodes, .. }) if !nodes.is_empty() => {
+                cluster.cuts_effective(&nodes, cluster.state().applied_index(), CONFIRM_TIME).await;
+                Ok(())
+            }
+            Ok(_) => Ok(()),
+            Err(Refusal::NameNotFound { .. } | Refusal::UserNotFound { .. }) => Err(PortalRefusal::Unknown),
+            Err(Refusal::Invalid(why)) => Err(PortalRefusal::Invalid(why)),
+            Err(Refusal::UserChanged { .. }) => Err(unavailable("the account has just been changed: try again")),
+            // Other refusals can name other users and their homes.
+            Err(refusal) => {
+                tracing::warn!(sender = "portal", username = %user.username, %refusal, "a change is refused");
+                Err(PortalRefusal::Forbidden("the server has refused this change: ask its operator".into()))
+            }
+        }
+    }
+}
+
+impl Login<'_> {
+    /// Records the refusal of a valid ticket or link.
+    fn refuse(&self, why: RefusalReason) -> PortalRefusal {
+        let text = why.text.to_string();
+        record(self, &Decision::Rejected(why));
+        PortalRefusal::Forbidden(text)
+    }
+}

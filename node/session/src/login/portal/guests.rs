@@ -1,0 +1,129 @@
+//! Creates and finds links, and admits their guests (protocol rules 24.8 to 24.10).
+
+use std::sync::Arc;
+
+use flotilla_auth::{Secret, Verdict};
+use flotilla_model::command::PortalStep;
+use flotilla_model::{Link, LinkId, LinkSpec, SecretDigest, State, User};
+
+use super::{Holder, PortalRefusal, digest_of, unavailable};
+use crate::connection::Connection;
+use crate::connection::login_progress::Proof;
+use crate::core::Core;
+use crate::credentials::directory::{Directory, DirectoryVerdict};
+use crate::login::AdmittedSession;
+use crate::rules::wall_time;
+
+/// The login method of a guest's session.
+pub(super) const METHOD: &str = "link";
+
+/// A working link with its owner. It may have no use left.
+#[derive(Clone)]
+pub struct Guest {
+    pub link: Arc<Link>,
+    pub owner: Arc<User>,
+}
+
+impl Core {
+    /// Returns whether something can tell at any time if the user may still log in. Hooks need a credential for that.
+    pub fn can_have_links(&self, user: &User) -> bool {
+        user.rules.checked_by.is_empty() || self.searchable_directory(user).is_some()
+    }
+
+    fn searchable_directory(&self, user: &User) -> Option<&dyn Directory> {
+        self.directories().iter().map(|one| &*one.directory).find(|one| one.has_entries() && one.checks(user))
+    }
+
+    pub async fn create_link(
+        &self,
+        connection: &Connection,
+        Holder { user, ticket }: &Holder,
+        spec: LinkSpec,
+    ) -> Result<(), PortalRefusal> {
+        if !self.can_have_links(user) {
+            return Err(PortalRefusal::Forbidden("the directory of this account allows no links".into()));
+        }
+        self.submit_for(connection, user, PortalStep::CreateLink { spec, ticket: ticket.digest }).await
+    }
+
+    pub async fn revoke_link(&self, connection: &Connection, holder: &Holder, id: LinkId) -> Result<(), PortalRefusal> {
+        self.submit_for(connection, &holder.user, PortalStep::RevokeLink(id)).await
+    }
+
+    /// Returns the link with this secret, if it works from this address now. The connection is then a guest's.
+    pub async fn find_link(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        secret: &str,
+    ) -> Result<Guest, PortalRefusal> {
+        let digest = digest_of(secret.as_bytes());
+        let find = |state: &State| {
+            let link = state.link(LinkId::of(&digest)).filter(|link| link.spec.digest == digest)?;
+            let owner = state.user(&link.owner).filter(|_| state.link_obstacle(link, wall_time()).is_none())?;
+            Some(Guest { link: Arc::clone(link), owner: Arc::clone(owner) })
+        };
+        let guest = self.find_fresh(find).await?;
+        connection.link.get_or_init(|| Arc::clone(&guest.link));
+        let login = self.pass_login(connection, &guest.owner);
+        login.check(&guest.owner).map_err(|why| for_guest(login.refuse(why)))?;
+        Ok(guest)
+    }
+
+    pub async fn check_link_password(&self, link: &Link, password: &Secret) -> Result<(), PortalRefusal> {
+        let Some(stored) = &link.spec.password_hash else { return Ok(()) };
+        match self.verifier.verify(&format!("link/{}", link.id()), 0, stored, password).await {
+            Verdict::Right => Ok(()),
+            Verdict::Busy => Err(unavailable("too many logins at this moment, try again later")),
+            _ => Err(PortalRefusal::Wrong { is_guess: true }),
+        }
+    }
+
+    /// Opens the owner's session, narrowed to the link.
+    pub async fn open_by_link(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        Guest { link, owner }: &Guest,
+    ) -> Result<AdmittedSession, PortalRefusal> {
+        if !owner.rules.checked_by.is_empty() {
+            let directory = self.searchable_directory(owner).ok_or(PortalRefusal::Unknown)?;
+            match self.look_up(directory, owner.username.as_str()).await.map(|found| found.verdict) {
+                Some(Ok(DirectoryVerdict::Accepted(user))) if user.username == owner.username => {}
+                Some(Err(why)) => return Err(for_guest(unavailable(why))),
+                _ => return Err(PortalRefusal::Unknown),
+            }
+        }
+        connection.link.get_or_init(|| Arc::clone(link));
+        let mut proof = Proof::new(owner);
+        proof.steps.push(METHOD);
+        self.open_by_pass(connection, owner, &proof).await.map_err(for_guest)
+    }
+
+    /// Spends a use of the link, unless this transfer has done so before.
+    pub async fn begin_transfer(
+        &self,
+        connection: &Connection,
+        guest: &Guest,
+        transfer: SecretDigest,
+    ) -> Result<(), PortalRefusal> {
+        self.submit_for(connection, &guest.owner, PortalStep::BeginTransfer { link: guest.link.id(), transfer }).await
+    }
+
+    /// Must succeed before a dropped file is published. It succeeds once for each use.
+    pub async fn end_transfer(
+        &self,
+        connection: &Connection,
+        guest: &Guest,
+        transfer: SecretDigest,
+    ) -> Result<(), PortalRefusal> {
+        self.submit_for(connection, &guest.owner, PortalStep::EndTransfer { link: guest.link.id(), transfer }).await
+    }
+}
+
+/// Removes all that a refusal says about the owner.
+fn for_guest(refusal: PortalRefusal) -> PortalRefusal {
+    match refusal {
+        PortalRefusal::Full(_) => PortalRefusal::Full("the link is busy: try again in a moment".into()),
+        PortalRefusal::Unavailable(_) => unavailable("the service is not available: try again in a moment"),
+        _ => PortalRefusal::Unknown,
+    }
+}

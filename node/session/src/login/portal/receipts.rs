@@ -1,0 +1,63 @@
+//! Reads a user's own file events from the history, for the user itself.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use flotilla_archive::{ChainedEvent, EventFilter, Gap, Search};
+use flotilla_model::event::EventKind;
+use flotilla_model::{AutomationSpec, FileEvent, FileVerb, Permission, RetentionRun, User};
+
+use super::{PortalRefusal, unavailable};
+use crate::core::Core;
+use crate::files::path::VPath;
+use crate::login::verify::ELECTION_WAIT;
+use crate::rules::patterns::NameAccess;
+use crate::rules::rights::{StorageUser, allows};
+
+const KINDS: [&str; 5] = ["upload", "download", "rename", "delete", "file_events_in_doubt"];
+
+/// One page of a user's file events, newest first.
+pub struct Receipts {
+    pub events: Vec<ChainedEvent>,
+    /// The periods whose events may be missing, in Unix milliseconds.
+    pub gaps: Vec<RangeInclusive<u64>>,
+    /// The `before` of the next page.
+    pub next: Option<u64>,
+}
+
+impl Core {
+    /// Returns at most `limit` of the events whose numbers are below `before`.
+    pub async fn receipts(&self, user: &Arc<User>, before: u64, limit: usize) -> Result<Receipts, PortalRefusal> {
+        self.services.cluster.barrier(ELECTION_WAIT).await.map_err(unavailable)?;
+        let (state, username, kinds) = (self.state(), user.username.to_string(), KINDS.map(String::from).into());
+        let filter = EventFilter { username, kinds, from_time: user.created_at, ..EventFilter::default() };
+        let (lost, numbers) = (Gap::lost_periods(&state, &filter), 1..=before.saturating_sub(1));
+        let page = self.services.history().search(&state, Search { filter, numbers, newest_first: true, limit }).await;
+        let next = (!page.rest.is_empty()).then(|| page.rest.end() + 1);
+        let lost = lost.into_iter().filter(|gap| (next.unwrap_or(0)..before).contains(&gap.first));
+        let missing = page.missing.into_iter().chain(lost).filter(|gap| gap.until_time >= user.created_at);
+        let mut gaps = Vec::from_iter(missing.map(|gap| gap.from_time.max(user.created_at)..=gap.until_time));
+        // A name that one storage hides stays hidden on all, so case is ignored.
+        let (view, mut events) = (StorageUser::new(Arc::clone(user), true), page.events);
+        events.retain(|event| event.index >= user.incarnation);
+        events.retain(|event| {
+            if let EventKind::FileEventsInDoubt { since, .. } = &event.fact {
+                gaps.push(since.0..=event.wall.0);
+            }
+            event.file().is_some_and(|file| is_visible(&view, file))
+        });
+        Ok(Receipts { events, gaps, next })
+    }
+}
+
+/// A job works on names that the user has not given, so the user must be able to list them.
+fn is_visible(user: &StorageUser, file: &FileEvent) -> bool {
+    let is_job = [AutomationSpec::PROTOCOL, RetentionRun::PROTOCOL].contains(&file.protocol().name);
+    let may_see = |path: &Vec<u8>| {
+        VPath::parse(path).is_ok_and(|path| {
+            user.check_path(&path, NameAccess::Look).is_ok()
+                && (!is_job || allows(user, &path.parent(), Permission::List))
+        })
+    };
+    may_see(&file.path) && (file.verb != FileVerb::Rename || may_see(&file.target))
+}

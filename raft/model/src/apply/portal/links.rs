@@ -1,0 +1,112 @@
+//! Creates and revokes links, and spends their uses (protocol section 24).
+
+use super::{cut_sessions, edit, require, revoked};
+use crate::apply::{Scope, cut, open_session, validate};
+use crate::command::LinkEvent;
+use crate::event::EventKind;
+use crate::{
+    CommandOutput, CutReason, Link, LinkId, LinkKind, LinkSpec, PortalRight, Refusal, Reply, SecretDigest, User,
+};
+
+const MAX_PATH_BYTES: usize = 1_024;
+
+fn bounds(spec: &LinkSpec) -> Result<(), Refusal> {
+    validate::text("name", &spec.name, 1, 100)?;
+    validate::text("message", &spec.message, 0, 500)?;
+    validate::password(spec.password_hash.as_deref())?;
+    match &spec.kind {
+        _ if spec.path.len() > MAX_PATH_BYTES || !spec.path.starts_with(b"/") => Err(validate::invalid(
+            "path",
+            format_args!("a link's path is absolute, and has {MAX_PATH_BYTES} bytes at most"),
+        )),
+        LinkKind::File { version } => validate::text("version", version, 1, 128),
+        LinkKind::Drop if spec.max_uses == 0 => Err(validate::invalid("max_uses", "a link that takes files needs it")),
+        LinkKind::Drop if spec.max_size == 0 => Err(validate::invalid("max_size", "a link that takes files needs it")),
+        LinkKind::Drop | LinkKind::Folder => Ok(()),
+    }
+}
+
+pub(super) fn create(scope: &mut Scope<'_>, user: &User, spec: &LinkSpec) -> Reply {
+    bounds(spec)?;
+    require(user, PortalRight::Links)?;
+    let place =
+        scope.state.link_place(user, &spec.path).ok_or_else(|| validate::invalid("path", "it leads nowhere"))?;
+    let (owner, spec, event) = (user.username.clone(), spec.clone(), scope.state.last_event_number());
+    let link = Link { owner, spec, created_at: scope.wall, uses: 0, transfers: Vec::new(), place, event };
+    let (id, taken) = (link.id(), scope.state.link(link.id()).map(|_| "its id is taken"));
+    if let Some(why) = scope.state.link_obstacle(&link, scope.wall).or(taken) {
+        return Err(validate::invalid("link", why));
+    }
+    if scope.state.links_of(&user.username).count() >= Link::MAX_PER_USER {
+        let has_ended = |old: &Link| scope.state.link_end(old, scope.wall).is_some();
+        let oldest = scope.state.links_of(&user.username).find(|old| has_ended(old)).map(|old| old.id());
+        let full = || validate::invalid("link", format_args!("there are {} already: end one", Link::MAX_PER_USER));
+        remove(scope, user, oldest.ok_or_else(full)?);
+    }
+    let LinkSpec { kind, path, expires, max_uses, .. } = link.spec.clone();
+    scope.put(link);
+    edit(scope, &user.username, |row| row.links.push(id));
+    announce(scope, user, id, LinkEvent::Created { kind: kind.word().into(), path, expires, max_uses });
+    Ok(CommandOutput::Revision(scope.index))
+}
+
+pub(super) fn revoke(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
+    owned(scope, user, id)?;
+    announce(scope, user, id, LinkEvent::Revoked);
+    Ok(remove(scope, user, id))
+}
+
+fn remove(scope: &mut Scope<'_>, user: &User, id: LinkId) -> CommandOutput {
+    scope.remove::<Link>(&id);
+    edit(scope, &user.username, |row| row.links.retain(|other| *other != id));
+    revoked(cut_sessions(scope, user, |row| row.link() == Some(id)), scope)
+}
+
+fn announce(scope: &mut Scope<'_>, user: &User, id: LinkId, event: LinkEvent) {
+    scope.event(EventKind::Link { username: user.username.clone(), id, event });
+}
+
+fn unknown(id: LinkId) -> Refusal {
+    Refusal::NameNotFound { name: format!("link {id}") }
+}
+
+fn owned(scope: &Scope<'_>, user: &User, id: LinkId) -> Result<Link, Refusal> {
+    scope
+        .state
+        .link(id)
+        .filter(|link| link.owner == user.username)
+        .map(|link| Link::clone(link))
+        .ok_or_else(|| unknown(id))
+}
+
+pub(super) fn begin_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    if !link.admits(transfer) || scope.state.link_obstacle(&link, scope.wall).is_some() {
+        return Err(unknown(id));
+    }
+    if !link.transfers.contains(transfer) {
+        link.uses = link.uses.saturating_add(1);
+        link.transfers.drain(..(link.transfers.len() + 1).saturating_sub(Link::MAX_TRANSFERS));
+        link.transfers.push(*transfer);
+        scope.put(link);
+    }
+    Ok(CommandOutput::Nothing)
+}
+
+pub(super) fn end_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    link.transfers.remove(link.transfers.iter().position(|open| open == transfer).ok_or_else(|| unknown(id))?);
+    scope.put(link);
+    Ok(CommandOutput::Nothing)
+}
+
+pub(super) fn make_room(scope: &mut Scope<'_>, user: &User) -> CommandOutput {
+    if open_session::check_session_limit(scope.state, user).is_err()
+        && let Some(guest) =
+            cut::few_uncut(scope, &user.username).into_iter().flatten().find(|row| row.link().is_some())
+    {
+        cut::mark(scope, &guest, CutReason::OwnerNeedsSlot);
+        return revoked(vec![guest.id.node], scope);
+    }
+    CommandOutput::Nothing
+}

@@ -1,0 +1,73 @@
+//! The commands and events of the portal: tickets, a user's own credentials, and links (protocol section 24).
+
+use serde::{Deserialize, Serialize};
+
+use super::NewTotp;
+use crate::{LinkId, LinkSpec, LogIndex, SecretDigest, Ticket, User, Username, WallTime};
+
+/// A step for one version of a user.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortalCommand {
+    pub username: Username,
+    pub incarnation: LogIndex,
+    /// The revision whose credentials were verified. Only the steps that follow a password check it.
+    pub credential_revision: LogIndex,
+    pub step: PortalStep,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PortalStep {
+    IssueTicket(Ticket),
+    EndTicket(SecretDigest),
+    /// `enrolment` is the revision whose code the user has spent for this change.
+    ChangeCredential {
+        new: OwnCredential,
+        enrolment: Option<LogIndex>,
+    },
+    /// Creates a link for the holder of a ticket.
+    CreateLink {
+        spec: LinkSpec,
+        ticket: SecretDigest,
+    },
+    RevokeLink(LinkId),
+    /// Spends a use, unless the transfer has done so.
+    BeginTransfer {
+        link: LinkId,
+        transfer: SecretDigest,
+    },
+    /// Allows a dropped file to be published. A further one needs another use.
+    EndTransfer {
+        link: LinkId,
+        transfer: SecretDigest,
+    },
+    /// Cuts the newest guest's session, if the user is at its session limit.
+    MakeRoom,
+}
+
+/// All that a user can change about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OwnCredential {
+    PasswordHash(String),
+    Keys(Vec<String>),
+    /// Its protocols are added to those of the present enrolment.
+    Totp(NewTotp),
+}
+
+impl PortalStep {
+    /// Returns the command for the user as it is now.
+    pub fn of(self, user: &User) -> super::Command {
+        let User { username, incarnation, credential_revision, .. } = user;
+        super::Command::Portal(Box::new(PortalCommand {
+            username: username.clone(),
+            incarnation: *incarnation,
+            credential_revision: *credential_revision,
+            step: self,
+        }))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LinkEvent {
+    Created { kind: String, path: Vec<u8>, expires: WallTime, max_uses: u32 },
+    Revoked,
+}

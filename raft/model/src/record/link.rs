@@ -1,0 +1,163 @@
+//! A link, through which guests fetch or drop a user's files (protocol section 24).
+
+use std::fmt;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{HTTP, NO_OPEN_LINKS, Name, PortalRight, Root, SecretDigest, State, Status, User, Username, WallTime};
+
+/// The public name of a link: the first six bytes of its secret's digest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct LinkId(u64);
+
+impl LinkId {
+    pub fn of(digest: &SecretDigest) -> LinkId {
+        LinkId((u128::from_be_bytes(*digest) >> 80) as u64)
+    }
+}
+
+impl fmt::Display for LinkId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012x}", self.0)
+    }
+}
+
+impl FromStr for LinkId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<LinkId, Self::Err> {
+        let is_id = text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        u64::from_str_radix(text, 16).ok().filter(|_| is_id).map(LinkId).ok_or("a link's id has 12 hexadecimal digits")
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LinkKind {
+    /// Guests read one file, as long as it has this version.
+    File { version: String },
+    /// Guests list one folder and read its files.
+    Folder,
+    /// Guests create files in one folder.
+    Drop,
+}
+
+impl LinkKind {
+    pub fn word(&self) -> &'static str {
+        match self {
+            LinkKind::File { .. } => "file",
+            LinkKind::Folder => "folder",
+            LinkKind::Drop => "drop",
+        }
+    }
+}
+
+/// The fields of a link that its owner chooses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkSpec {
+    pub digest: SecretDigest,
+    pub kind: LinkKind,
+    /// The absolute path in the owner's view.
+    pub path: Vec<u8>,
+    /// The owner's name as guests see it.
+    pub name: String,
+    pub message: String,
+    pub expires: WallTime,
+    /// The number of files that may pass; 0 = unlimited.
+    pub max_uses: u32,
+    /// The size limit of a dropped file, in bytes.
+    pub max_size: u64,
+    pub password_hash: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    pub owner: Username,
+    pub spec: LinkSpec,
+    pub created_at: WallTime,
+    pub uses: u32,
+    /// The transfers that have spent a use and may go on without another, oldest first.
+    pub(crate) transfers: Vec<SecretDigest>,
+    pub(crate) place: LinkPlace,
+    /// The number of the last event before the link.
+    pub(crate) event: u64,
+}
+
+/// The owner's role, the root that holds the link's path, and the path within that root.
+pub(crate) type LinkPlace = (Option<Name>, Root, Vec<u8>);
+
+impl Link {
+    pub const MAX_PER_USER: usize = 256;
+    pub(crate) const MAX_TRANSFERS: usize = 64;
+
+    pub fn id(&self) -> LinkId {
+        LinkId::of(&self.spec.digest)
+    }
+
+    /// Returns the number of further files that may pass, or `None` without a limit.
+    pub fn uses_left(&self) -> Option<u32> {
+        (self.spec.max_uses > 0).then(|| self.spec.max_uses.saturating_sub(self.uses))
+    }
+
+    /// Returns whether the transfer has spent a use already, or could spend one.
+    pub fn admits(&self, transfer: &SecretDigest) -> bool {
+        self.uses_left() != Some(0) || self.transfers.contains(transfer)
+    }
+}
+
+impl State {
+    pub fn link(&self, id: LinkId) -> Option<&Arc<Link>> {
+        self.links.get(&id)
+    }
+
+    /// Returns a user's links, oldest first. Some may have ended.
+    pub fn links_of(&self, username: &Username) -> impl DoubleEndedIterator<Item = &Arc<Link>> + use<'_> {
+        self.portal_users.get(username).into_iter().flat_map(|row| &row.links).filter_map(|id| self.link(*id))
+    }
+
+    /// Returns why a link does not work at the time `now`, apart from its uses and its owner's login rules.
+    pub fn link_obstacle(&self, link: &Link, now: WallTime) -> Option<&'static str> {
+        let Some(owner) = self.user(&link.owner) else { return Some("its owner was removed") };
+        let has_lapsed = self.portal_users.get(&link.owner).is_some_and(|row| row.lapsed.contains(&link.id()));
+        let history = [
+            (link.spec.expires <= now, "it has expired"),
+            (!self.is_unbroken_since(link.event), "the cluster was restored or recovered"),
+        ];
+        let lapse = has_lapsed.then_some("its owner's rights or folders were changed");
+        first_reason(history).or_else(|| self.link_misfit(link, owner)).or(lapse)
+    }
+
+    /// Returns why a link does not fit its owner's settings.
+    pub(crate) fn link_misfit(&self, link: &Link, owner: &User) -> Option<&'static str> {
+        let lacks_password = link.spec.password_hash.is_none() && owner.rules.web_client_has(NO_OPEN_LINKS);
+        first_reason([
+            (self.link_place(owner, &link.spec.path).as_ref() != Some(&link.place), "its path leads elsewhere now"),
+            (!owner.rules.portal_allows(PortalRight::Links), "its owner may not have links"),
+            (lacks_password, "its owner's links need a password"),
+        ])
+    }
+
+    /// Like [`Self::link_obstacle`], but spent uses and an owner who is shut out count too.
+    pub fn link_end(&self, link: &Link, now: WallTime) -> Option<&'static str> {
+        let is_shut_out = self.user(&link.owner).is_some_and(|owner| {
+            let is_denied = owner.filters.denied_protocols.iter().any(|name| name == HTTP);
+            is_denied || owner.status != Status::Enabled || owner.expired(now)
+        });
+        let others =
+            [(link.uses_left() == Some(0), "its uses are spent"), (is_shut_out, "its owner may not log in now")];
+        self.link_obstacle(link, now).or(first_reason(others))
+    }
+
+    pub(crate) fn link_place(&self, user: &User, path: &[u8]) -> Option<LinkPlace> {
+        let Some((mount, within)) = user.rules.mount_of(path) else {
+            return Some((user.role.clone(), user.home.clone(), path.to_vec()));
+        };
+        let target = self.resolve_mount(&user.username, user.role.as_ref(), mount).ok()?;
+        Some((user.role.clone(), target.root, [target.subpath.as_bytes(), b"/", within].concat()))
+    }
+}
+
+fn first_reason<const N: usize>(reasons: [(bool, &'static str); N]) -> Option<&'static str> {
+    reasons.into_iter().find_map(|(holds, why)| holds.then_some(why))
+}

@@ -1,0 +1,214 @@
+//! Tests tickets, a user's own credentials and links (protocol section 24).
+
+use flotilla_model::command::*;
+use flotilla_model::*;
+use proptest::prelude::*;
+
+use crate::file_events::logged_in;
+use crate::world::*;
+
+const NEVER: WallTime = WallTime(u64::MAX);
+
+pub fn demo(world: &World) -> User {
+    User::clone(world.state.user(&name("demo")).unwrap())
+}
+
+fn step(world: &mut World, step: PortalStep) -> Reply {
+    let command = step.of(&demo(world));
+    world.run(command)
+}
+
+fn update(world: &mut World, patch: UserPatch) {
+    world.run(Command::UpdateUser(UpdateUser { username: name("demo"), expected_revision: None, patch })).unwrap();
+}
+
+fn granting(rights: &[&str]) -> UserPatch {
+    UserPatch { rules: vec![Rule::Portal(rights.iter().map(ToString::to_string).collect())], ..UserPatch::default() }
+}
+
+pub fn with_portal() -> World {
+    let (mut world, _) = logged_in(level::PORTAL);
+    update(
+        &mut world,
+        UserPatch { max_sessions: Some(0), password_hash: Some(Some(hash(0))), ..granting(&PortalRight::NAMES) },
+    );
+    world
+}
+
+fn hash(number: u64) -> String {
+    format!("$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$hash{number}")
+}
+
+pub fn ticket(number: u8) -> Ticket {
+    Ticket { digest: [number; 16], enrolment: None, expires: NEVER }
+}
+
+fn is_valid(world: &World, number: u8) -> bool {
+    world.state.ticket(&demo(world), &[number; 16], WallTime(world.wall)).is_some()
+}
+
+/// Opens a session as a node would that knows `user`.
+fn open_as(world: &mut World, user: &User, protocol: String, method: String) -> Option<SessionId> {
+    let open = OpenSession {
+        username: user.username.clone(),
+        incarnation: user.incarnation,
+        credential_revision: user.credential_revision,
+        remote: String::new(),
+        protocol,
+        method,
+        ahead: Amount::ZERO,
+        handshake: None,
+    };
+    let id = world.id(1);
+    match world.run_as(id, Command::OpenSession(open)) {
+        Ok(CommandOutput::Opened { session }) => Some(session),
+        _ => None,
+    }
+}
+
+fn open_by_ticket(world: &mut World, number: u8) -> Option<SessionId> {
+    open_as(world, &demo(world), HTTP.into(), format!("password:{}", ticket(number).suffix()))
+}
+
+fn open_by_link(world: &mut World, link: LinkId) -> Option<SessionId> {
+    open_as(world, &demo(world), StoredProtocol { name: HTTP, tls: None, link: Some(link) }.to_string(), "link".into())
+}
+
+fn create_link(world: &mut World, number: u8, max_uses: u32) -> Result<LinkId, Refusal> {
+    step(world, PortalStep::IssueTicket(ticket(255)))?;
+    let create = PortalStep::CreateLink { spec: drop_link(number, max_uses), ticket: [255; 16] };
+    step(world, create).map(|_| LinkId::of(&[number; 16]))
+}
+
+pub fn drop_link(number: u8, max_uses: u32) -> LinkSpec {
+    let (kind, path, name, message) = (LinkKind::Drop, b"/in".into(), "n".into(), String::new());
+    LinkSpec {
+        digest: [number; 16],
+        kind,
+        path,
+        name,
+        message,
+        expires: NEVER,
+        max_uses,
+        max_size: 1,
+        password_hash: None,
+    }
+}
+
+proptest! {
+    /// The model: a ticket is valid from a login that no revocation has overtaken until the next revocation. A session
+    /// works exactly as long as its ticket.
+    #[test]
+    fn tickets_and_their_sessions_follow_the_model(steps in prop::collection::vec((0..9_u8, 0..3_u8), 1..40)) {
+        let mut world = with_portal();
+        let (mut valid, mut sessions, mut verified) = ([false; 3], Vec::new(), demo(&world));
+        for (at, (action, number)) in steps.into_iter().enumerate() {
+            let slot = usize::from(number);
+            match action {
+                0 => verified = demo(&world),
+                1 | 2 => {
+                    let is_current = verified.credential_revision == demo(&world).credential_revision;
+                    prop_assert_eq!(world.run(PortalStep::IssueTicket(ticket(number)).of(&verified))
+                        .is_ok(), is_current);
+                    valid[slot] |= is_current;
+                }
+                3 => {
+                    let opened = open_by_ticket(&mut world, number);
+                    prop_assert_eq!(opened.is_some(), valid[slot]);
+                    sessions.extend(opened.map(|id| (id, slot)));
+                }
+                4 => valid[slot] &= step(&mut world, PortalStep::EndTicket([number; 16])).is_err(),
+                5 => {
+                    let new = OwnCredential::PasswordHash(hash(at as u64 + 1));
+                    step(&mut world, PortalStep::ChangeCredential { new, enrolment: None }).unwrap();
+                    valid = [false; 3];
+                }
+                6 => {
+                    update(&mut world, granting(&["files"]));
+                    update(&mut world, granting(&PortalRight::NAMES));
+                    valid = [false; 3];
+                }
+                7 => {
+                    let new = OwnCredential::Keys(vec![format!("ssh-ed25519 {at:0>68}")]);
+                    step(&mut world, PortalStep::ChangeCredential { new, enrolment: None }).unwrap();
+                }
+                _ => if let Some(&(session, slot)) = sessions.first() {
+                    world.run(Command::KillSession(KillSession { session })).unwrap();
+                    valid[slot] = false;
+                },
+            }
+            prop_assert_eq!([0, 1, 2].map(|number| is_valid(&world, number)), valid);
+            prop_assert!(sessions.iter().all(|(id, slot)| world.cut(*id).is_none() == valid[*slot]));
+            sessions.retain(|(_, slot)| valid[*slot]);
+        }
+    }
+
+    #[test]
+    fn a_link_publishes_no_more_files_than_it_has_uses(steps in prop::collection::vec((any::<bool>(), 0..4_u8),
+        1..40)) {
+        let (mut world, mut published) = (with_portal(), 0);
+        let link = create_link(&mut world, 1, 3).unwrap();
+        for (begins, number) in steps {
+            let transfer = [number; 16];
+            match begins {
+                true => drop(step(&mut world, PortalStep::BeginTransfer { link, transfer })),
+                false => published += u32::from(step(&mut world, PortalStep::EndTransfer { link, transfer }).is_ok()),
+            }
+            let uses = world.state.link(link).unwrap().uses;
+            prop_assert!(published <= uses && uses <= 3);
+        }
+    }
+}
+
+#[test]
+fn the_oldest_ticket_makes_way_and_an_enrolment_demands_its_code() {
+    let mut world = with_portal();
+    for number in 0..=64 {
+        step(&mut world, PortalStep::IssueTicket(ticket(number))).unwrap();
+    }
+    assert_eq!((is_valid(&world, 0), is_valid(&world, 1)), (false, true));
+    let enrol = |world: &mut World, protocol: &str, enrolment| {
+        let new = OwnCredential::Totp(NewTotp { sealed: vec![1; 40], protocols: vec![protocol.into()], used_step: 0 });
+        step(world, PortalStep::ChangeCredential { new, enrolment })
+    };
+    enrol(&mut world, "SSH", None).unwrap();
+    let enrolment = Some(world.state.applied_index());
+    assert!(!is_valid(&world, 1) && step(&mut world, PortalStep::IssueTicket(ticket(1))).is_err());
+    assert!(enrol(&mut world, HTTP, None).is_err());
+    enrol(&mut world, HTTP, enrolment).unwrap();
+    assert_eq!(world.state.totp(&TotpOwner::User(name("demo"))).unwrap().protocols, [HTTP, "SSH"]);
+}
+
+#[test]
+fn a_link_outlives_a_password_but_not_its_revocation_its_home_or_its_owner() {
+    let mut world = with_portal();
+    let [first, second] = [1, 2].map(|number| create_link(&mut world, number, 1).unwrap());
+    let guests = [first, second].map(|link| open_by_link(&mut world, link).unwrap());
+    update(&mut world, UserPatch { password_hash: Some(Some(hash(1))), ..UserPatch::default() });
+    step(&mut world, PortalStep::RevokeLink(first)).unwrap();
+    assert_eq!(guests.map(|guest| world.cut(guest)), [Some(CutReason::AccessEnded), None]);
+    assert_eq!(open_by_link(&mut world, first), None);
+
+    let home = demo(&world).home;
+    let restored = world.state.restored("new", &Default::default(), put_node(1), WallTime(world.wall)).unwrap();
+    assert_eq!(restored.link(second), None);
+    update(&mut world, UserPatch { home: Some(root("elsewhere")), ..UserPatch::default() });
+    assert_eq!(open_by_link(&mut world, second), None);
+    update(&mut world, UserPatch { home: Some(home), ..UserPatch::default() });
+    assert_eq!(open_by_link(&mut world, second), None);
+    assert_eq!(State::from_snapshot(world.state.to_snapshot()).unwrap().link(second), world.state.link(second));
+    world.run(Command::DeleteUser(DeleteUser { username: name("demo"), expected_revision: None })).unwrap();
+    assert_eq!(world.state.link(second), None);
+}
+
+#[test]
+fn a_denial_takes_from_the_rule_and_an_older_member_prevents_both() {
+    let mut world = with_portal();
+    for (denial, rights) in [("shares-disabled", 4), ("write-disabled", 0)] {
+        update(&mut world, UserPatch { rules: vec![Rule::WebClient(vec![denial.into()])], ..UserPatch::default() });
+        assert_eq!(demo(&world).rules.portal_rights().count(), rights);
+        assert!(create_link(&mut world, 1, 1).is_err());
+    }
+    let update = UpdateUser { username: name("demo"), expected_revision: None, patch: granting(&["files"]) };
+    assert_eq!(Command::UpdateUser(update).needs_level(), Some((level::PORTAL, "the portal")));
+}
