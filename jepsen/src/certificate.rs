@@ -1,4 +1,4 @@
-//! A self-signed certificate for the FTPS servers of a fault run or a benchmark.
+//! A self-signed certificate for the FTPS and HTTPS servers of a fault run or a benchmark.
 
 use std::fs::Permissions;
 use std::net::SocketAddr;
@@ -28,6 +28,17 @@ impl Certificate {
         std::fs::write(&key_file, made.signing_key.serialize_pem())?;
         std::fs::set_permissions(&key_file, Permissions::from_mode(0o600))?;
         Ok(Certificate { der: made.cert.der().clone(), file, key_file })
+    }
+
+    /// Returns the `[portal]` section of a node that serves HTTPS with this certificate.
+    pub fn portal_section(&self, address: SocketAddr) -> toml::Table {
+        let ([file, key_file], address) =
+            ([&self.file, &self.key_file].map(|path| path.display().to_string()), address.to_string());
+        toml::toml! {
+            [portal]
+            listen = [{ address = address }]
+            tls = { certificate_file = file, key_file = key_file }
+        }
     }
 
     /// Returns the `[ftp]` section of a node that serves explicit FTPS with this certificate.

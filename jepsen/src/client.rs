@@ -1,6 +1,7 @@
 //! SFTP clients: one built on russh, which gives control over each request, and OpenSSH's `sftp`.
 
 pub mod ftps;
+pub mod https;
 mod tap;
 
 use std::net::SocketAddr;

@@ -4,6 +4,7 @@ mod clocks;
 mod command;
 mod disk;
 mod ftps;
+mod portal;
 mod prepare;
 mod process;
 
@@ -41,6 +42,8 @@ pub struct Options {
     pub namespaces: bool,
     /// Lets clients use FTPS beside SFTP.
     pub ftps: bool,
+    /// Whether the nodes serve the portal.
+    pub https: bool,
     /// The product's binary.
     pub binary: PathBuf,
     /// The folder for all files of the run.
@@ -74,6 +77,8 @@ pub struct FaultCluster {
     pub recorder: Recorder,
     /// Each node's FTPS server, if [`Options::ftps`] is set.
     pub ftps: Vec<Endpoint>,
+    /// Each node's portal, if [`Options::https`] is set.
+    pub https: Vec<crate::client::https::Endpoint>,
     nodes: Vec<Mutex<Process>>,
     relays: Vec<tokio::process::Child>,
     /// The TCP relays that can delay and corrupt traffic between nodes, if [`Options::wires`] is set.
@@ -100,7 +105,9 @@ impl FaultCluster {
             Network::Switch(Switch::build(options.nodes, first, |plane, node| prepared.listener(plane, node)).await?)
         };
         prepare::rewrite(options, &folder, &network)?;
-        let ftps = ftps::configure(options, &folder, &mut network).await?;
+        let certificate = crate::certificate::Certificate::create(&options.folder)?;
+        let ftps = ftps::configure(options, &certificate, &folder, &mut network).await?;
+        let https = portal::configure(options, &certificate, &folder, &mut network).await?;
         let data = (1..=options.nodes).map(|node| folder.join(format!("node{node}/data")));
         let mut disks = Vec::new();
         if options.fault_disks {
@@ -133,8 +140,21 @@ impl FaultCluster {
         let processes = (1..=options.nodes).map(|node| Mutex::new(process(node)));
         let ids = parking_lot::Mutex::new((1..=options.nodes as u64).collect());
         let (nodes, token, binary) = (processes.collect(), prepared.token, options.binary.clone());
-        let fleet =
-            FaultCluster { nodes, network, recorder, ftps, relays, wires, token, binary, disks, storage, ids, folder };
+        let fleet = FaultCluster {
+            nodes,
+            network,
+            recorder,
+            ftps,
+            https,
+            relays,
+            wires,
+            token,
+            binary,
+            disks,
+            storage,
+            ids,
+            folder,
+        };
         for node in 1..=options.nodes {
             fleet.begin(node).await?;
         }

@@ -5,6 +5,7 @@ mod balanced;
 pub mod events;
 mod exclusive;
 mod ftps;
+mod https;
 pub mod quota;
 pub mod revocation;
 pub mod sampler;
@@ -99,12 +100,15 @@ impl World {
         Ok(Arc::new(World { fleet, recorder, seed, filesystem, balancer, phase, serving, network_fault }))
     }
 
-    /// Returns the route of a session on `node`. Every third session goes through the balancer, and every second uses
-    /// FTPS if the run has it.
+    /// Returns the route of a session on `node`. Every third session goes through the balancer. Every fourth uses FTPS,
+    /// and every fourth HTTPS, if the run has them.
     pub fn route(&self, node: Place, session: u64) -> Route {
-        let is_sftp = self.fleet.ftps.is_empty() || session.is_multiple_of(2);
-        let protocol = if is_sftp { Protocol::Sftp } else { Protocol::Ftps };
-        Route { node, protocol, is_balanced: session.is_multiple_of(3) }
+        let protocol = match session % 4 {
+            3 if !self.fleet.https.is_empty() => Protocol::Https,
+            1 | 3 if !self.fleet.ftps.is_empty() => Protocol::Ftps,
+            _ => Protocol::Sftp,
+        };
+        Route { node, protocol, is_balanced: session.is_multiple_of(3), holds_slot: false }
     }
 
     /// Returns the login address for a session on `node` that must use SFTP.
@@ -174,6 +178,9 @@ impl World {
         let password = crate::lab::password_of(name);
         let mut body = json!({"username": name, "password": password, "status": 1, "permissions": {"/": ["*"]}});
         fields.as_object().into_iter().flatten().for_each(|(name, value)| body[name] = value.clone());
+        if !self.fleet.https.is_empty() {
+            body["filters"]["portal"] = json!(["files"]);
+        }
         if let Some(filesystem) = &self.filesystem {
             body["filesystem"] = serde_json::from_str(&filesystem.replace("{user}", name))?;
         }

@@ -92,7 +92,7 @@ impl Ftps {
 
 /// Returns a connector with its own session store, so that data connections resume their control connection's session.
 /// It speaks TLS 1.2, because rustls uses a TLS 1.3 ticket only once.
-fn connector(certificate: CertificateDer<'static>) -> Result<TlsConnector> {
+pub(super) fn connector(certificate: CertificateDer<'static>) -> Result<TlsConnector> {
     let mut roots = RootCertStore::empty();
     roots.add(certificate)?;
     let config = ClientConfig::builder_with_provider(Arc::new(crypto::aws_lc_rs::default_provider()))

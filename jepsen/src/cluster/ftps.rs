@@ -16,13 +16,18 @@ use crate::net::{Network, Place};
 const PORTS_PER_NODE: u16 = 11;
 
 /// Replaces each node's `[ftp]` section, and returns the servers in the nodes' order. A run without FTPS has none.
-pub async fn configure(options: &Options, folder: &Path, network: &mut Network) -> Result<Vec<Endpoint>> {
+pub async fn configure(
+    options: &Options,
+    certificate: &Certificate,
+    folder: &Path,
+    network: &mut Network,
+) -> Result<Vec<Endpoint>> {
     if !options.ftps {
         return Ok(Vec::new());
     }
-    let (certificate, mut endpoints) = (Certificate::create(&options.folder)?, Vec::new());
+    let mut endpoints = Vec::new();
     for node in 1..=options.nodes {
-        let address = control_address(options, node);
+        let address = address(options, node, PORTS_PER_NODE * node as u16);
         let passive = address.port() + 1..=address.port() + PORTS_PER_NODE - 1;
         // All clients share one address. Without reuse, a delayed data connection could serve another session.
         let section = certificate.ftp_section(address, passive.clone(), true);
@@ -37,8 +42,9 @@ pub async fn configure(options: &Options, folder: &Path, network: &mut Network) 
     Ok(endpoints)
 }
 
-fn control_address(options: &Options, node: Place) -> SocketAddr {
-    let port = FTP_PORTS.start() + PORTS_PER_NODE * node as u16;
+/// Returns a node's address with the port `number` among those that carry client traffic.
+pub(super) fn address(options: &Options, node: Place, number: u16) -> SocketAddr {
+    let port = FTP_PORTS.start() + number;
     match options.namespaces {
         true => (ip(node), port).into(),
         // A loopback address of its own keeps these ports apart from those of other tests.
@@ -46,9 +52,12 @@ fn control_address(options: &Options, node: Place) -> SocketAddr {
     }
 }
 
-fn replace_section(file: &Path, section: toml::Table) -> Result<()> {
+pub(super) fn replace_section(file: &Path, section: toml::Table) -> Result<()> {
     let mut config: toml::Table = std::fs::read_to_string(file)?.parse()?;
-    ensure!(config.contains_key("ftp"), "this binary serves no FTP: run it with --protocols sftp");
+    ensure!(
+        config.contains_key("ftp") || !section.contains_key("ftp"),
+        "this binary serves no FTP: run it with --protocols sftp"
+    );
     config.extend(section);
     Ok(std::fs::write(file, toml::to_string(&config)?)?)
 }

@@ -43,7 +43,8 @@ impl Balancer {
         }
         let nodes: Vec<(usize, SocketAddr)> = fleet.places().map(|place| (place - 1, fleet.sftp(place))).collect();
         let mut toward = BTreeMap::new();
-        for node in fleet.ftps.iter().map(|ftps| ftps.control).enumerate().chain(nodes.clone()) {
+        let portals = fleet.https.iter().map(|https| https.address).enumerate();
+        for node in fleet.ftps.iter().map(|ftps| ftps.control).enumerate().chain(portals).chain(nodes.clone()) {
             toward.insert(node.1, listen(&mut tasks, vec![node], &ready).await?);
         }
         let address = listen(&mut tasks, nodes, &ready).await?;

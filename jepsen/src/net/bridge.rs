@@ -16,7 +16,7 @@ use super::{Cuts, Place, Plane};
 /// The environment variable which shows that this program has already restarted itself in private namespaces.
 const INSIDE: &str = "FLOTILLA_JEPSEN_INSIDE";
 
-/// The nodes' FTP ports, for control and data. They carry client traffic.
+/// The nodes' FTP ports, for control and data, and the portal's. They carry client traffic.
 pub const FTP_PORTS: RangeInclusive<u16> = 3000..=3099;
 
 /// A test network made of a Linux bridge, its nftables rules and one network namespace per node.

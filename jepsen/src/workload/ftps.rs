@@ -110,6 +110,6 @@ fn is_missing(error: &Error) -> bool {
     matches!(error.downcast_ref(), Some(Reply { code: 550, text }) if text.to_lowercase().contains("no such file"))
 }
 
-async fn within<T>(limit: Duration, steps: impl Future<Output = Result<T>>) -> Result<T> {
+pub(super) async fn within<T>(limit: Duration, steps: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::time::timeout(limit, steps).await.with_context(|| format!("no answer within {limit:?}"))?
 }

@@ -1,4 +1,4 @@
-//! A session over SFTP or FTPS, with the operations that both protocols have.
+//! A session over SFTP, FTPS or HTTPS, with the operations that the protocols share.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,9 +7,10 @@ use anyhow::Result;
 use russh_sftp::protocol::FileAttributes;
 
 use super::ssh::{self, Change, ChangeOutcome, ConnectFailure};
-use super::{World, ftps};
+use super::{World, ftps, https};
 use crate::client::Sftp;
 use crate::client::ftps::{Endpoint, Ftps};
+use crate::client::https::Request;
 use crate::net::Place;
 
 /// A protocol that clients speak.
@@ -18,6 +19,7 @@ use crate::net::Place;
 pub enum Protocol {
     Sftp,
     Ftps,
+    Https,
 }
 
 /// The way that a client takes to a node.
@@ -27,6 +29,8 @@ pub struct Route {
     pub protocol: Protocol,
     /// Whether the client connects through the balancer. Data connections never do.
     pub is_balanced: bool,
+    /// Whether a session of the portal keeps its slot between requests, as those of other protocols do.
+    pub holds_slot: bool,
 }
 
 impl Route {
@@ -34,6 +38,7 @@ impl Route {
         let direct = match self.protocol {
             Protocol::Sftp => world.fleet.sftp(self.node),
             Protocol::Ftps => world.fleet.ftps[self.node - 1].control,
+            Protocol::Https => world.fleet.https[self.node - 1].address,
         };
         if self.is_balanced { world.balancer.toward(direct) } else { direct }
     }
@@ -48,6 +53,7 @@ impl Route {
 pub enum Session {
     Sftp(Sftp),
     Ftps(Ftps),
+    Https(https::Portal),
 }
 
 impl Session {
@@ -60,6 +66,10 @@ impl Session {
                 let endpoint = Endpoint { control: address, ..world.fleet.ftps[route.node - 1].clone() };
                 ftps::login(endpoint, user, limit).await.map(Session::Ftps)
             }
+            Protocol::Https => {
+                let endpoint = crate::client::https::Endpoint { address, ..world.fleet.https[route.node - 1].clone() };
+                https::login(endpoint, user, route.holds_slot, limit).await.map(Session::Https)
+            }
         }
     }
 
@@ -67,6 +77,7 @@ impl Session {
         match self {
             Session::Sftp(_) => Protocol::Sftp,
             Session::Ftps(_) => Protocol::Ftps,
+            Session::Https(_) => Protocol::Https,
         }
     }
 
@@ -74,6 +85,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => sftp.valve.local_address(),
             Session::Ftps(ftps) => ftps.local_address,
+            Session::Https(portal) => portal.https.valve.local_address(),
         }
     }
 
@@ -81,6 +93,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => sftp.ssh.is_closed(),
             Session::Ftps(ftps) => ftps.is_closed(),
+            Session::Https(portal) => portal.https.is_closed(),
         }
     }
 
@@ -89,6 +102,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => sftp.raw.stat("/").await.map(drop).map_err(|error| error.to_string()),
             Session::Ftps(ftps) => ftps.command("MLST /", 250).await.map(drop).map_err(|error| error.to_string()),
+            Session::Https(portal) => portal.ask().await.map_err(|error| error.to_string()),
         }
     }
 
@@ -97,6 +111,11 @@ impl Session {
         match self {
             Session::Sftp(sftp) => Ok(sftp.raw.mkdir(path, FileAttributes::empty()).await.map(drop)?),
             Session::Ftps(ftps) => ftps.command(&format!("MKD {path}"), 257).await.map(drop),
+            Session::Https(portal) => portal
+                .https
+                .call(Request { method: "PUT", path: &format!("{path}/"), ..Request::default() })
+                .await
+                .map(drop),
         }
     }
 
@@ -105,6 +124,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => ssh::upload(sftp, path, content, cut_after, limit).await,
             Session::Ftps(ftps) => ftps::upload(ftps, &format!("STOR {path}"), content, cut_after, limit).await,
+            Session::Https(portal) => portal.upload(path, content, cut_after, limit).await,
         }
     }
 
@@ -115,7 +135,7 @@ impl Session {
             (Session::Ftps(ftps), Change::Append { bytes }) => {
                 ftps::upload(ftps, &format!("APPE {path}"), &vec![2; bytes], None, limit).await
             }
-            (Session::Ftps(_), _) => ChangeOutcome::Failed("FTP can only append".into()),
+            _ => ChangeOutcome::Failed("the protocol lacks this change".into()),
         }
     }
 
@@ -123,6 +143,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => ssh::remove(sftp, path, limit).await,
             Session::Ftps(ftps) => ftps::remove(ftps, path, limit).await,
+            Session::Https(portal) => portal.change("DELETE", path, limit).await,
         }
     }
 
@@ -131,6 +152,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => ssh::rename(sftp, from, to, limit).await,
             Session::Ftps(ftps) => ftps::rename(ftps, from, to, limit).await,
+            Session::Https(portal) => portal.change("POST", &format!("{from}?rename={to}"), limit).await,
         }
     }
 
@@ -138,6 +160,7 @@ impl Session {
     pub async fn rename_over(&self, from: &str, to: &str, limit: Duration) -> ChangeOutcome {
         match self {
             Session::Sftp(sftp) => ssh::rename_over(sftp, from, to, limit).await,
+            Session::Https(_) => ChangeOutcome::Failed("a rename over HTTPS replaces nothing".into()),
             Session::Ftps(ftps) => ftps::rename(ftps, from, to, limit).await,
         }
     }
@@ -147,6 +170,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => ssh::read(sftp, path, limit).await,
             Session::Ftps(ftps) => ftps::read(ftps, path, limit).await,
+            Session::Https(portal) => portal.read(path, limit).await,
         }
     }
 
@@ -155,6 +179,7 @@ impl Session {
         match self {
             Session::Sftp(sftp) => sftp.leave().await,
             Session::Ftps(ftps) => ftps.leave().await,
+            Session::Https(portal) => portal.leave().await,
         }
     }
 }

@@ -9,7 +9,7 @@ use rand::RngExt;
 use serde_json::json;
 use tokio::sync::watch;
 
-use super::session::Session;
+use super::session::{Route, Session};
 use super::ssh::ConnectFailure;
 use super::{FinalViolation, ServedSession, World};
 
@@ -74,7 +74,7 @@ async fn one_client(world: &World, limit: u64, number: u64) {
 
 /// Logs in and completes one request.
 async fn acquire(world: &World, process: u64, user: &str, node: usize) -> Result<Session, ConnectFailure> {
-    let route = world.route(node, process);
+    let route = Route { holds_slot: true, ..world.route(node, process) };
     let asked = json!({"user": user, "node": node, "protocol": route.protocol});
     let open = world.recorder.invoke(process, "W2.acquire", asked);
     let session = match Session::login(world, route, user, LOGIN).await {

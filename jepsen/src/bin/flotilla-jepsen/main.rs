@@ -87,8 +87,8 @@ struct RunArgs {
     /// Workloads, separated by commas.
     #[arg(short, long, value_enum, value_delimiter = ',', default_value = "w1,w2,w4")]
     workloads: Vec<Workload>,
-    /// Protocols of W2, W3 and W4, separated by commas. Use `sftp` for a binary that serves no FTP.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "sftp,ftps")]
+    /// Protocols of W2, W3 and W4, separated by commas. Leave out those that the binary does not serve.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sftp,ftps,https")]
     protocols: Vec<Protocol>,
     /// Faults, separated by commas; `none` for none.
     #[arg(short, long, value_delimiter = ',', default_value = "kill,pause,pause-holder,partition,fast-restart")]
@@ -197,6 +197,7 @@ fn start(arguments: RunArgs) -> Result<i32> {
             nodes: arguments.nodes,
             namespaces,
             ftps: arguments.protocols.contains(&Protocol::Ftps),
+            https: arguments.protocols.contains(&Protocol::Https),
             binary: cluster::binary(arguments.binary.as_deref())?,
             folder: std::fs::canonicalize(&arguments.out)?,
             port_offset: arguments.port_offset,

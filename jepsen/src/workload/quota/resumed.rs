@@ -13,6 +13,7 @@ use super::{Client, PRIVATE_FOLDER, STEP, Session, World, at, ssh};
 use crate::check::archive::UNANSWERED;
 use crate::client::Sftp;
 use crate::client::ftps::Ftps;
+use crate::client::https::{Https, Request};
 use crate::content::content;
 use crate::workload::ftps;
 
@@ -66,7 +67,30 @@ async fn resume(client: &mut Client<'_>, path: &str, whole: &[u8], is_last: bool
     match client.session().await.context("no session")? {
         Session::Sftp(session) => by_sftp(client, &session, path, whole, is_last).await,
         Session::Ftps(session) => by_ftps(client, &session, path, whole, is_last).await,
+        Session::Https(portal) => by_https(client, &portal.https, path, whole, is_last).await,
     }
+}
+
+async fn by_https(client: &mut Client<'_>, https: &Https, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {
+    let (total, tag) = (whole.len(), "upload-tag: the same\r\n");
+    let plan = https
+        .call(Request {
+            method: "HEAD",
+            path,
+            headers: &format!("{tag}upload-length: {total}\r\n"),
+            ..Request::default()
+        })
+        .await?;
+    let from: usize = plan.header("upload-offset").parse()?;
+    let headers = &format!("{tag}content-range: bytes {from}-{}/{total}\r\n", total - 1);
+    let to = if is_last { total } else { client.random.random_range(from..total) };
+    let response =
+        https.send(Request { method: "PUT", path, headers, length: total - from, body: &whole[from..to] }).await?;
+    match is_last {
+        true => anyhow::ensure!(response.await?.status == 201, "the upload is not stored"),
+        false => client.world.pause(OPEN_TIME).await,
+    }
+    Ok(from)
 }
 
 async fn by_ftps(client: &mut Client<'_>, session: &Ftps, path: &str, whole: &[u8], is_last: bool) -> Result<usize> {

@@ -48,15 +48,15 @@ impl Client<'_> {
         let (size, at) = (self.random.random_range(0..MAX_FILE_BYTES), self.random.random_range(0..MAX_FILE_BYTES));
         let part = self.random.random_range(1..60_000);
         let exact = (self.world.recorder.now_ns() / TURN).is_multiple_of(2);
-        // FTP can neither write into a file nor resize it.
-        let is_sftp = self.protocol == Protocol::Sftp;
+        // FTP can neither write into a file nor resize it. HTTPS only stores and removes whole files.
+        let (is_sftp, is_https) = (self.protocol == Protocol::Sftp, self.protocol == Protocol::Https);
         match self.random.random_range(0..100) {
             20..40 if is_sftp => self.change_in_place(session, "write", &path, Change::Write { at, bytes: part }).await,
-            40..60 => self.change_in_place(session, "append", &path, Change::Append { bytes: part }).await,
+            40..60 if !is_https => self.change_in_place(session, "append", &path, Change::Append { bytes: part }).await,
             60..80 if is_sftp && !exact => {
                 self.change_in_place(session, "resize", &path, Change::Resize { size }).await
             }
-            80..95 if !exact => self.rename_over(session, sources, &path, size as usize).await,
+            80..95 if !exact && !is_https => self.rename_over(session, sources, &path, size as usize).await,
             95.. => {
                 let open = self.begin("remove", &path);
                 let ended = session.remove(&path, STEP).await;

@@ -18,6 +18,7 @@ use tokio::time::timeout;
 
 use super::{Credentials, Session, World};
 use crate::client::ftps::{Ftps, Transfer};
+use crate::client::https::{Https, Request};
 use crate::client::{Sftp, Valve};
 use crate::net::Network;
 use crate::workload::ssh::ChangeOutcome;
@@ -57,6 +58,7 @@ impl Reader {
         let valve = match &session {
             Session::Sftp(sftp) => timeout(STEP, download_by_sftp(sftp, &mut reads)).await,
             Session::Ftps(ftps) => timeout(STEP, download_by_ftps(ftps, &home, &mut reads)).await,
+            Session::Https(portal) => timeout(STEP, download_by_https(&portal.https, &home)).await,
         };
         let reader = Reader { process, node, from_ns, session, valve: valve.ok()?.ok()?, _reads: reads };
         timeout(STEP, reader.still()).await.ok()?;
@@ -113,16 +115,34 @@ async fn download_by_sftp(sftp: &Sftp, reads: &mut JoinSet<()>) -> Result<Valve>
 
 /// Requests the whole file, and returns the closed valve of the data connection.
 async fn download_by_ftps(ftps: &Ftps, home: &Path, reads: &mut JoinSet<()>) -> Result<Valve> {
-    // FTP cannot repeat a part. A hole makes the file long enough, and takes no room on a small disk.
-    let stored = home.join("read");
-    File::options().write(true).open(&stored).await?.set_len(DOWNLOAD_BYTES).await?;
-    let transfer = ftps.transfer("RETR /read", 0).await;
-    // A simulated disk holds the hole in memory, until the file's removal is durable.
-    tokio::fs::remove_file(stored).await?;
-    File::open(home).await?.sync_all().await?;
-    let Transfer { mut stream, valve, .. } = transfer?;
+    let Transfer { mut stream, valve, .. } = with_long_file(home, ftps.transfer("RETR /read", 0)).await?;
     stream.read_u8().await?;
     valve.close();
     reads.spawn(async move { _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await });
     Ok(valve)
+}
+
+/// Requests the whole file, and returns the closed valve.
+async fn download_by_https(https: &Https, home: &Path) -> Result<Valve> {
+    let begun = async {
+        https.valve.close();
+        let before = https.valve.arrived()?;
+        drop(https.send(Request { method: "GET", path: "/read", ..Request::default() }).await?);
+        while https.valve.arrived()? <= before {
+            tokio::time::sleep(STILL / 10).await;
+        }
+        Ok(https.valve.clone())
+    };
+    with_long_file(home, begun).await
+}
+
+/// Makes the file long while a download of it begins. A hole takes no room on a small disk.
+async fn with_long_file<T>(home: &Path, begin: impl Future<Output = Result<T>>) -> Result<T> {
+    let stored = home.join("read");
+    File::options().write(true).open(&stored).await?.set_len(DOWNLOAD_BYTES).await?;
+    let begun = begin.await;
+    // A simulated disk holds the hole in memory, until the file's removal is durable.
+    tokio::fs::remove_file(stored).await?;
+    File::open(home).await?.sync_all().await?;
+    begun
 }
