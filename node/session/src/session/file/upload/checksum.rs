@@ -1,7 +1,9 @@
-//! Computes the SHA-256 of an upload while it is written. One write out of order ends that.
+//! Computes the SHA-256 of an upload while it is written. Bytes that are written twice end that.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
@@ -10,18 +12,41 @@ use crate::files::FileError;
 use crate::session::Work;
 use crate::session::mount::Mount;
 
-/// The hash of the first bytes, with their number.
+/// The most writes, and the most bytes, that may wait for an earlier write. SFTP's writes run concurrently.
+const MAX_AHEAD: (usize, usize) = (128, 16 << 20);
+
 #[derive(Default)]
-pub(super) struct Checksum(Mutex<Option<(Sha256, u64)>>);
+pub(super) struct Checksum(Mutex<Option<Progress>>);
+
+#[derive(Default)]
+struct Progress {
+    /// The hash of the first `length` bytes.
+    hasher: Sha256,
+    length: u64,
+    ahead: BTreeMap<u64, Bytes>,
+}
+
+impl Progress {
+    /// Returns whether the content can still be hashed.
+    fn add(&mut self, offset: u64, data: &Bytes) -> bool {
+        if self.ahead.insert(offset, data.clone()).is_some() {
+            return false;
+        }
+        while let Some(next) = self.ahead.first_entry().filter(|next| *next.key() <= self.length) {
+            if *next.key() < self.length {
+                return false;
+            }
+            let data = next.remove();
+            self.hasher.update(&data);
+            self.length += data.len() as u64;
+        }
+        self.ahead.len() <= MAX_AHEAD.0 && self.ahead.values().map(Bytes::len).sum::<usize>() <= MAX_AHEAD.1
+    }
+}
 
 impl Checksum {
-    pub fn add(&self, offset: u64, data: &[u8]) {
-        let mut state = self.0.lock();
-        state.take_if(|(_, length)| *length != offset);
-        if let Some((hasher, length)) = &mut *state {
-            hasher.update(data);
-            *length += data.len() as u64;
-        }
+    pub fn add(&self, offset: u64, data: &Bytes) {
+        self.0.lock().take_if(|progress| !progress.add(offset, data));
     }
 
     pub fn end(&self) {
@@ -42,8 +67,8 @@ impl Upload {
 
     /// Returns the SHA-256 of the content, if all of it was hashed.
     pub fn checksum(&self) -> Option<[u8; 32]> {
-        let (hasher, length) = self.checksum.0.lock().clone()?;
-        let is_whole = length == self.size.load(Ordering::Acquire) && !self.changed.load(Ordering::Acquire);
-        is_whole.then(|| hasher.finalize().into())
+        let (progress, size) = (self.checksum.0.lock(), self.size.load(Ordering::Acquire));
+        let whole = progress.as_ref().filter(|it| it.length == size && it.ahead.is_empty())?;
+        (!self.changed.load(Ordering::Acquire)).then(|| whole.hasher.clone().finalize().into())
     }
 }
