@@ -78,7 +78,7 @@ pub async fn archive(events: u64) -> Result<()> {
         .await?;
     let (options, started) = (format!("--on arrival --user {user} --move-to /done --from 7d"), Instant::now());
     lab.shell(&format!("flotilla automation add trial {options} --dry-run")).await?;
-    println!("  dry run over one user's week: {:.0} ms", started.elapsed().as_secs_f64() * 1e3);
+    println!("  dry run over one user's year: {:.0} ms", started.elapsed().as_secs_f64() * 1e3);
     println!("  memory: {} MiB, {} MiB without events", memory(&[lab.pid(1)], "Rss")? >> 10, empty >> 10);
     Ok(())
 }
