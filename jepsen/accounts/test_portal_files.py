@@ -90,6 +90,36 @@ assert httpx.get(url + "/user/dirs", headers=bearer).status_code == 401
     user.browser(password="a new long password")
 
 
+def test_a_name_in_another_encoding_is_kept_in_a_path_and_refused_in_a_field(user, tmp_path):
+    client, latin = user.basic(), os.fsdecode(b"M\xe4rz")
+    assert client.put("/files/M%E4rz", data=b"a").status_code == 201
+    token = "authorization: Bearer " + client.get("/api/v2/user/token").json()["access_token"]
+    (tmp_path / "b").write_bytes(b"b")
+    for path, *words in [
+        ("/files/M%E4rz?rename=M%F6rz", "-X", "POST"),
+        ("/api/v2/user/files/upload?path=M%F6rz", "-H", token, "-d", "b"),
+        ("/api/v2/user/files", "-H", token, "-F", f"filenames=@{tmp_path}/b;filename={latin}"),
+    ]:
+        with pytest.raises(CommandFailed, match="UTF-8"):
+            user.https(path, *words)
+    assert user.stored() == {latin: b"a"}
+
+
+def test_a_form_stores_each_file_under_its_name_or_says_where_it_stopped(user, tmp_path):
+    token = "authorization: Bearer " + user.basic().get("/api/v2/user/token").json()["access_token"]
+    for name in "12":
+        (tmp_path / name).write_text(name)
+    one, two = f"filenames=@{tmp_path}/1", f"filenames=@{tmp_path}/2"
+    send = lambda *words: user.https("/api/v2/user/files", "-H", token, *words)
+    send("-F", one + r";filename=2026\jan", "-F", two + r";filename=2027\jan")
+    for second in [f"{two},{tmp_path}/1", f"{two};filename=1", f"{two};filename=a/1", f'{two};filename=a"b']:
+        with pytest.raises(CommandFailed, match="the first 1 file arrived"):
+            send("-F", one, "-F", second)
+    with pytest.raises(CommandFailed, match="412"):
+        send("-H", "if-none-match: *", "-F", f"{two};filename=1")
+    assert user.stored() == {r"2026\jan": b"1", r"2027\jan": b"2", "1": b"1"}
+
+
 @pytest.mark.parametrize("path", ["../x", "a/%2e%2E/x", "a%2Fb", "a%00b", "."])
 def test_a_path_that_is_no_list_of_names_is_refused(user, path):
     assert response_of(user.raw(f"PUT /files/{path}", "content-length: 1\r\n", b"x")).status == 400

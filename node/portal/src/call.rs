@@ -13,7 +13,7 @@ use hyper::body::Incoming;
 use parking_lot::Mutex;
 
 use crate::client::Client;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Failure, Outcome, require};
 use crate::server::Portal;
 
 const MAX_FORM_BYTES: usize = 64 << 10;
@@ -32,12 +32,12 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    /// Fails if the client's address has been banned since its last request.
+    /// Fails if the client's address has been banned since its last request, or if the query is not UTF-8.
     pub fn new(client: Arc<Client>, request: Request<Incoming>) -> Outcome<Call> {
         let refused = |why| Failure::forbidden(why).with_header("connection", "close");
         let connection = client.open.admit_again(client.socket.connection().local()).map_err(refused)?;
         let ((head, body), portal) = (request.into_parts(), Arc::clone(&client.portal));
-        let (query, body) = (Fields::decode(head.uri.query().unwrap_or_default().as_bytes()), Body::new(body).into());
+        let (query, body) = (read_fields(head.uri.query().unwrap_or_default().as_bytes())?, Body::new(body).into());
         let cookies = read_cookies(&portal, &head, "flotilla-portal");
         let call = Call { portal, client, connection, head, query, cookies, body };
         let agent = call.header("user-agent");
@@ -76,7 +76,8 @@ impl Call {
 
     pub fn check_origin(&self) -> Outcome<()> {
         let is_own = flotilla_html::is_same_origin(&self.head.headers, self.header("host"));
-        is_own.then_some(()).ok_or_else(|| Failure::forbidden("this came from another site, so nothing was changed"))
+        let why = "only the portal's own pages may send this, so nothing was changed: a script uploads with PUT";
+        is_own.then_some(()).ok_or_else(|| Failure::forbidden(why))
     }
 
     /// Returns the body. The first read sends `100 Continue`.
@@ -97,8 +98,14 @@ impl Call {
     /// Reads a form, if it came from this origin.
     pub async fn form(&self) -> Outcome<Fields> {
         self.check_origin()?;
-        Ok(Fields::decode(&self.small_body().await?))
+        read_fields(&self.small_body().await?)
     }
+}
+
+/// Refuses other encodings, because replacing their bytes would give two files the same name.
+fn read_fields(encoded: &[u8]) -> Outcome<Fields> {
+    let is_text = percent_encoding::percent_decode(encoded).decode_utf8().is_ok();
+    require(is_text, "a field is not in UTF-8").map(|()| Fields::decode(encoded))
 }
 
 fn read_cookies(portal: &Portal, head: &Parts, site: &str) -> Cookies {

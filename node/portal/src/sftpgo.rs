@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use crate::access::code;
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
-use crate::pages::account;
+use crate::pages::{account, after_files};
+use crate::sessions::Turn;
 use crate::transfer::upload::Upload;
 use crate::transfer::{download, form};
 use crate::{files, listing, path};
@@ -58,13 +59,7 @@ async fn serve_files(call: &Call, route: &str) -> Outcome {
         ("GET", "dirs") => listing::json(session, &path, |_| true).await,
         ("GET", _) => download::open(call, &turn, &path).await.map(|download| download.send()),
         ("POST", "dirs") => files::make_folder(session, &path, false).await.and(done(StatusCode::CREATED, "made")),
-        ("POST", "files") => {
-            let mut form = form::Files::of(call)?;
-            while let Some((name, content)) = form.next().await? {
-                Upload::new(path.join(&name)).store(&turn, None, content).await?;
-            }
-            form.count().and(done(StatusCode::CREATED, "stored"))
-        }
+        ("POST", "files") => store_form(call, &turn, &path).await,
         ("POST", "files/upload") => Upload::of(call, &path)?.store_body(call, &turn, None).await,
         ("DELETE", "dirs") => files::remove(session, &path, true).await.and(done(StatusCode::OK, "removed")),
         ("DELETE", _) => session.remove(&path.absolute()).await.map(|()| done(StatusCode::OK, "removed"))?,
@@ -74,6 +69,18 @@ async fn serve_files(call: &Call, route: &str) -> Outcome {
             done(StatusCode::OK, "renamed")
         }
     }
+}
+
+async fn store_form(call: &Call, turn: &Turn, folder: &VPath) -> Outcome {
+    let (mut form, mut stored) = (form::Files::of(call)?, 0);
+    let all = async {
+        while let Some((name, content)) = form.next().await? {
+            Upload::in_form(call, folder.join(&name))?.store(turn, None, content).await?;
+            stored += 1;
+        }
+        form.count()
+    };
+    all.await.map_err(|failure| after_files(failure, stored)).and(done(StatusCode::CREATED, "stored"))
 }
 
 fn done(status: StatusCode, message: &str) -> Outcome {

@@ -1,5 +1,6 @@
 //! Reads the files of a form as they arrive. Call it only after the login.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -13,11 +14,13 @@ use crate::path;
 
 /// The most bytes that may arrive without any content of a file. The parser holds them in memory.
 const MAX_UNREAD_BYTES: usize = 2 << 20;
+const MAX_FILES: usize = 10_000;
+const NAMELESS: &str = "each part of the form must be one file, with a name in UTF-8 that does not end in a backslash";
 
 pub(crate) struct Files {
     parts: multer::Multipart<'static>,
     unread: Arc<AtomicUsize>,
-    count: usize,
+    names: HashSet<Vec<u8>>,
 }
 
 impl Files {
@@ -40,7 +43,7 @@ impl Files {
         });
         // The parser misses its first boundary if it gets the end of the input in the same step.
         let body = body.chain(futures::stream::once(tokio::task::yield_now()).filter_map(async |()| None));
-        Ok(Files { parts: multer::Multipart::new(body, boundary), unread, count: 0 })
+        Ok(Files { parts: multer::Multipart::new(body, boundary), unread, names: HashSet::new() })
     }
 
     /// Returns the text of the next field, which must have this name.
@@ -51,26 +54,35 @@ impl Files {
         }
     }
 
-    /// Returns the name and the content of the next file.
+    /// Returns the name and the content of the next file. No part is skipped, unless it is an input without a choice.
     pub async fn next(&mut self) -> Outcome<Option<(Vec<u8>, impl Stream<Item = Outcome<Bytes>> + use<>)>> {
-        while let Some(field) = self.parts.next_field().await.map_err(unreadable)? {
-            // Old browsers send the whole path. An input without a choice gives an empty name.
-            let name = field.file_name().and_then(|name| name.rsplit(['/', '\\']).next()).unwrap_or_default();
-            if !name.is_empty() {
-                let (name, unread) = (path::name(name.as_bytes())?.to_vec(), Arc::clone(&self.unread));
-                self.count += 1;
-                return Ok(Some((
-                    name,
-                    field.map_err(unreadable).inspect(move |_| unread.store(0, Ordering::Relaxed)),
-                )));
+        while let Some(mut field) = self.parts.next_field().await.map_err(unreadable)? {
+            match field.file_name() {
+                None => return Err(Failure::invalid(NAMELESS)),
+                Some("") => require(field.chunk().await.map_err(unreadable)?.is_none_or(|it| it.is_empty()), NAMELESS)?,
+                Some(name) => {
+                    let (name, unread) = (self.take_name(name)?, Arc::clone(&self.unread));
+                    let content = field.map_err(unreadable).inspect(move |_| unread.store(0, Ordering::Relaxed));
+                    return Ok(Some((name, content)));
+                }
             }
         }
         Ok(None)
     }
 
+    /// Refuses a name that may not be the file's own, or under which it would replace another file of the form.
+    fn take_name(&mut self, name: &str) -> Outcome<Vec<u8>> {
+        // Clients write quotes and line ends like this, but leave a percent sign as it is.
+        let is_ambiguous = ["%22", "%0D", "%0A"].iter().any(|escape| name.contains(escape));
+        require(!is_ambiguous, "a form cannot carry a name with a quote or a line end: upload that file with PUT")?;
+        require(self.names.len() < MAX_FILES, &format!("a form may have at most {MAX_FILES} files"))?;
+        let name = path::name(name.as_bytes())?;
+        require(self.names.insert(name.to_vec()), "the form has two files of the same name").map(|()| name.to_vec())
+    }
+
     /// Returns the number of files so far. Fails if there is none.
     pub fn count(&self) -> Outcome<usize> {
-        require(self.count > 0, "the form has no file").map(|()| self.count)
+        require(!self.names.is_empty(), "the form has no file").map(|()| self.names.len())
     }
 }
 
@@ -106,12 +118,27 @@ mod tests {
                 lost in 0..200_usize,
         ) {
             prop_assume!(contents.iter().all(|content| !content.contains("--edge")));
-            let head = "--edge\r\nContent-Disposition: form-data; name=\"filenames\"; filename=\"a\"\r\n\r\n";
-            let form = String::from_iter(contents.iter().map(|content| format!("{head}{content}\r\n"))) + "--edge--";
+            let head = "--edge\r\nContent-Disposition: form-data; name=\"filenames\"; filename=";
+            let part = |(name, content)| format!("{head}\"{name}\"\r\n\r\n{content}\r\n");
+            let form = String::from_iter(contents.iter().enumerate().map(part)) + "--edge--";
             let sent = Vec::from_iter(contents.into_iter().map(String::into_bytes));
             prop_assert_eq!(read(form.clone().into(), step), (sent.clone(), true));
             let (received, is_whole) = read(form[..form.len().saturating_sub(lost + 1)].into(), step);
             prop_assert!(sent.starts_with(&received) && !is_whole);
+        }
+    }
+
+    #[test]
+    fn no_file_is_skipped_or_replaced_for_its_name() {
+        let part = |name: &[u8], content: &[u8]| {
+            [b"--edge\r\nContent-Disposition: form-data; name=f; ", name, b"\r\n\r\n", content, b"\r\n"].concat()
+        };
+        let after_a = |second| read([part(b"filename=a", b"1"), second, b"--edge--".into()].concat(), 100);
+        assert_eq!(after_a(part(b"filename=\"\"", b"")), (vec![b"1".into()], true));
+        assert_eq!(after_a(part(b"filename=\"b\\a\"", b"2")), (vec![b"1".into(), b"2".into()], true));
+        let unreadable = [&b""[..], b"filename=\"\"", b"filename=\"\xe4\"", b"filename*=utf-8''b", b"FILENAME=b"];
+        for name in [&unreadable[..], &[b"filename=a", b"filename=\"b/a\"", b"filename=b%22"]].concat() {
+            assert_eq!(after_a(part(name, b"2")), (vec![b"1".into()], false), "{}", name.escape_ascii());
         }
     }
 

@@ -59,6 +59,13 @@ impl Upload {
         }
     }
 
+    /// Describes one file of a form. A header that restricts it is either honoured or refused.
+    pub fn in_form(call: &Call, path: VPath) -> Outcome<Upload> {
+        let whole = Upload::of(call, &path)?;
+        require(!whole.has_range && whole.sha256.is_none(), "a form cannot have a range or a digest")?;
+        Ok(Upload { is_exclusive: whole.is_exclusive, ..Upload::new(path) })
+    }
+
     /// Reads a HEAD that asks about an upload.
     pub fn planned(call: &Call, path: &VPath) -> Outcome<Upload> {
         let total = headers::number(call.header("upload-length"));
