@@ -18,7 +18,7 @@ import pytest
 from cluster import PROGRAM, Client
 from ftp_clients import PASSWORD
 from logins import Steps, enrol, ftp, openssh, reasons
-from processes import run, soon
+from processes import CommandFailed, run, soon
 from servers import ok
 
 FOLDERS = ["/", "/in", "/in/deep", "/out", "/share", "/share/sub"]
@@ -151,6 +151,45 @@ def test_the_check_the_refusals_and_the_log_name_the_same_group(user_with, creat
     assert group not in str(refusal.value)
 
 
+@pytest.mark.parametrize("is_in_home", [False, True])
+@pytest.mark.parametrize("quota", [{"quota_files": 1}, {"quota_size": 4}])
+def test_the_check_names_a_folder_that_is_full(cluster, user_with, create, quota, is_in_home):
+    owner = user_with(quota_size=1000)
+    place = owner.home / "full" if is_in_home else cluster.files.folder / f"full-{owner.name}"
+    folder = create("folders", mapped_path=str(place), **quota)
+    user = user_with(virtual_folders=[{"name": folder, "virtual_path": "/share"}])
+
+    def check(at):
+        answer = cluster.get(f"users/{user.name}/access?permission=upload&folder={at}")
+        return [(one["source"], one["source_name"]) for one in answer["findings"] if not one["allowed"]]
+
+    assert check("/share") == []
+    assert "not been counted" in str(cluster.get(f"users/{user.name}/access?permission=upload&folder=/share"))
+    user.client().write("/share/a", b"four")
+    user.await_logout()
+    assert (check("/share"), check("/")) == ([("folder", folder)], [])
+    with pytest.raises(OSError, match="quota"):
+        user.client().write("/share/b", b"1")
+
+
+def test_the_dry_run_of_a_removal_answers_as_the_removal_and_removes_nothing(cluster, user_with):
+    cluster.cli("folder", "add", "leaving", "--mapped-path", cluster.files.folder / "leaving", "--quota-files", "7")
+    cluster.cli("group", "add", "leaving", "--mount", "leaving=/share", "--max-sessions", "3")
+    user = user_with(groups=[{"name": "leaving", "type": 1}])
+    for kind in ["group", "folder"]:
+        refusals = set()
+        for more in [["--dry-run"], []]:
+            with pytest.raises(CommandFailed, match="leaving") as refusal:
+                cluster.cli(kind, "remove", "leaving", *more)
+            refusals.add(str(refusal.value).rpartition("flotilla: ")[2])
+        assert len(refusals) == 1
+    ok(cluster.rest("DELETE", f"users/{user.name}"))
+    for kind, lost in [("group", ("max_sessions", "3", "")), ("folder", ("quota_files", "7", ""))]:
+        changes = json.loads(cluster.cli(kind, "remove", "leaving", "--dry-run"))["changes"]
+        assert lost in [(one["field"], one["before"], one["after"]) for one in changes]
+        cluster.cli(kind, "remove", "leaving")
+
+
 def test_a_refusal_names_the_offered_key_and_a_missing_code(user, tmp_path):
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", tmp_path / "other")
     assert not openssh(user, "PreferredAuthentications=publickey", key=tmp_path / "other")
@@ -162,6 +201,17 @@ def test_a_refusal_names_the_offered_key_and_a_missing_code(user, tmp_path):
     soon(lambda: user.refusals() == {"no_key_taken", "code_missing"})
     assert not ftp(user)
     assert "does not end in a one-time code" in reasons(user)
+
+
+def test_a_retention_run_is_no_login_and_hides_no_ban(cluster, user_with):
+    user = user_with(filters={"retention": [{"path": "/", "retention": 1}]})
+    log_in(user, "key", "127.49.200.1").leave()
+    cluster.cli("retention", "run", user.name)
+    sentences = lambda: on_terminal(cluster, 100, "events", "--user", user.name, "--kind", "session_opened")
+    soon(lambda: f"{user.name} had a retention run" in sentences())
+    assert sentences().count("logged in") == 1 and "0.0.0.0" not in sentences()
+    ok(cluster.rest("POST", "iplists/2", {"ipornet": "127.49.200.1", "mode": 2}))
+    assert "last came from an address that is refused" in str(cluster.get(f"users/{user.name}/access")["warnings"])
 
 
 def on_terminal(cluster, width, *words):

@@ -89,6 +89,7 @@ def test_old_files_are_removed_credited_and_reported(timed, request, names):
         user.assert_holds({"outside": 3, "in/keep/old": 3, "in/new": 3})
         [event] = timed.get(f"events?username={user.name}&kind=delete")["events"]
         assert event["details"]["protocol"] == "DataRetention"
+        assert sum(day["logins"] for day in timed.get(f"events/totals?username={user.name}")["totals"]) == 1
         soon(lambda user=user: "\ndelete DataRetention /in/day/old" in calls(user).read_text(), 20)
 
 

@@ -1,8 +1,8 @@
 //! The gRPC service `Previews`, which says what a change would do.
 
 use flotilla_auth::name;
-use flotilla_model::Name;
-use flotilla_model::command::DeleteUser;
+use flotilla_model::command::{Delete, DeleteUser};
+use flotilla_model::{FolderSpec, GroupSpec, Name};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::previews_server::Previews;
 use tonic::{Request, Response, Status};
@@ -47,6 +47,12 @@ impl Previews for GrpcAdapter {
         shown(self.service.preview_edit(&caller, &name, expected, edit).await?)
     }
 
+    async fn delete_group(&self, request: Request<v1::DeleteGroupRequest>) -> Answer {
+        let (caller, request) = (caller(&request)?, request.into_inner());
+        let deletion = Delete { name: record_name(Some(&request.name))?, expected_revision: request.expected_revision };
+        shown(self.service.preview_record_deletion::<GroupSpec>(&caller, deletion).await?)
+    }
+
     async fn create_folder(&self, request: Request<v1::CreateFolderRequest>) -> Answer {
         let (caller, request) = (caller(&request)?, request.into_inner());
         let name = record_name(request.folder.as_ref().map(|folder| &folder.name))?;
@@ -60,6 +66,12 @@ impl Previews for GrpcAdapter {
         let (mask, expected) = (mask(request.update_mask.clone())?, request.expected_revision);
         let edit = self.folder_edit(&name, request, mask).await?;
         shown(self.service.preview_edit(&caller, &name, expected, edit).await?)
+    }
+
+    async fn delete_folder(&self, request: Request<v1::DeleteFolderRequest>) -> Answer {
+        let (caller, request) = (caller(&request)?, request.into_inner());
+        let deletion = Delete { name: record_name(Some(&request.name))?, expected_revision: request.expected_revision };
+        shown(self.service.preview_record_deletion::<FolderSpec>(&caller, deletion).await?)
     }
 
     async fn put_ban(&self, request: Request<v1::PutBanRequest>) -> Answer {

@@ -1,5 +1,7 @@
 //! The words for events, which the console and the command line share.
 
+use flotilla_model::{AutomationSpec, RetentionRun};
+
 /// The sentence for each kind. The caller fills in the words in braces.
 const TEMPLATES: &[(&str, &str)] = &[
     ("user_created", "{actor} added {user}"),
@@ -107,6 +109,24 @@ pub fn verb(kind: &str) -> &str {
         ("session_cut", _) => "lost a session",
         ("session_closed", _) => "disconnected",
         _ => kind,
+    }
+}
+
+/// Returns the verb for an event of a session. A job's session is no login.
+pub fn session_verb<'a>(kind: &'a str, protocol: &str) -> &'a str {
+    match (kind, protocol) {
+        ("session_opened", RetentionRun::PROTOCOL) => "had a retention run",
+        ("session_opened", AutomationSpec::PROTOCOL) => "had an automation run",
+        _ => verb(kind),
+    }
+}
+
+/// Returns the job that has caused a file event with this protocol. A client's event has none.
+pub fn job(protocol: &str) -> Option<&'static str> {
+    match protocol {
+        RetentionRun::PROTOCOL => Some("retention"),
+        AutomationSpec::PROTOCOL => Some("an automation"),
+        _ => None,
     }
 }
 

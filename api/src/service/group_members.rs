@@ -1,9 +1,10 @@
 //! Tries a change of a group on its members first, and answers only once all of them have it (protocol section 18).
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::command::{Put, UpdateUser};
-use flotilla_model::{Command, GroupSpec, LogIndex, Name, NodeId, RequestId, State, UserPatch, WallTime};
+use flotilla_model::{Command, GroupSpec, LogIndex, Name, NodeId, RequestId, State, User, UserPatch, WallTime};
 
 use super::retry::{TRIES, is_mismatch};
 use super::{AppliedChange, Caller, Service, foreign_homes, request_context, wall_ms};
@@ -58,15 +59,12 @@ impl Service {
     ) -> Result<(), ApiError> {
         for _ in 0..TRIES {
             let state = self.state(false).await?;
-            let row = state.record::<GroupSpec>(group).filter(|row| expected.is_none_or(|it| it == row.revision));
-            let Some(members) = row.and_then(|_| state.idle_members(group)).filter(|all| !all.is_empty()) else {
+            let updates = idle_departures(&state, group, expected);
+            if updates.is_empty() {
                 break;
-            };
-            for user in members {
-                let groups = Some(user.groups.iter().filter(|one| one.group != *group).cloned().collect());
-                let (username, patch) = (user.username.clone(), UserPatch { groups, ..UserPatch::default() });
-                let update = UpdateUser { username, expected_revision: Some(user.revision), patch };
-                let done = self.change(caller, None, Command::UpdateUser(update)).await;
+            }
+            for update in updates {
+                let done = self.change(caller, None, update).await;
                 if !is_mismatch(&done) {
                     done?;
                 }
@@ -89,4 +87,15 @@ impl Service {
         let state = self.local_state();
         Ok(self.unconfirmed_by(&Vec::from_iter(state.nodes_to_confirm_group(group)), state.applied_index()).await)
     }
+}
+
+/// Returns the commands that take all members out of a group, if it has no effect on any of them.
+pub(super) fn idle_departures(state: &State, group: &Name, expected: Option<LogIndex>) -> Vec<Command> {
+    let row = state.record::<GroupSpec>(group).filter(|row| expected.is_none_or(|it| it == row.revision));
+    let leave = |user: Arc<User>| {
+        let groups = Some(user.groups.iter().filter(|one| one.group != *group).cloned().collect());
+        let (username, patch) = (user.username.clone(), UserPatch { groups, ..UserPatch::default() });
+        Command::UpdateUser(UpdateUser { username, expected_revision: Some(user.revision), patch })
+    };
+    row.and_then(|_| state.idle_members(group)).into_iter().flatten().map(leave).collect()
 }

@@ -8,7 +8,9 @@ mod compare;
 mod flaws;
 mod wider;
 
-use flotilla_model::command::{BanCommand, CreateUser, DeleteUser, Put, UpdateUser, UserChange, WriteCondition};
+use flotilla_model::command::{
+    BanCommand, CreateUser, Delete, DeleteUser, Put, UpdateUser, UserChange, WriteCondition,
+};
 use flotilla_model::{
     Cidr, Command, CommandId, LogIndex, Name, Referrer, SessionId, State, UserPatch, UserSpec, Username,
 };
@@ -20,9 +22,9 @@ pub(super) use self::flaws::range_meaning;
 pub use self::flaws::{flaws_of_settings, flaws_of_user};
 use super::dry_run::apply_to_clone;
 use super::filesystem::WithSecret;
-use super::group_members::try_on_members;
+use super::group_members::{idle_departures, try_on_members};
 use super::mounts::{mounts_of, take_quotas};
-use super::records::{RecordPolicy, missing};
+use super::records::{RecordPolicy, delete_command, missing};
 use super::users::{MAX_PAGE, keep_role};
 use super::{Caller, Service, request_context, unsupported};
 use crate::access::{RecordAction, Verb};
@@ -167,15 +169,31 @@ impl Service {
         self.preview_put(caller, &state, Put { name: name.clone(), expected: WriteCondition::of(expected), spec }).await
     }
 
+    /// Returns what [`Service::delete_record`] would do to a group or a folder.
+    pub async fn preview_record_deletion<S: RecordPolicy>(
+        &self,
+        caller: &Caller,
+        deletion: Delete,
+    ) -> Result<Preview, ApiError> {
+        caller.authorize(Verb::Record(RecordAction::Delete, S::KIND))?;
+        let (before, subject) = (self.state(false).await?, subject_of::<S>(&deletion.name)?);
+        let mut state = State::clone(&before);
+        if let Subject::Group(group) = &subject {
+            for departure in idle_departures(&before, group, deletion.expected_revision) {
+                state = apply_to_clone(&state, CommandId::Unnumbered, departure)?;
+            }
+        }
+        let after = self.try_out(state, delete_command::<S>(caller, &before, deletion)?).await?;
+        self.preview(&before, after, subject).await
+    }
+
     async fn preview_put<S: RecordPolicy>(
         &self,
         caller: &Caller,
         before: &State,
         mut put: Put<S>,
     ) -> Result<Preview, ApiError> {
-        let name = put.name.clone();
-        let subject =
-            S::subject(&name).ok_or_else(|| ApiError::new(Code::Unsupported, "this record has no preview"))?;
+        let (name, subject) = (put.name.clone(), subject_of::<S>(&put.name)?);
         put.spec.check(before, &name)?;
         let mounts = take_quotas(put.spec.mounts());
         let (_, prepared) = self.plan_folders(caller, before, &S::referrer(&name), &mounts)?;
@@ -255,4 +273,8 @@ impl Service {
         let failed = |error: ApiError| v1::PreviewRetentionRunResponse { error: error.message, ..Default::default() };
         Some(self.expired_files(before, is.clone()).await.unwrap_or_else(failed))
     }
+}
+
+fn subject_of<S: RecordPolicy>(name: &Name) -> Result<Subject, ApiError> {
+    S::subject(name).ok_or_else(|| ApiError::new(Code::Unsupported, "this record has no preview"))
 }

@@ -338,14 +338,19 @@ impl Service {
         if S::KIND == RecordKind::Group {
             self.drop_idle_members(caller, &name, expected_revision).await?;
         }
-        let delete = |state: &State| {
-            if let Some(row) = state.record::<S>(&name) {
-                S::guard(caller, &name, &row.spec, None)?;
-            }
-            Ok(S::delete(Delete { name, expected_revision }))
-        };
-        self.change_on(caller, id, delete).await
+        self.change_on(caller, id, |state| delete_command::<S>(caller, state, Delete { name, expected_revision })).await
     }
+}
+
+pub(super) fn delete_command<S: RecordPolicy>(
+    caller: &Caller,
+    state: &State,
+    deletion: Delete,
+) -> Result<Command, ApiError> {
+    if let Some(row) = state.record::<S>(&deletion.name) {
+        S::guard(caller, &deletion.name, &row.spec, None)?;
+    }
+    Ok(S::delete(deletion))
 }
 
 fn put_command<S: RecordPolicy>(mut put: Put<S>) -> Command {

@@ -1,9 +1,9 @@
-//! Sums up logins and transfers by day and user. What automations do is neither.
+//! Sums up logins and transfers by day and user. What jobs do is neither.
 
 use std::collections::BTreeMap;
 
 use flotilla_model::event::Detail;
-use flotilla_model::{AutomationSpec, Event, FileVerb};
+use flotilla_model::{AutomationSpec, Event, FileVerb, StoredProtocol};
 use serde::{Deserialize, Serialize};
 
 use crate::{EventFilter, Outcome};
@@ -57,10 +57,7 @@ impl TotalKey {
 
 impl Totals {
     pub(crate) fn count(&mut self, event: &Event) {
-        let is_of_job = |detail: &Detail| matches!(detail, Detail::Protocol(name) if name == AutomationSpec::PROTOCOL);
-        if event.details.iter().any(is_of_job)
-            || event.file().is_some_and(|file| file.protocol().name == AutomationSpec::PROTOCOL)
-        {
+        if is_of_job(event) {
             return;
         }
         let none = Total::default();
@@ -80,4 +77,13 @@ impl Totals {
         let sum = self.0.entry(key).or_default();
         *sum = sum.plus(total);
     }
+}
+
+/// Returns whether an event opens a job's session, or is an automation's file event. A session without a method still
+/// counts as a login, because stored totals include those, and a file's check compares them with its events.
+fn is_of_job(event: &Event) -> bool {
+    let is_job = |detail: &Detail| matches!(detail, Detail::Protocol(name) if StoredProtocol::parse(name).is_job());
+    let has_method = || event.details.iter().any(|detail| matches!(detail, Detail::Method(_)));
+    event.details.iter().any(is_job) && has_method()
+        || event.file().is_some_and(|file| file.protocol().name == AutomationSpec::PROTOCOL)
 }

@@ -81,6 +81,11 @@ macro_rules! noun {
                 /// Fails unless the record still has this revision.
                 #[arg(long)]
                 expected_revision: Option<u64>,
+                $(
+                    /// Shows the values that would be deleted, or the refusal. Changes nothing.
+                    #[arg(long)]
+                    $dry_run: bool,
+                )?
             },
         }
 
@@ -145,8 +150,11 @@ macro_rules! noun {
                     let row = answer.$field.unwrap_or_default().to_json();
                     Ok(output.with(Data::Preformatted(row, String::new())))
                 }
-                $command::Remove { name, expected_revision } => {
+                $command::Remove { name, expected_revision $(, $dry_run)? } => {
                     let request = v1::$delete_request { name: name.clone(), expected_revision, request_id };
+                    $(if $dry_run {
+                        return crate::preview::output(client.previews().$delete(request).await, false);
+                    })?
                     let answer = client.changed(client.$client().$delete(request).await)?;
                     Ok(Output::changed(&format!(concat!($word, " {} is deleted"), name), answer.result))
                 }

@@ -2165,10 +2165,10 @@ pub struct AccessFinding {
     /// The rule that decides, in words.
     #[prost(string, tag = "3")]
     pub rule: ::prost::alloc::string::String,
-    /// Where the rule is set: "user", "group", "ban", "directory", "listener" or "cluster".
+    /// Where the rule is set: "user", "group", "folder", "ban", "directory", "listener" or "cluster".
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
-    /// The name of that group or directory.
+    /// The name of that group, folder or directory.
     #[prost(string, tag = "5")]
     pub source_name: ::prost::alloc::string::String,
 }
@@ -15495,6 +15495,27 @@ pub mod previews_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Previews", "UpdateGroup"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn delete_group(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteGroupRequest>,
+        ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Previews/DeleteGroup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Previews", "DeleteGroup"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn create_folder(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateFolderRequest>,
@@ -15535,6 +15556,27 @@ pub mod previews_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("flotilla.admin.v1.Previews", "UpdateFolder"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn delete_folder(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DeleteFolderRequest>,
+        ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Previews/DeleteFolder",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Previews", "DeleteFolder"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn put_ban(
@@ -15610,6 +15652,10 @@ pub mod previews_server {
             &self,
             request: tonic::Request<super::UpdateGroupRequest>,
         ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status>;
+        async fn delete_group(
+            &self,
+            request: tonic::Request<super::DeleteGroupRequest>,
+        ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status>;
         async fn create_folder(
             &self,
             request: tonic::Request<super::CreateFolderRequest>,
@@ -15617,6 +15663,10 @@ pub mod previews_server {
         async fn update_folder(
             &self,
             request: tonic::Request<super::UpdateFolderRequest>,
+        ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status>;
+        async fn delete_folder(
+            &self,
+            request: tonic::Request<super::DeleteFolderRequest>,
         ) -> std::result::Result<tonic::Response<super::UpdatePreview>, tonic::Status>;
         async fn put_ban(
             &self,
@@ -15885,6 +15935,51 @@ pub mod previews_server {
                     };
                     Box::pin(fut)
                 }
+                "/flotilla.admin.v1.Previews/DeleteGroup" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteGroupSvc<T: Previews>(pub Arc<T>);
+                    impl<
+                        T: Previews,
+                    > tonic::server::UnaryService<super::DeleteGroupRequest>
+                    for DeleteGroupSvc<T> {
+                        type Response = super::UpdatePreview;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteGroupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Previews>::delete_group(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteGroupSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/flotilla.admin.v1.Previews/CreateFolder" => {
                     #[allow(non_camel_case_types)]
                     struct CreateFolderSvc<T: Previews>(pub Arc<T>);
@@ -15960,6 +16055,51 @@ pub mod previews_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UpdateFolderSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Previews/DeleteFolder" => {
+                    #[allow(non_camel_case_types)]
+                    struct DeleteFolderSvc<T: Previews>(pub Arc<T>);
+                    impl<
+                        T: Previews,
+                    > tonic::server::UnaryService<super::DeleteFolderRequest>
+                    for DeleteFolderSvc<T> {
+                        type Response = super::UpdatePreview;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DeleteFolderRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Previews>::delete_folder(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DeleteFolderSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -89,5 +89,7 @@ pub const RETENTION_AFTER_MOVES: u32 = 12;
 
 /// The log holds automations, and events record the version of a file that may arrive.
 pub const AUTOMATIONS: u32 = 13;
+/// The event of a job's session has its method, which keeps it out of the totals.
+pub const JOB_METHODS: u32 = 13;
 /// The log holds the portal's rules, tickets and links, and events record checksums.
 pub const PORTAL: u32 = 13;

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use flotilla_api::Verb;
+use flotilla_api::access::RecordAction;
 use flotilla_api::service::dry_run::{AccessAnswer, AccessQuestion, Finding, operations};
+use flotilla_model::RecordKind;
 use maud::{Markup, html};
 
-use super::logins;
+use super::{logins, records};
 use crate::context::Context;
 use crate::reply::{Outcome, Page};
 use crate::route::Route;
@@ -112,6 +114,9 @@ fn finding(cx: &Context, finding: &Finding) -> Markup {
         @if !finding.allowed { @match (finding.source, cx.query("address").trim().parse()) {
             ("ban", Ok(address)) => (logins::address_button(cx, address)),
             ("user" | "group", _) if cx.may(verb) => a.button.slim href=(url) { "Edit" @if group.is_some() { " the group" } },
+            ("folder", _) if cx.may(Verb::Record(RecordAction::Update, RecordKind::Folder)) => {
+                a.button.slim href=(records::url(RecordKind::Folder, "/edit", &finding.source_name)) { "Edit the folder" }
+            }
             _ => {},
         } }
     } }

@@ -66,9 +66,9 @@ pub struct Finding {
     pub allowed: bool,
     /// The rule that decides, in words.
     pub rule: String,
-    /// Where the rule is set: `user`, `group`, `ban`, `directory`, `listener` or `cluster`.
+    /// Where the rule is set: `user`, `group`, `folder`, `ban`, `directory`, `listener` or `cluster`.
     pub source: &'static str,
-    /// The name of that group or directory.
+    /// The name of that group, folder or directory.
     pub source_name: String,
 }
 

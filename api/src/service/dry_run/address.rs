@@ -8,12 +8,14 @@ use flotilla_session::login_monitor::{AddressVerdict, LoginMonitor};
 use flotilla_session::rules::{Ruling, Source};
 
 use crate::access::Verb;
-use crate::service::events::{EventCursor, EventSearch, PageOptions, Position};
+use crate::service::events::{EventCursor, EventSearch, EventView, PageOptions, Position};
 use crate::service::logins::LoginFilter;
 use crate::service::{Caller, Service, wall_ms};
 
 /// How far back a user's last login is sought.
 const RECENT_MS: u64 = 30 * flotilla_archive::DAY_MS;
+/// Among how many sessions it is sought. The newest may be those of jobs.
+const RECENT_SESSIONS: usize = 100;
 
 /// The kinds of FTP that a node's listeners serve.
 #[derive(Clone, Copy)]
@@ -94,11 +96,13 @@ impl Service {
         let search =
             EventSearch { username, from_time: since, kinds: vec!["session_opened".into()], ..Default::default() };
         let from = EventCursor { changes_only: false, position: Position::Beginning };
-        let options = PageOptions { limit: 1, newest_first: true, allow_short_page: true, ..Default::default() };
+        let options =
+            PageOptions { limit: RECENT_SESSIONS, newest_first: true, allow_short_page: true, ..Default::default() };
         let (refusals, logins) =
             futures::join!(self.refused_logins(caller, &filter, true), self.events(caller, from, search, options));
         let refused = refusals.ok().and_then(|report| Some(report.rows.first()?.1.address));
-        let remote = logins.ok().and_then(|(_, page)| page.events.first()?.details.get("remote_address")?.parse().ok());
+        let login = logins.ok().and_then(|(_, page)| page.events.into_iter().find(EventView::is_login));
+        let remote = login.and_then(|login| login.details.get("remote_address")?.parse().ok());
         refused.into_iter().chain(remote.map(|remote: std::net::SocketAddr| remote.ip())).collect()
     }
 }

@@ -41,6 +41,14 @@ pub struct EventView {
     pub proof: Vec<u8>,
 }
 
+impl EventView {
+    /// Returns whether a client has logged in. Jobs open sessions too.
+    pub fn is_login(&self) -> bool {
+        let is_job = |name: &String| flotilla_model::StoredProtocol::parse(name).is_job();
+        self.kind == "session_opened" && !self.details.get("protocol").is_some_and(is_job)
+    }
+}
+
 /// The old and new value of a changed field. Secrets are redacted.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "FieldChange")]

@@ -1,5 +1,6 @@
 //! Shows an event as a row: whole in JSON, and with its main details and shortened values in a table.
 
+use flotilla_api::human::event::job;
 use flotilla_api::human::{date, value};
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
@@ -75,7 +76,7 @@ fn is_shown(event: &v1::Event, name: &str, value: &str) -> bool {
         // A file event's user is its actor.
         "username" => event.object_type != "file",
         "size" => value != "0" || ["upload", "download", "truncate"].contains(&event.kind.as_str()),
-        "protocol" => value == "FTP" || value == "HTTP",
+        "protocol" => value == "FTP" || value == "HTTP" || job(value).is_some(),
         "reached_end" => value == "false",
         _ => !MINOR_DETAILS.contains(&name),
     }

@@ -1,6 +1,6 @@
 //! Describes an event for a terminal, in the console's words.
 
-use flotilla_api::human::event::{actor, cut_reason, template, verb};
+use flotilla_api::human::event::{actor, cut_reason, job, session_verb, template, verb};
 use flotilla_api::human::{change, date, size};
 use flotilla_api::service::events::ChangeView;
 use flotilla_proto::admin::v1;
@@ -18,12 +18,15 @@ pub(super) fn of(event: &v1::Event) -> String {
             let is_transfer = ["upload", "download"].contains(&event.kind.as_str());
             let bytes = if is_transfer { format!(", {}", placeholder(event, "size")) } else { String::new() };
             let what = Vec::from_iter([detail("command"), object].into_iter().filter(|text| !text.is_empty()));
-            format!("{user} {} {}{target}{bytes}", verb(&event.kind), what.join(" "))
+            let job = job(detail("protocol")).map(|job| format!(", done by {job}")).unwrap_or_default();
+            format!("{user} {} {}{target}{bytes}{job}", verb(&event.kind), what.join(" "))
         }
         _ if event.kind.starts_with("session_") => {
             let user = if event.object_type == "user" { object } else { user };
-            let from = detail("remote_address").parse().map(|at: std::net::SocketAddr| format!(" from {}", at.ip()));
-            format!("{user} {}{}", verb(&event.kind), from.unwrap_or_default())
+            let address = detail("remote_address").parse().map(|at: std::net::SocketAddr| at.ip());
+            let from =
+                address.ok().filter(|address| !address.is_unspecified()).map(|address| format!(" from {address}"));
+            format!("{user} {}{}", session_verb(&event.kind, detail("protocol")), from.unwrap_or_default())
         }
         _ => {
             let parts = template(&event.kind).split(['{', '}']).enumerate();

@@ -20,6 +20,7 @@ pub struct Ruling {
 pub enum Source {
     User,
     Group(Name),
+    Folder(Name),
     /// The block list, the safe list or a temporary ban.
     Ban,
     Directory(String),
@@ -42,11 +43,12 @@ impl Source {
         Ruling { allows: false, ..self.allows(rule) }
     }
 
-    /// Returns the kind of source as the API names it, and the name of a group or a directory.
+    /// Returns the kind of source as the API names it, and the name of a group, a folder or a directory.
     pub fn words(&self) -> (&'static str, &str) {
         match self {
             Source::User => ("user", ""),
             Source::Group(name) => ("group", name.as_str()),
+            Source::Folder(name) => ("folder", name.as_str()),
             Source::Ban => ("ban", ""),
             Source::Directory(name) => ("directory", name),
             Source::Listener => ("listener", ""),

@@ -133,7 +133,11 @@ pub(super) fn open_without_slot(
     scope.put(session);
     let opened =
         EventKind::SessionOpened { session: id, username: user.username.clone(), remote: command.remote.clone() };
-    scope.event_with(opened, user.role.as_ref(), vec![Detail::Protocol(command.protocol.clone())]);
+    let mut details = vec![Detail::Protocol(command.protocol.clone())];
+    if scope.state.feature_level() >= crate::level::JOB_METHODS {
+        details.push(Detail::Method(command.method.clone()));
+    }
+    scope.event_with(opened, user.role.as_ref(), details);
     scope.effect(Effect::Session(id));
     CommandOutput::Opened { session: id }
 }

@@ -48,11 +48,7 @@ impl State {
     }
 
     /// Returns the folders of the account that the user has mounted.
-    pub(crate) fn mounted_in<'a>(
-        &'a self,
-        user: &'a User,
-        account: AccountId,
-    ) -> impl Iterator<Item = &'a Arc<Folder>> {
+    pub fn mounted_in<'a>(&'a self, user: &'a User, account: AccountId) -> impl Iterator<Item = &'a Arc<Folder>> {
         let folders = self.account(account).and_then(|row| self.indices.folder_roots.get(&row.root));
         let is_there = move |mount: &&Mount| folders.is_some_and(|folders| folders.names.contains(&mount.folder));
         user.rules.mounts.iter().filter(is_there).filter_map(|mount| self.folders.get(&mount.folder))

@@ -26,6 +26,11 @@ impl<'a> StoredProtocol<'a> {
             _ => StoredProtocol { name: rest, tls: None, link },
         }
     }
+
+    /// Returns whether the session is one of retention or of an automation. Such a session is no login.
+    pub fn is_job(self) -> bool {
+        [crate::AutomationSpec::PROTOCOL, crate::RetentionRun::PROTOCOL].contains(&self.name)
+    }
 }
 
 impl std::fmt::Display for StoredProtocol<'_> {

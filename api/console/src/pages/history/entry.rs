@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use flotilla_api::human::event::{cut_reason, verb};
+use flotilla_api::human::event::{cut_reason, job, session_verb};
 use flotilla_api::human::size;
 use flotilla_api::service::events::EventView;
 use flotilla_cluster::login_monitor::RefusedLogin;
@@ -53,6 +53,7 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
     let from = origin(event).unwrap_or_default();
     let moved = |name| size::display(number(event, name));
     let (tone, icon, notes) = match event.kind.as_str() {
+        "session_opened" if !event.is_login() => (Tone::Soft, Icon::Dash, html! {}),
         "session_opened" => (
             Tone::Soft,
             Icon::Door,
@@ -76,15 +77,18 @@ fn session(cx: &Context, event: &EventView, names_user: bool) -> Entry {
         ),
     };
     let sentence = html! {
-        (subject(cx, event, verb(&event.kind), names_user))
+        (subject(cx, event, session_verb(&event.kind, detail(event, "protocol")), names_user))
         @if event.kind == "session_opened" { " on " (node(cx, &event.object_name)) }
     };
     Entry { at: event.timestamp, mark: ui::mark(tone, icon), sentence, notes: html! { small { (notes) } } }
 }
 
-/// Renders the client's address and protocol, if the event has an address. Only logins over SSH name no protocol.
+/// Renders the job, or the client's address and protocol if the event has one. Only logins over SSH name no protocol.
 pub fn origin(event: &EventView) -> Option<Markup> {
     let name = event.details.get("protocol").map_or("SFTP", String::as_str);
+    if let Some(job) = job(name) {
+        return Some(html! { "Done by " (job) });
+    }
     let protocol = protocol(name, detail(event, "tls").parse().ok());
     address(event).map(|address| {
         html! {

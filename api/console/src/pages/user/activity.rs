@@ -59,8 +59,7 @@ impl RecentActivity {
     fn ban(&self, cx: &Context, state: &State) -> Markup {
         let protocol = Protocol::of_name;
         let refused = self.refusals.first().map(|login| (login.address, protocol(login.protocol())));
-        let mut logins =
-            self.events.iter().flat_map(|found| &found.page.events).filter(|it| it.kind == "session_opened");
+        let mut logins = self.events.iter().flat_map(|found| &found.page.events).filter(|it| it.is_login());
         let login = logins.next().and_then(|event| Some((address(event)?, protocol(detail(event, "protocol")))));
         let Some((address, ruling)) = cx.service.barred_address(&cx.caller, state, refused.into_iter().chain(login))
         else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flotilla_archive::{ChainedEvent, EventFilter, Gap, Search};
 use flotilla_model::event::EventKind;
-use flotilla_model::{AutomationSpec, FileEvent, FileVerb, Permission, RetentionRun, User};
+use flotilla_model::{FileEvent, FileVerb, Permission, User};
 
 use super::{PortalRefusal, unavailable};
 use crate::core::Core;
@@ -52,7 +52,7 @@ impl Core {
 
 /// A job works on names that the user has not given, so the user must be able to list them.
 fn is_visible(user: &StorageUser, file: &FileEvent) -> bool {
-    let is_job = [AutomationSpec::PROTOCOL, RetentionRun::PROTOCOL].contains(&file.protocol().name);
+    let is_job = file.protocol().is_job();
     let may_see = |path: &Vec<u8>| {
         VPath::parse(path).is_ok_and(|path| {
             user.check_path(&path, NameAccess::Look).is_ok()
