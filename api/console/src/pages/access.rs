@@ -84,7 +84,7 @@ fn findings(cx: &Context, answer: &AccessAnswer) -> Markup {
             (ui::command(&command))
             p.small.under {
                 @if !cx.visit.query.has("address") { "Give an address to check bans. " }
-                "Hooks, symlinks, missing folders and the quotas of mounted folders are not checked."
+                "Hooks, symlinks and missing folders are not checked."
             }
         }
     };
