@@ -120,6 +120,23 @@ def test_a_form_stores_each_file_under_its_name_or_says_where_it_stopped(user, t
     assert user.stored() == {r"2026\jan": b"1", r"2027\jan": b"2", "1": b"1"}
 
 
+@pytest.mark.parametrize(
+    "condition", [{"if-match": '"other"'}, {"if-unmodified-since": "Sat, 01 Jan 2000 00:00:00 GMT"}]
+)
+def test_no_route_ignores_the_condition_of_a_change(user, condition):
+    assert user.basic().put("/files/a", data=b"old").status_code == 201
+    token = user.basic().get("/api/v2/user/token").json()["access_token"]
+    with Client(user.cluster) as client:
+        client.headers.update(condition | {"authorization": f"Bearer {token}"})
+        answers = [
+            client.put("/files/a", data=b"new"),
+            client.post("/api/v2/user/files/upload?path=a", data=b"new"),
+            client.post("/api/v2/user/files", files={"filenames": ("a", b"new")}),
+            client.delete("/api/v2/user/files?path=a"),
+        ]
+    assert ([answer.status_code for answer in answers], user.stored()) == ([501] * 4, {"a": b"old"})
+
+
 @pytest.mark.parametrize("path", ["../x", "a/%2e%2E/x", "a%2Fb", "a%00b", "."])
 def test_a_path_that_is_no_list_of_names_is_refused(user, path):
     assert response_of(user.raw(f"PUT /files/{path}", "content-length: 1\r\n", b"x")).status == 400

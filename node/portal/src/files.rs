@@ -13,9 +13,6 @@ use crate::{listing, path};
 
 pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
     let path = path::from_url(rest)?;
-    if !call.head.method.is_safe() && !call.header("if-match").is_empty() {
-        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, "If-Match is supported only for downloads"));
-    }
     let turn = call.enter().await?;
     let served = run(call, &turn, &path, rest.is_empty() || rest.ends_with('/')).await;
     let id = turn.session().id().to_string();

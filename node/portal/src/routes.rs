@@ -23,6 +23,7 @@ pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Re
 }
 
 async fn route(call: &Call) -> Outcome {
+    refuse_conditional_change(call)?;
     let address = call.head.uri.path();
     let below = address.strip_prefix('/').unwrap_or("?");
     let (first, rest) = below.split_once('/').unwrap_or((below, ""));
@@ -47,6 +48,16 @@ async fn route(call: &Call) -> Outcome {
         ("POST", "account", "") => account::change(call).await,
         _ => Err(not_found()),
     }
+}
+
+/// Refuses a change that depends on the stored file's version. No route can check that and write in one step.
+fn refuse_conditional_change(call: &Call) -> Outcome<()> {
+    let has_condition = ["if-match", "if-unmodified-since"].iter().any(|name| call.head.headers.contains_key(*name));
+    if has_condition && !call.head.method.is_safe() {
+        let why = "a change cannot have If-Match or If-Unmodified-Since, so nothing was changed";
+        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, why));
+    }
+    Ok(())
 }
 
 fn not_found() -> Failure {
