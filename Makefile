@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts test-clients bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -98,8 +98,12 @@ test-accounts: test-needs test-programs ## groups, folders, directories, second 
 	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/clients
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/clients jepsen/shares
+	jepsen/shares/run.sh checker $(TARGET)/tmp
 	jepsen/clients/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
+test-shares: test-needs test-programs ## nodes on real NFS and SMB in virtual machines, with outages (root on Debian; KEEP=1 keeps the machines)
+	jepsen/shares/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 bench-stores: build ## benchmark S3, encryption and moves against their peers (20 minutes; 30 GiB of disk)
 	jepsen/stores/run.sh $(TARGET)/release/flotilla $(TARGET)/tmp --capture no --timeout 1800 bench.py

@@ -1,0 +1,40 @@
+"""HAProxy with the shipped configuration, on the host's side of the machines' network."""
+
+import csv
+import socket
+
+from deployment import DEPLOY
+from machines import BED
+from processes import Processes, soon
+
+CONTROL = ("127.0.0.1", 9999)
+
+
+class Balancer(Processes):
+    address = ("10.0.0.10", 22)
+
+    def start(self):
+        # This host has two addresses, and the nodes trust only one as a proxy.
+        shipped = (DEPLOY / "haproxy/haproxy.cfg").read_text()
+        (BED / "haproxy.cfg").write_text(shipped.replace("\ndefaults\n", f"\ndefaults\n  source {self.address[0]}\n"))
+        self.spawn("haproxy", "haproxy", "-db", "-f", "haproxy.cfg", FLOTILLA_LB_SOCKET=f"{CONTROL[0]}:{CONTROL[1]}")
+        self.await_all_nodes()
+
+    def command(self, line):
+        with socket.create_connection(CONTROL) as control:
+            control.sendall(f"{line}\n".encode())
+            return control.makefile().read()
+
+    def nodes_up(self):
+        # The type 4 selects the servers of a backend.
+        rows = csv.DictReader(self.command("show stat nodes 4 -1").splitlines())
+        return sum(row["status"] == "UP" for row in rows)
+
+    def has_a_node(self):
+        return self.nodes_up() > 0
+
+    def await_all_nodes(self):
+        soon(lambda: self.nodes_up() == 3, 300)
+
+
+BALANCER = Balancer(BED)

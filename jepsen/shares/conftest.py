@@ -1,0 +1,81 @@
+"""Shared fixtures. A test's parameter `kind` names its mount in `MOUNTS`."""
+
+import os
+import random
+import time
+
+import pytest
+from balancer import BALANCER
+from cluster import Client
+from deployment import Deployment
+from file_server import MOUNTS
+from machines import BED
+
+SEED = int(os.environ.get("FLOTILLA_SEED", time.time()))
+
+
+def pytest_report_header():
+    return f"FLOTILLA_SEED={SEED}, logs in {BED}"
+
+
+def parameter(item, name):
+    return item.callspec.params.get(name) if hasattr(item, "callspec") else None
+
+
+def pytest_collection_modifyitems(items):
+    """Orders the tests so that the cluster only grows, and mounts change seldom."""
+    kinds = [None, *MOUNTS]
+    items.sort(key=lambda item: ("three_nodes" in item.fixturenames, kinds.index(parameter(item, "kind"))))
+
+
+@pytest.fixture(scope="session")
+def deployment(request):
+    for log in [*BED.glob("test_*.log"), *BED.glob("history-*.log"), *BED.glob("haproxy.log")]:
+        log.unlink()
+
+    deployment = Deployment()
+    deployment.start({parameter(item, "crate") for item in request.session.items} - {None})
+    yield deployment
+    if os.environ.get("KEEP"):
+        deployment.stop()
+
+
+@pytest.fixture
+def logged(deployment, request):
+    """Saves the nodes' logs of a test."""
+    random.seed(SEED)
+    start = time.time()
+    yield deployment
+
+    while Client.all:
+        Client.all.pop().leave()
+    for node in deployment.powered():
+        log = node.log(start)
+        (BED / f"{request.node.name}-{node.name}.log").write_text(log)
+        assert "panicked" not in log
+
+
+@pytest.fixture
+def bed(logged, kind):
+    logged.arrange(kind, 1)
+    return logged
+
+
+@pytest.fixture
+def three_nodes(logged, kind):
+    logged.arrange(kind, 3)
+    try:
+        BALANCER.start()
+        yield logged
+    finally:
+        BALANCER.stop()
+
+
+@pytest.fixture
+def neighbour(bed, kind):
+    """A second machine that mounts the share, but runs no node."""
+    machine = bed.nodes[1]
+    machine.power_on()
+    machine.mount(kind)
+    yield machine
+    machine.stop()

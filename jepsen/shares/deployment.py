@@ -1,0 +1,153 @@
+"""Nodes under the shipped unit and configuration, set up as docs/install.md says."""
+
+import json
+import os
+import shutil
+import tempfile
+import uuid
+from pathlib import Path
+
+import requests
+from cluster import PROGRAM
+from file_server import MOUNTS, SHARE, FileServer
+from machines import BED, KEY, PROGRAMS_DISK, Machine, each
+from processes import TOOLS, run, soon
+
+DEPLOY = Path(__file__).parents[2] / "deploy"
+CONFIG = "/etc/flotilla/flotilla.toml"
+DIRECT_PORT = 2023
+INSTALL = """
+mountpoint -q /opt || mount -o ro /dev/vdb /opt
+ln -sf /opt/flotilla /usr/bin/
+cp /opt/flotilla.service /usr/lib/systemd/system/
+sh /opt/postinst configure
+"""
+
+
+def newest_rust_tests(crate):
+    """Returns the program that cargo has last built from a crate's integration tests."""
+    programs = [path for path in (TOOLS.parent / "debug/deps").glob("it-*") if not path.suffix]
+    own = [path for path in programs if f" {crate}/tests/it/main.rs" in path.with_suffix(".d").read_text()]
+    return max(own, key=os.path.getmtime)
+
+
+def write_programs_disk(crates):
+    """Writes the disk that all machines mount at /opt. Copying into an emulated machine would take minutes."""
+    with tempfile.TemporaryDirectory() as folder:
+        run("strip", "-o", f"{folder}/flotilla", PROGRAM)
+        for crate in crates:
+            run("strip", "-o", f"{folder}/tests-of-{Path(crate).name}", newest_rust_tests(crate))
+        shutil.copy(DEPLOY / "systemd/flotilla.service", folder)
+        shutil.copy(DEPLOY / "debian/postinst", folder)
+        run("mke2fs", "-qF", "-t", "ext4", "-O", "^has_journal", "-d", folder, PROGRAMS_DISK, "2G")
+
+
+class Node(Machine):
+    def install(self):
+        self.power_on()
+        self.run(INSTALL)
+
+    def configure(self):
+        text = (DEPLOY / "debian/flotilla.toml").read_text()
+        text = text.replace("10.0.0.1:", f"{self.address}:").replace("sftp1", self.name)
+        text = text.replace('"required" }]', f'"required" }}, {{ address = "0.0.0.0:{DIRECT_PORT}" }}]', 1)
+        self.run(f"rm -rf /var/lib/flotilla/*; cat >{CONFIG}", text)
+
+    def mount(self, kind):
+        self.run(f"mkdir -p {SHARE}; mount {MOUNTS[kind]} {SHARE}")
+
+    def start(self):
+        self.run("sync; timeout 400 systemctl start flotilla")
+
+    def stop(self):
+        self.run("[ ! -e /etc/flotilla ] || systemctl stop flotilla; umount -a -t nfs,nfs4,cifs")
+
+    def assert_ready(self):
+        answer = requests.get(f"http://{self.address}:8081/readyz", timeout=60, proxies={"http": "", "all": ""})
+        assert answer.ok, answer.text
+
+    def log(self, since):
+        return self.run(f"journalctl --quiet --unit flotilla --output cat --since @{int(since)}")
+
+
+class Deployment:
+    """A machine boots when the first test needs it. Each run makes a new cluster."""
+
+    def __init__(self):
+        self.server = FileServer("nas", 5)
+        self.nodes = [Node(f"n{number}", number) for number in [1, 2, 3]]
+        self.members = []
+        self.kind = None
+
+    def powered(self):
+        return [node for node in self.nodes if node.is_on()]
+
+    def start(self, crates):
+        if self.server.is_on():
+            each([self.server, *self.powered()], lambda machine: machine.power_on())
+            self.stop()
+            each(self.powered(), lambda node: node.run("! mountpoint -q /opt || umount /opt"))
+
+        write_programs_disk(crates)
+        each([self.server.power_on, self.nodes[0].install], lambda step: step())
+
+    def stop(self):
+        self.kind = None
+        each(self.powered(), Node.stop)
+
+    def arrange(self, kind, count):
+        """Leaves a ready cluster of `count` nodes on a kind of mount."""
+        self.server.end_grace()
+        if count < len(self.members):
+            self.members = []
+
+        if kind != self.kind or not self.members:
+            self.stop()
+            each(self.members, lambda node: node.mount(kind))
+            each(self.members, Node.start)
+            self.kind = kind
+
+        newcomers = self.nodes[len(self.members) : count]
+        each(newcomers, Node.install)
+        for node in newcomers:
+            self.add(node)
+        self.await_ready()
+
+    def add(self, node):
+        node.configure()
+        node.mount(self.kind)
+        if self.members:
+            node.run(f"flotilla join - --config {CONFIG}", soon(lambda: self.cli("cluster", "token")))
+        else:
+            self.init(node)
+        node.start()
+        self.members.append(node)
+
+    def init(self, node):
+        self.server.run("find /files -mindepth 1 -delete")
+        node.run(f"rm -f /tmp/token; flotilla init --config {CONFIG} --token-out /tmp/token")
+        (BED / "admin.token").touch(0o600)
+        (BED / "admin.token").write_text(node.run("cat /tmp/token"))
+        (BED / "ca.pem").write_text(node.run("cat /var/lib/flotilla/data/identity/ca.pem"))
+
+    def await_ready(self):
+        soon(lambda: each(self.members, Node.assert_ready), 300)
+
+    def cli(self, *words):
+        where = {"FLOTILLA_ENDPOINT": "https://10.0.0.1:8080", "FLOTILLA_CA_FILE": str(BED / "ca.pem")}
+        return run(PROGRAM, "--token-file", BED / "admin.token", *words, env=where)
+
+    def json(self, *words):
+        return json.loads(self.cli(*words, "-o", "json"))
+
+    def add_user(self, *options):
+        """Returns the name of a new user. Its home on the server is /files/NAME, which the back office may enter."""
+        name = "u" + uuid.uuid4().hex[:8]
+        self.cli("user", "add", name, "--no-password", "--key-file", f"{KEY}.pub", *options)
+        self.server.run(f"install -d -o smb -g smb -m 755 /files/{name}")
+        return name
+
+    def add_folder(self):
+        name = "f" + uuid.uuid4().hex[:8]
+        self.cli("folder", "add", name, "--mapped-path", f"{SHARE}/{name}")
+        return name
