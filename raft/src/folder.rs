@@ -1,14 +1,22 @@
 //! The data folder. A lock restricts it to one process, and a file binds it to one cluster and node. It also holds a
 //! start counter that never repeats.
 
+mod lineage;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use flotilla_model::NodeId;
+pub use lineage::{Lineage, appended};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 
+use crate::roster::Roster;
+
+/// The file that holds the folder's [`Lineage`].
+pub const START_FILE: &str = "START";
+const ROSTER_FILE: &str = "ROSTER";
 /// The layout this program writes. A folder with a higher number is refused.
 const DATA_VERSION: u32 = 1;
 /// The `statfs` magic of NFS, whose locks and renames are too weak for leases.
@@ -54,7 +62,7 @@ struct Owner {
 /// A locked data folder. The lock is released on drop, or when the process exits.
 pub struct DataFolder {
     path: PathBuf,
-    start: StoreStart,
+    lineage: Lineage,
     _lock: File,
 }
 
@@ -67,12 +75,21 @@ impl DataFolder {
         let lock = lock(path)?;
         check_version(path)?;
         check_owner(path, &Owner { cluster: cluster.to_owned(), node: node.0 })?;
-        let start = next_start(path)?;
-        Ok(DataFolder { path: path.to_owned(), start, _lock: lock })
+        let lineage = next_start(path, node)?;
+        Ok(DataFolder { path: path.to_owned(), lineage, _lock: lock })
     }
 
     pub fn start(&self) -> &StoreStart {
-        &self.start
+        &self.lineage.start
+    }
+
+    pub fn lineage(&self) -> &Lineage {
+        &self.lineage
+    }
+
+    /// Removes the record that a peer has refused this folder for good.
+    pub fn clear_refusal(&self) -> Result<(), FolderError> {
+        write_value(&self.path.join(START_FILE), &Lineage { refusal: None, ..self.lineage.clone() })
     }
 
     /// Returns the folder of the log store.
@@ -86,12 +103,7 @@ impl DataFolder {
 
     /// Returns the file that lists the cluster's members and their keys.
     pub fn roster_file(&self) -> PathBuf {
-        self.path.join("ROSTER")
-    }
-
-    /// Returns the file that records the last seen identity and start counter of each peer's data folder.
-    pub fn peers_file(&self) -> PathBuf {
-        self.path.join("PEERS")
+        self.path.join(ROSTER_FILE)
     }
 }
 
@@ -135,17 +147,21 @@ fn check_owner(path: &Path, owner: &Owner) -> Result<(), FolderError> {
     }
 }
 
-fn next_start(path: &Path) -> Result<StoreStart, FolderError> {
-    let file = path.join("START");
-    let start = match read_value::<StoreStart>(&file)? {
-        Some(last) => StoreStart { identity: last.identity, counter: last.counter + 1, nonce: random() },
+fn next_start(path: &Path, node: NodeId) -> Result<Lineage, FolderError> {
+    let file = path.join(START_FILE);
+    let lineage = match read_value::<Lineage>(&file)? {
+        Some(mut lineage) => {
+            let roster: Roster = read_value(&path.join(ROSTER_FILE))?.unwrap_or_default();
+            lineage.restart(random(), roster.registered_start(node));
+            lineage
+        }
         None if path.join("log").exists() => {
             return Err(FolderError::Damaged(file, "it is missing, but there is a log".to_owned()));
         }
-        None => StoreStart { identity: random(), counter: 1, nonce: random() },
+        None => Lineage::first(random(), random()),
     };
-    write_value(&file, &start)?;
-    Ok(start)
+    write_value(&file, &lineage)?;
+    Ok(lineage)
 }
 
 /// A random number from the kernel.

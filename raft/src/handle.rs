@@ -152,11 +152,12 @@ impl Handle {
         asked.await.unwrap_or(false)
     }
 
-    /// Fails if a member has reported that this node was removed from the cluster.
+    /// Fails if a member has reported that this node was removed from the cluster, or that its folder is a copy.
     ///
     /// Raft alone would not stop such a node: after a forced recovery, the removed nodes may still reach each other and
     /// form a majority of the old membership.
     fn refuse_if_removed(&self) -> Result<(), String> {
+        self.peers.us().exclusion.check()?;
         self.peers.us().removal().map_or(Ok(()), Err)
     }
 

@@ -6,6 +6,7 @@ mod calls;
 mod clock_conflicts;
 mod codec;
 mod connect;
+mod exclusion;
 mod factory;
 mod hello;
 mod join;
@@ -24,11 +25,12 @@ pub use hello::HelloContext;
 pub use join::{
     JoinError, JoinHandler, JoinHandlerSlot, JoinRequest, JoinResponse, VERSION as JOIN_VERSION, Welcome, join,
 };
-pub use memory::PeerMemory;
 pub use messages::{ManageRequest, ManageResponse};
 pub use peers::Peers;
 pub use server::PeerServer;
 pub use service::PeerService;
+#[cfg(feature = "simulation")]
+pub use tls::PeerIdentity;
 pub use tls::Tls;
 
 /// The gRPC client and server, generated from `proto/peer.proto`. A test checks that the code is up to date.

@@ -18,9 +18,7 @@ use crate::folder::DataFolder;
 use crate::handle::Handle;
 use crate::machine::StateMachine;
 use crate::manage::Manager;
-use crate::net::{
-    HelloContext, JoinHandlerSlot, NetworkFactory, PeerMemory, PeerRpc, PeerServer, PeerService, Peers, Tls,
-};
+use crate::net::{HelloContext, JoinHandlerSlot, NetworkFactory, PeerRpc, PeerServer, PeerService, Peers, Tls};
 use crate::roster::RosterStore;
 use crate::shared::Shared;
 use crate::start_error::StartError;
@@ -177,18 +175,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let shared = Shared::new(config.node, start, Arc::clone(&config.clock), Arc::clone(&rosters));
     let machine = StateMachine::open(&folder.snapshot_dir(), Arc::clone(&shared)).map_err(StartError::Store)?;
     let machine = machine.with_archive(config.archive.clone());
-    let us = Arc::new(HelloContext {
-        cluster_id: config.cluster_id.clone(),
-        node: config.node,
-        start: folder.start().clone(),
-        log: log.view(),
-        memory: Arc::new(PeerMemory::open(&folder.peers_file())?),
-        rosters: Arc::clone(&rosters),
-        voucher: config.voucher.clone(),
-        refused: watch::Sender::new(None),
-        logged: Default::default(),
-        clock_conflicts: Default::default(),
-    });
+    let us = Arc::new(HelloContext::open(&config, folder.lineage().clone(), log.view(), Arc::clone(&rosters))?);
     let runtime = tokio::runtime::Handle::current();
     let route = Arc::clone(&config.route);
     let peers = Peers::new(tls.clone(), Arc::clone(&us), config.timing.connect, addresses, route, runtime.clone());
@@ -214,7 +201,8 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
         manager: manager.clone(),
     };
     tokio::spawn(lease::end_when_removed(Arc::clone(&shared), Arc::clone(&us)));
-    let server = PeerServer { tls: tls.clone(), us, service, join_handler, stop: stop.clone() };
+    let server =
+        PeerServer { tls: tls.clone(), us, peers: Arc::clone(&peers), service, join_handler, stop: stop.clone() };
     tokio::spawn(server.run(listener));
     tokio::spawn(Arc::clone(&peers).keep_connected(Arc::clone(&rosters)));
     tokio::spawn(rosters.persist_changes());

@@ -3,6 +3,8 @@
 //!
 //! Recovery is refused while enough voters respond to form a quorum. A peer that refuses this node counts too, so that
 //! a removed or rolled-back node cannot become a second cluster.
+//!
+//! A folder that was refused for good may be all that is left. A recovery lifts that refusal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,12 +15,11 @@ use flotilla_model::{Command, CommandId, Entry, Envelope, NodeId, State, WallTim
 use openraft::impls::BasicNode;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::vote::RaftLeaderId;
-use tokio::sync::watch;
 
 use crate::config::Config;
 use crate::folder::{self, DataFolder};
 use crate::machine::StateMachine;
-use crate::net::{HelloContext, PeerMemory, Tls, reach};
+use crate::net::{HelloContext, Tls, reach};
 use crate::roster::{Roster, RosterStore};
 use crate::shared::Shared;
 use crate::start_error::StartError;
@@ -66,17 +67,21 @@ pub async fn recover(config: &Config) -> Result<RecoveryReport, RecoverError> {
     let mut log = LogStore::open_chosen(config.store, &folder.log_dir(), Arc::clone(&folder))?;
     let shared = Shared::new(config.node, folder.start().counter, Arc::clone(&config.clock), Arc::clone(&rosters));
     let mut machine = StateMachine::open(&folder.snapshot_dir(), shared)?;
+    if let Some(snapshot) = machine.snapshot_log_id()? {
+        log.covered_by(snapshot).await?;
+    }
     machine.replay(&mut log).await?;
     let (last, membership) = machine.applied_state().await?;
     let last = last.ok_or(RecoverError::NoMembers)?;
     let others = others(&membership, config.node, &rosters.current());
-    if others.is_empty() {
+    if others.is_empty() && folder.lineage().refusal.is_none() {
         return Err(RecoverError::Alone);
     }
     refuse_if_quorum(config, &folder, &log, &rosters, &membership, &others).await?;
     let term = log.read_vote().await?.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term) + 1;
     let dropped: Vec<NodeId> = others.into_keys().collect();
     write(config, &folder, &mut log, machine, last.index, term, &dropped).await?;
+    folder.clear_refusal().map_err(StartError::from)?;
     Ok(RecoveryReport { index: last.index, dropped })
 }
 
@@ -98,18 +103,8 @@ async fn refuse_if_quorum(
     let voters: BTreeSet<u64> = membership.voter_ids().collect();
     let tls = Tls::new(&config.cluster_id, &config.ca_pem, &config.certificate_pem, &config.key_pem);
     let tls = tls.map_err(|error| StartError::Tls(error.to_string()))?;
-    let us = HelloContext {
-        cluster_id: config.cluster_id.clone(),
-        node: config.node,
-        start: folder.start().clone(),
-        log: log.view(),
-        memory: Arc::new(PeerMemory::open(&folder.peers_file()).map_err(StartError::from)?),
-        rosters: Arc::clone(rosters),
-        voucher: config.voucher.clone(),
-        refused: watch::Sender::new(None),
-        logged: Default::default(),
-        clock_conflicts: Default::default(),
-    };
+    let us = HelloContext::open(config, folder.lineage().clone(), log.view(), Arc::clone(rosters));
+    let us = us.map_err(StartError::from)?;
     let mut answering = Vec::new();
     for (node, address) in others.iter().filter(|(node, _)| voters.contains(&node.0)) {
         match reach(&tls, &us, *node, &(config.route)(*node, address), config.timing.connect).await {
@@ -117,6 +112,10 @@ async fn refuse_if_quorum(
             Ok(Err(why)) => answering.push(format!("node {node} is there, but does not welcome this node ({why})")),
             Err(nobody) => tracing::info!(node = node.0, %nobody, "nobody takes the connection"),
         }
+    }
+    // A refused folder is no quorum, even if it is the only voter's.
+    if answering.is_empty() && us.exclusion.check().is_err() {
+        return Ok(());
     }
     let own = usize::from(voters.contains(&config.node.0));
     if answering.len() + own > voters.len() / 2 {

@@ -64,6 +64,11 @@ impl Roster {
         Roster { index: state.applied_index(), last_node: state.last_node(), members }
     }
 
+    /// Returns the start with which `node` last registered for a lease.
+    pub fn registered_start(&self, node: NodeId) -> Option<&StoreStart> {
+        self.members.get(&node)?.start.as_ref()
+    }
+
     /// Checks that a peer with `public_key` may connect as `node`. If the node is not a known member yet, returns the
     /// member that signed its proof of membership. The error text is for the peer's operator.
     pub fn admits(

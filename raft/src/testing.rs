@@ -18,9 +18,9 @@ pub fn engine_config(handle: &crate::Handle) -> std::sync::Arc<openraft::Config>
 pub mod simulation {
     pub use crate::core::{Core, CoreParts};
     pub use crate::engine::config as settings;
-    pub use crate::folder::StoreStart;
+    pub use crate::folder::{Lineage, START_FILE, StoreStart, read_value, write_value};
     pub use crate::lease::Renewal;
-    pub use crate::net::{CallError, PeerRpc};
+    pub use crate::net::{CallError, HelloContext, PeerIdentity, PeerRpc};
     pub use crate::propose::{ForwardedCommands, Outcome};
     pub use crate::read::Purpose;
     pub use crate::runtime::seeded::set_seed;

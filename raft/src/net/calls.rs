@@ -73,10 +73,6 @@ pub fn classify(status: &Status) -> CallError {
     if connecting { CallError::NotSent(text) } else { CallError::Unanswered(text) }
 }
 
-fn unknown_node(node: NodeId) -> CallError {
-    CallError::NotSent(format!("no address of node {node} is known"))
-}
-
 /// The peer calls that the core makes for commands, its lease and reads. openraft has its own network.
 #[async_trait]
 pub trait PeerRpc: Send + Sync + 'static {
@@ -101,17 +97,17 @@ impl PeerRpc for Peers {
         group: &ForwardedCommands,
         within: Duration,
     ) -> Result<Vec<Outcome>, CallError> {
-        let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
+        let mut client = self.channels(node).map_err(CallError::NotSent)?.bulk;
         call(group, within, |frame| async move { client.propose(frame).await }).await
     }
 
     async fn renew(&self, node: NodeId, renewal: &Renewal, within: Duration) -> Result<bool, CallError> {
-        let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.control;
+        let mut client = self.channels(node).map_err(CallError::NotSent)?.control;
         call(renewal, within, |frame| async move { client.renew(frame).await }).await
     }
 
     async fn read_index(&self, node: NodeId, within: Duration) -> Result<LogIndex, CallError> {
-        let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
+        let mut client = self.channels(node).map_err(CallError::NotSent)?.bulk;
         let answer: Result<LogIndex, String> =
             call(&(), within, |frame| async move { client.read_index(frame).await }).await?;
         answer.map_err(CallError::NotSent)
@@ -126,7 +122,7 @@ impl Peers {
     ///
     /// A command that revokes access waits at most 1 s for peers to confirm that they have ended the affected sessions
     /// (protocol rule 3.3). That is too short to connect on demand, which takes TCP, TLS, our handshake and possibly a
-    /// disk write.
+    /// connection in the other direction.
     pub async fn keep_connected(self: Arc<Self>, rosters: Arc<RosterStore>) {
         loop {
             let others: Vec<NodeId> =
@@ -143,7 +139,7 @@ impl Peers {
     /// Returns whether the peer confirms in time that it has applied the log up to `index`, and so has ended the
     /// sessions that those entries revoke.
     pub async fn cuts_effective(&self, node: NodeId, index: LogIndex, within: Duration) -> Result<bool, CallError> {
-        let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.control;
+        let mut client = self.channels(node).map_err(CallError::NotSent)?.control;
         let request = CutsRequest { index, within_ms: within.as_millis() as u64 };
         call(&request, within, |frame| async move { client.cuts_effective(frame).await }).await
     }
@@ -154,7 +150,7 @@ impl Peers {
         request: &ManageRequest,
         within: Duration,
     ) -> Result<ManageResponse, CallError> {
-        let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
+        let mut client = self.channels(node).map_err(CallError::NotSent)?.bulk;
         call(request, within, |frame| async move { client.manage(frame).await }).await
     }
 
@@ -164,7 +160,7 @@ impl Peers {
         sessions: Vec<SessionId>,
         within: Duration,
     ) -> Result<Option<Vec<ProbeAnswer>>, CallError> {
-        let mut client = self.channels(node).ok_or_else(|| unknown_node(node))?.bulk;
+        let mut client = self.channels(node).map_err(CallError::NotSent)?.bulk;
         call(&ProbeRequest { sessions }, within, |frame| async move { client.probe(frame).await }).await
     }
 }

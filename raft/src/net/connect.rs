@@ -11,8 +11,8 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 use tonic::transport::{Channel, Endpoint};
 
-use super::hello::HelloContext;
-use super::tls::Tls;
+use super::hello::{self, Hello, HelloContext, MAX_HELLO_BYTES};
+use super::tls::{PeerIdentity, Tls};
 
 /// The HTTP/2 window. It is large so that a snapshot chunk or a large append does not wait for flow control.
 const STREAM_WINDOW: u32 = 4 << 20;
@@ -50,6 +50,17 @@ pub async fn reach(
     Ok(handshake(tls, us, tcp, node, address, within).await.map(|_| ()))
 }
 
+/// Reads the hello of the process at `address`, and closes the connection. It sends no hello, so that process does not
+/// dial back in turn.
+pub async fn read_hello(tls: &Tls, node: NodeId, address: &str, within: Duration) -> io::Result<Hello> {
+    let reading = async {
+        let tcp = TcpStream::connect(address).await?;
+        let (mut stream, _) = authenticate(tls, tcp, node, address).await?;
+        hello::receive(&mut stream, MAX_HELLO_BYTES).await
+    };
+    timeout(within, reading).await?
+}
+
 async fn connect(
     tls: &Tls,
     us: &HelloContext,
@@ -75,12 +86,22 @@ async fn handshake(
     address: &str,
     within: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
+    let (mut stream, found) = timeout(within, authenticate(tls, tcp, node, address)).await??;
+    timeout(within, us.exchange(&mut stream, &found, std::future::ready(None))).await??;
+    Ok(stream)
+}
+
+async fn authenticate(
+    tls: &Tls,
+    tcp: TcpStream,
+    node: NodeId,
+    address: &str,
+) -> io::Result<(TlsStream<TcpStream>, PeerIdentity)> {
     tcp.set_nodelay(true)?;
-    let mut stream = timeout(within, tls.connector.connect(Tls::server_name(node), tcp)).await??;
+    let stream = tls.connector.connect(Tls::server_name(node), tcp).await?;
     let found = tls.peer(stream.get_ref().1.peer_certificates()).map_err(io::Error::other)?;
     if found.node != node {
         return Err(io::Error::other(format!("{address} is node {}, not node {node}", found.node)));
     }
-    us.exchange(&mut stream, &found, within).await?;
-    Ok(stream)
+    Ok((stream, found))
 }

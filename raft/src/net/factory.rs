@@ -77,8 +77,7 @@ pub fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
 
 impl Network {
     fn channels(&self) -> Result<PeerChannels, RPCError<TypeConfig>> {
-        let unknown = || RPCError::Unreachable(Unreachable::from_string("no address is known"));
-        self.peers.channels(self.node).ok_or_else(unknown)
+        self.peers.channels(self.node).map_err(|why| RPCError::Unreachable(Unreachable::from_string(why)))
     }
 
     fn control(&self) -> Result<Client, RPCError<TypeConfig>> {
@@ -173,8 +172,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let network = |why: String| StreamingError::Network(NetworkError::from_string(why));
-        let unknown = || StreamingError::Unreachable(Unreachable::from_string("no address is known"));
-        let mut client = self.peers.channels(self.node).ok_or_else(unknown)?.bulk;
+        let unreachable = |why: String| StreamingError::Unreachable(Unreachable::from_string(why));
+        let mut client = self.peers.channels(self.node).map_err(unreachable)?.bulk;
         let (frames, stream) = tokio::sync::mpsc::channel(4);
         let head = frame(&SnapshotHead { vote, meta: snapshot.meta.clone() });
         let feeding = tokio::spawn(feed(head, snapshot.snapshot, frames));

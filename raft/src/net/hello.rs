@@ -1,32 +1,31 @@
 //! The hello, a handshake that both sides send on every connection before any Raft message.
 //!
-//! Each side sends its node id, its data folder's id and start counter, and its last log index. The receiver refuses
-//! the peer, with a reason, if the folder's id has changed, the counter has gone back, or the log lacks entries that
-//! the peer has acknowledged.
+//! Each side sends its node id, its data folder's id and starts, and its last log index. The receiver refuses the peer,
+//! with a reason, if it is no member, or if `memory.rs` finds that it is a copy.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flotilla_model::NodeId;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use super::clock_conflicts::ClockConflicts;
-use super::memory::{PeerMemory, validate_start};
+use super::exclusion::Exclusion;
+use super::memory::PeerMemory;
 use super::{codec, tls};
-use crate::folder::StoreStart;
+use crate::config::Config;
+use crate::folder::{FolderError, Lineage, START_FILE, StoreStart, appended};
 use crate::roster::{self, RosterStore, Voucher};
 use crate::store::LogView;
 
 /// The version of the peer protocol.
 const RPC_VERSION: u32 = codec::VERSION as u32;
-/// The maximum size of a hello or its response. A hello has about 100 bytes.
-const MAX_HELLO_BYTES: usize = 4 << 10;
+/// The maximum size of a hello or its response. A hello has about 100 bytes, and 20 more for each earlier start.
+pub(super) const MAX_HELLO_BYTES: usize = 4 << 10;
 
 /// The first message in each direction of a peer connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +39,29 @@ pub struct Hello {
     pub last_index: u64,
     /// Proof of membership, for peers that do not know this node yet.
     pub voucher: Option<Voucher>,
+    /// The sender's [`Lineage::earlier`]. Releases up to 0.2.0 neither send nor read the fields from here on.
+    #[serde(deserialize_with = "appended")]
+    pub earlier_starts: BTreeMap<u64, u128>,
+    /// Whether a peer has refused the sender's data folder for good.
+    #[serde(deserialize_with = "appended")]
+    pub is_excluded: bool,
+}
+
+impl Hello {
+    /// Returns the nonce that the start with this counter had on the sender's folder, if the sender lists it.
+    pub(super) fn nonce_of(&self, counter: u64) -> Option<u128> {
+        if counter == self.start.counter {
+            return Some(self.start.nonce);
+        }
+        self.earlier_starts.get(&counter).copied()
+    }
+}
+
+/// The process at the other end of a successful handshake.
+pub struct Admitted {
+    pub start: StoreStart,
+    /// The member that signed the peer's proof of membership. `None` if the peer was already a known member.
+    pub vouched_by: Option<NodeId>,
 }
 
 /// Accepts or refuses a peer's handshake message ([`Hello`]).
@@ -53,8 +75,11 @@ enum HelloResponse {
 pub struct HelloContext {
     pub cluster_id: String,
     pub node: NodeId,
-    pub start: StoreStart,
+    pub lineage: Lineage,
+    pub exclusion: Exclusion,
     pub log: LogView,
+    /// The log's last index when this process started.
+    index_at_start: u64,
     pub memory: Arc<PeerMemory>,
     pub rosters: Arc<RosterStore>,
     pub voucher: Option<Voucher>,
@@ -81,51 +106,90 @@ impl LoggedRefusals {
 }
 
 impl HelloContext {
+    /// The caller must hold the lock of `config.data_dir`.
+    pub fn open(
+        config: &Config,
+        lineage: Lineage,
+        log: LogView,
+        rosters: Arc<RosterStore>,
+    ) -> Result<Self, FolderError> {
+        if let Some(why) = &lineage.refusal {
+            tracing::error!(event = "refused_by_peer", why, "a peer refuses this node");
+        }
+
+        Ok(HelloContext {
+            cluster_id: config.cluster_id.clone(),
+            node: config.node,
+            exclusion: Exclusion::new(config.data_dir.join(START_FILE), &lineage),
+            refused: watch::Sender::new(lineage.refusal.clone()),
+            lineage,
+            index_at_start: log.position().map_or(0, |(_, index)| index),
+            log,
+            memory: Arc::new(PeerMemory::open(&config.data_dir.join("ACKS"))?),
+            rosters,
+            voucher: config.voucher.clone(),
+            logged: LoggedRefusals::default(),
+            clock_conflicts: ClockConflicts::default(),
+        })
+    }
+
+    /// Fails if a connection from this process of `peer` must end, because one of its sides may be a copy.
+    pub fn check_connection(&self, peer: NodeId, start: &StoreStart) -> Result<(), String> {
+        self.exclusion.check()?;
+        if !self.memory.is_current(peer, start) {
+            return Err(format!("another process speaks for node {peer} now"));
+        }
+        Ok(())
+    }
+
     /// Returns the message with which a peer last refused this node, if it says that this node was removed from the
     /// cluster.
     pub fn removal(&self) -> Option<String> {
         self.refused.borrow().clone().filter(|why| why.contains(&roster::removal_message(self.node)))
     }
 
-    fn hello(&self) -> io::Result<Hello> {
+    pub fn hello(&self) -> io::Result<Hello> {
         let closed = || io::Error::other("this node's store is closed");
         let (vote_term, last_index) = self.log.position().ok_or_else(closed)?;
         Ok(Hello {
             rpc_version: RPC_VERSION,
             cluster_id: self.cluster_id.clone(),
             node: self.node,
-            start: self.start.clone(),
+            start: self.lineage.start.clone(),
             vote_term,
-            last_index,
+            // openraft may shorten the log just before it installs a snapshot. That must not look like lost entries.
+            last_index: last_index.max(self.index_at_start),
             voucher: self.voucher.clone(),
+            earlier_starts: self.lineage.earlier.clone(),
+            is_excluded: self.exclusion.check().is_err(),
         })
     }
 
-    /// Performs the hello handshake with a peer that TLS has authenticated. Both sides run the same steps. If the peer
-    /// is not a known member yet, returns the member that signed its proof of membership.
-    pub async fn exchange<S>(
+    /// Performs the hello handshake with a peer that TLS has authenticated. Both sides run the same steps. The caller
+    /// supplies the timeout.
+    ///
+    /// `occupant` yields the hello of the process at the peer's known address. The side that has dialled that address
+    /// needs none.
+    pub async fn exchange(
         &self,
-        stream: &mut S,
+        stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
         peer: &tls::PeerIdentity,
-        within: Duration,
-    ) -> io::Result<Option<NodeId>>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
-        timeout(within, self.steps(stream, peer)).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
-    }
-
-    async fn steps<S>(&self, stream: &mut S, peer: &tls::PeerIdentity) -> io::Result<Option<NodeId>>
-    where
-        S: AsyncRead + AsyncWrite + Unpin,
-    {
+        occupant: impl Future<Output = Option<Hello>>,
+    ) -> io::Result<Admitted> {
+        let refused = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, why);
         send(stream, &self.hello()?).await?;
         let theirs: Hello = receive(stream, MAX_HELLO_BYTES).await?;
-        let validated = self.validate(&theirs, peer).await;
+
+        // A copy gives no response. A welcome would let it in, and a refusal would make the intact peer unready.
+        if let Err(why) = self.exclusion.check() {
+            let _ = receive::<HelloResponse>(stream, MAX_HELLO_BYTES).await;
+            return Err(refused(why));
+        }
+
+        let validated = self.validate(&theirs, peer, occupant).await;
         let answer =
             validated.as_ref().map_or_else(|why| HelloResponse::Refused(why.clone()), |_| HelloResponse::Welcome);
         send(stream, &answer).await?;
-        let refused = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, why);
         let vouched_by = match validated {
             Ok(vouched_by) => vouched_by,
             Err(why) => {
@@ -139,13 +203,15 @@ impl HelloContext {
         };
         match receive(stream, MAX_HELLO_BYTES).await? {
             HelloResponse::Welcome => {
+                self.exclusion.check().map_err(refused)?;
                 self.logged.forget(peer.node);
                 self.refused
                     .send_if_modified(|refused| refused.take_if(|why| why.starts_with(&refusal(peer.node))).is_some());
-                Ok(vouched_by)
+                Ok(Admitted { start: theirs.start, vouched_by })
             }
             HelloResponse::Refused(why) => {
                 let text = format!("{} {why}", refusal(peer.node));
+                self.exclusion.record(&text, &self.lineage).await;
                 // Several peers may give the same reason in turn. The text keeps naming the first.
                 let is_known = |refused: &Option<String>| refused.as_ref().is_some_and(|logged| logged.ends_with(&why));
                 self.refused.send_if_modified(|refused| {
@@ -163,7 +229,12 @@ impl HelloContext {
         }
     }
 
-    async fn validate(&self, theirs: &Hello, peer: &tls::PeerIdentity) -> Result<Option<NodeId>, String> {
+    async fn validate(
+        &self,
+        theirs: &Hello,
+        peer: &tls::PeerIdentity,
+        occupant: impl Future<Output = Option<Hello>>,
+    ) -> Result<Option<NodeId>, String> {
         if theirs.rpc_version != RPC_VERSION {
             return Err(format!("it speaks version {} of the peer calls, not {RPC_VERSION}", theirs.rpc_version));
         }
@@ -174,10 +245,7 @@ impl HelloContext {
             return Err(format!("it says that it is node {}, its certificate says {}", theirs.node, peer.node));
         }
         let vouched_by = self.rosters.admits(peer.node, &peer.public_key, theirs.voucher.as_ref())?;
-        if let Some(known) = self.rosters.current().members.get(&peer.node).and_then(|member| member.start.clone()) {
-            validate_start(peer.node, &known, &theirs.start)?;
-        }
-        self.memory.admit(theirs).await?;
+        self.memory.admit(theirs, self.rosters.current().registered_start(peer.node), occupant).await?;
         Ok(vouched_by)
     }
 }

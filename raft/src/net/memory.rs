@@ -1,18 +1,30 @@
-//! Remembers each peer's data folder, in order to refuse a peer whose folder was wiped or rolled back.
+//! Decides whether a peer's process may speak for its node, in order to refuse a wiped, rolled-back or cloned folder.
 //!
-//! Each folder's id, start counter and nonce are saved in a file. The log positions that peers have acknowledged are
-//! held only in memory, because they matter only to the running leader that relies on them.
+//! A process is refused on one of three proofs:
+//! - Its folder has not made the start that the log registers for the node.
+//! - Its log lacks entries that the node acknowledged to this one.
+//! - The process from which it was copied still answers at the node's address.
+//!
+//! A hello alone is never stored, because it may be a clone's. Only what a process has done in the cluster counts
+//! against another.
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use flotilla_model::NodeId;
+use serde::{Deserialize, Serialize};
 
+use super::exclusion::final_refusal;
 use super::hello::Hello;
+use crate::blocking;
 use crate::folder::{self, FolderError, StoreStart};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct AckPosition {
     /// The latest term in which the peer acknowledged entries. `index` is the highest of those entries.
     term: u64,
@@ -37,9 +49,11 @@ impl AckPosition {
 /// A connecting peer reports its last log index. That index is checked only against the acknowledgements from before
 /// the restart, because the peer may meanwhile have acknowledged more on another connection. This check suffices,
 /// because a log is never rolled back while its process runs.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct PeerAcks {
     earlier: AckPosition,
+    /// The process that acknowledged `this_start`.
+    start: Option<StoreStart>,
     this_start: AckPosition,
 }
 
@@ -53,77 +67,113 @@ impl PeerAcks {
 
 #[derive(Default)]
 struct KnownPeers {
+    /// The one process that speaks for each node.
     starts: BTreeMap<u64, StoreStart>,
     logs: BTreeMap<u64, PeerAcks>,
+    /// For each node, the last process whose refusal caused `logs` to be saved.
+    saved_for: BTreeMap<u64, StoreStart>,
 }
 
-/// Remembers each peer's data folder id, start counter and acknowledged entries, to detect a peer that has lost data.
+/// Remembers each peer's current process and acknowledged entries.
 pub struct PeerMemory {
-    file: PathBuf,
+    /// Stores `KnownPeers::logs` as of the last refusal. The lock serializes writes to the file.
+    file: parking_lot::Mutex<PathBuf>,
     known: Mutex<KnownPeers>,
-    /// Serializes writes to `file`, which stores `KnownPeers::starts`. That map changes only under this lock.
-    writing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl KnownPeers {
-    /// Validates a peer's handshake message. Returns whether that peer process has connected before, or the reason to
-    /// refuse it.
-    fn validate(&self, hello: &Hello) -> Result<bool, String> {
-        let node = hello.node.0;
-        let seen = self.starts.get(&node);
-        let started = seen.map_or(Ok(()), |seen| compare_starts(seen, &hello.start));
-        let same = seen == Some(&hello.start);
-        let acknowledged = self.logs.get(&node).map(|log| if same { log.earlier.clone() } else { log.all() });
-        let judged = started.and_then(|()| acknowledged.map_or(Ok(()), |log| validate_log(&log, hello)));
-        judged.map_err(|why| with_remedy(hello.node, &why))?;
-        Ok(same)
+    /// Fails with the proof if the sender of `hello` has lost data.
+    fn validate(&self, hello: &Hello, registered: Option<&StoreStart>) -> Result<(), String> {
+        if let Some(registered) = registered {
+            validate_start(registered, hello)?;
+        }
+
+        if let Some(log) = self.logs.get(&hello.node.0) {
+            let is_same_process = log.start.as_ref() == Some(&hello.start);
+            let acknowledged = if is_same_process { log.earlier.clone() } else { log.all() };
+            validate_log(&acknowledged, hello)?;
+        }
+
+        if hello.is_excluded {
+            return Err("a peer has found that its store was set back or copied".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Makes the sender of `hello` its node's current process, unless it or the `occupant` of the address forbids that.
+    fn admit(&mut self, hello: &Hello, registered: Option<&StoreStart>, occupant: Option<Hello>) -> Result<(), String> {
+        let node = hello.node;
+        self.validate(hello, registered).map_err(|proof| final_refusal(node, &proof))?;
+
+        if let Some(occupant) = occupant
+            && occupant.start != hello.start
+            && self.validate(&occupant, registered).is_ok()
+        {
+            // A folder's lock allows no start while an earlier one runs.
+            if hello.nonce_of(occupant.start.counter) == Some(occupant.start.nonce) {
+                return Err(final_refusal(node, &format!("it is a clone of node {node}, which still runs")));
+            }
+            // Either may be the real one, because the known address may be out of date.
+            return Err(format!("another process answers at the address of node {node}: stop the one that is a copy"));
+        }
+
+        self.starts.insert(node.0, hello.start.clone());
+        Ok(())
     }
 }
 
 impl PeerMemory {
     pub fn open(file: &Path) -> Result<Self, FolderError> {
-        let starts = folder::read_value(file)?.unwrap_or_default();
-        let known = KnownPeers { starts, logs: BTreeMap::new() };
-        Ok(PeerMemory { file: file.to_owned(), known: Mutex::new(known), writing: Arc::default() })
+        let logs = folder::read_value(file)?.unwrap_or_default();
+        let known = KnownPeers { logs, ..KnownPeers::default() };
+        Ok(PeerMemory { file: file.to_owned().into(), known: Mutex::new(known) })
     }
 
     fn known(&self) -> MutexGuard<'_, KnownPeers> {
         self.known.lock().expect("no panic while the peers' memory is locked")
     }
 
-    /// Validates a peer's handshake message. If the peer is new or has restarted, saves its [`StoreStart`] before
-    /// returning. The write runs on the blocking pool, and completes even if this future is dropped.
-    pub async fn admit(self: &Arc<Self>, hello: &Hello) -> Result<(), String> {
-        if self.known().validate(hello)? {
-            return Ok(());
+    /// Validates a peer's handshake message. `registered` is the node's last start in the log.
+    ///
+    /// `occupant` yields the hello of the process at the node's known address. It is awaited only for a new process.
+    pub async fn admit(
+        self: &Arc<Self>,
+        hello: &Hello,
+        registered: Option<&StoreStart>,
+        occupant: impl Future<Output = Option<Hello>>,
+    ) -> Result<(), String> {
+        let is_known = registered == Some(&hello.start) || self.is_current(hello.node, &hello.start);
+        let occupant = if is_known { None } else { occupant.await };
+
+        let admitted = self.known().admit(hello, registered, occupant);
+        if admitted.is_err() {
+            self.save_acks(hello).await;
         }
-        let writing = Arc::clone(&self.writing).lock_owned().await;
-        let (memory, hello) = (Arc::clone(self), hello.clone());
-        let remembered = tokio::task::spawn_blocking(move || {
-            let _writing = writing;
-            memory.remember(&hello)
-        });
-        remembered.await.map_err(|error| format!("the record of its start cannot be written: {error}"))?
+        admitted
     }
 
-    /// Saves the [`StoreStart`] of a new or restarted peer, to the file first and then in memory. Validates `hello`
-    /// again, because another connection may have updated the record meanwhile.
-    fn remember(&self, hello: &Hello) -> Result<(), String> {
-        let mut starts = {
-            let known = self.known();
-            if known.validate(hello)? {
-                return Ok(());
-            }
-            known.starts.clone()
-        };
-        starts.insert(hello.node.0, hello.start.clone());
-        folder::write_value(&self.file, &starts)
-            .map_err(|error| format!("the record of its start cannot be written: {error}"))?;
-        let mut known = self.known();
-        known.starts = starts;
-        let log = known.logs.entry(hello.node.0).or_default();
-        *log = PeerAcks { earlier: log.all(), this_start: AckPosition::default() };
-        Ok(())
+    /// Returns whether `start` is the last process of `node` that was admitted.
+    pub fn is_current(&self, node: NodeId, start: &StoreStart) -> bool {
+        self.known().starts.get(&node.0) == Some(start)
+    }
+
+    /// Saves the acknowledgements, once for each refused process. The same copy may be put back after this node has
+    /// restarted.
+    async fn save_acks(self: &Arc<Self>, refused: &Hello) {
+        let last = self.known().saved_for.insert(refused.node.0, refused.start.clone());
+        if last.as_ref() == Some(&refused.start) {
+            return;
+        }
+
+        let memory = Arc::clone(self);
+        let written = blocking::run(move || {
+            let file = memory.file.lock();
+            let logs = memory.known().logs.clone();
+            folder::write_value(&file, &logs).map_err(io::Error::other)
+        });
+        if let Err(error) = written.await {
+            tracing::warn!(%error, "the peers' acknowledgements cannot be saved");
+        }
     }
 
     /// Records that a peer acknowledged entries up to `index` in this leader's term. `committed` is the cluster's
@@ -143,34 +193,29 @@ impl PeerMemory {
         if known.starts.get(&node.0) != Some(start) {
             return Err(format!("node {node} has another start than {}, which acknowledged {index}", start.counter));
         }
-        let committed = committed.min(index);
-        known.logs.entry(node.0).or_default().this_start.merge(&AckPosition { term, index, committed });
+
+        let log = known.logs.entry(node.0).or_default();
+        if log.start.as_ref() != Some(start) {
+            *log = PeerAcks { earlier: log.all(), start: Some(start.clone()), this_start: AckPosition::default() };
+        }
+        log.this_start.merge(&AckPosition { term, index, committed: committed.min(index) });
         Ok(())
     }
 }
 
-/// Checks that a peer's data folder was not wiped, rolled back or copied. Compares the id and start counter that the
-/// peer presents (`shown`) with those recorded earlier (`seen`).
-pub(super) fn validate_start(node: NodeId, seen: &StoreStart, shown: &StoreStart) -> Result<(), String> {
-    compare_starts(seen, shown).map_err(|why| with_remedy(node, &why))
-}
-
-fn with_remedy(node: NodeId, why: &str) -> String {
-    format!("{why}; remove the node (flotilla cluster remove {node}), and join it afresh with an empty data folder")
-}
-
-fn compare_starts(seen: &StoreStart, shown: &StoreStart) -> Result<(), String> {
-    if seen.identity != shown.identity {
+/// Checks that the `registered` start was made on the data folder of the sender of `hello`.
+fn validate_start(registered: &StoreStart, hello: &Hello) -> Result<(), String> {
+    if registered.identity != hello.start.identity {
         return Err("its store has another identity than the one known: it was wiped or replaced".to_owned());
     }
-    if seen.counter > shown.counter {
+    if registered.counter > hello.start.counter {
         return Err(format!(
             "its store shows start {}, but start {} is known: it was set back",
-            shown.counter, seen.counter
+            hello.start.counter, registered.counter
         ));
     }
-    if seen.counter == shown.counter && seen.nonce != shown.nonce {
-        return Err(format!("its store shows a second start {}: it was set back or copied", shown.counter));
+    if hello.nonce_of(registered.counter).is_some_and(|nonce| nonce != registered.nonce) {
+        return Err(format!("its store shows a second start {}: it was set back or copied", registered.counter));
     }
     Ok(())
 }
@@ -190,101 +235,4 @@ fn validate_log(acknowledged: &AckPosition, hello: &Hello) -> Result<(), String>
         return Err(format!("its log ends at {}, but it acknowledged {}", hello.last_index, acknowledged.index));
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn memory() -> (tempfile::TempDir, Arc<PeerMemory>) {
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        let memory = PeerMemory::open(&dir.path().join("PEERS")).expect("an empty memory");
-        (dir, Arc::new(memory))
-    }
-
-    fn start(counter: u64, nonce: u128) -> StoreStart {
-        StoreStart { identity: 7, counter, nonce }
-    }
-
-    fn hello(identity: u128, counter: u64, nonce: u128, vote_term: u64, last_index: u64) -> Hello {
-        let start = StoreStart { identity, counter, nonce };
-        Hello { rpc_version: 1, cluster_id: "c".into(), node: NodeId(2), start, vote_term, last_index, voucher: None }
-    }
-
-    #[tokio::test]
-    async fn a_wiped_or_set_back_store_is_refused_also_after_a_restart() {
-        let (dir, memory) = memory();
-        memory.admit(&hello(7, 3, 30, 1, 0)).await.expect("the first meeting");
-        let memory = Arc::new(PeerMemory::open(&dir.path().join("PEERS")).expect("the memory again"));
-        assert!(memory.admit(&hello(8, 4, 40, 1, 0)).await.unwrap_err().contains("identity"));
-        assert!(memory.admit(&hello(7, 2, 20, 1, 0)).await.unwrap_err().contains("set back"));
-        assert!(memory.admit(&hello(7, 3, 31, 1, 0)).await.unwrap_err().contains("second start"));
-        memory.admit(&hello(7, 3, 30, 1, 0)).await.expect("the same start again");
-        memory.admit(&hello(7, 4, 40, 1, 0)).await.expect("a later start");
-    }
-
-    #[tokio::test]
-    async fn a_log_that_lost_what_it_acknowledged_is_refused() {
-        let (_dir, memory) = memory();
-        memory.admit(&hello(7, 1, 1, 5, 0)).await.expect("the first meeting");
-        memory.record_ack(NodeId(2), &start(1, 1), 5, 100, 90).expect("its start");
-        assert!(memory.admit(&hello(7, 2, 2, 6, 89)).await.unwrap_err().contains("lost entries"));
-        assert!(memory.admit(&hello(7, 2, 2, 5, 99)).await.unwrap_err().contains("acknowledged 100"));
-        assert!(memory.admit(&hello(7, 2, 2, 4, 100)).await.unwrap_err().contains("voted"));
-        memory.admit(&hello(7, 2, 2, 6, 95)).await.expect("a later leader may have removed what was not committed");
-        memory.admit(&hello(7, 2, 2, 5, 100)).await.expect("all that it acknowledged");
-    }
-
-    #[tokio::test]
-    async fn a_hello_may_be_older_than_what_came_by_another_connection_but_not_than_an_earlier_start() {
-        let (_dir, memory) = memory();
-        memory.admit(&hello(7, 1, 1, 4, 0)).await.expect("the first connection");
-        memory.record_ack(NodeId(2), &start(1, 1), 5, 14, 14).expect("its start");
-        memory
-            .admit(&hello(7, 1, 1, 4, 0))
-            .await
-            .expect("a second one of the same start, whose hello was written before");
-        assert!(memory.admit(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
-        memory.admit(&hello(7, 2, 2, 5, 14)).await.expect("a later start with all that was acknowledged");
-        assert!(memory.admit(&hello(7, 2, 2, 5, 13)).await.unwrap_err().contains("lost entries"));
-    }
-
-    /// A peer restarts with a log that ends at 10. Then its old process's acknowledgement of index 14 arrives, which
-    /// must be rejected.
-    #[tokio::test]
-    async fn what_an_earlier_start_acknowledged_does_not_count_once_the_next_is_known() {
-        let (_dir, memory) = memory();
-        memory.admit(&hello(7, 1, 1, 5, 10)).await.expect("the first start");
-        memory.admit(&hello(7, 2, 2, 5, 10)).await.expect("the next one, whose log ends there");
-        assert!(memory.record_ack(NodeId(2), &start(1, 1), 5, 14, 14).unwrap_err().contains("another start than 1"));
-        memory.admit(&hello(7, 2, 2, 5, 10)).await.expect("nothing was acknowledged");
-        assert!(memory.record_ack(NodeId(3), &start(1, 1), 5, 14, 14).is_err(), "nobody knows it");
-        memory.record_ack(NodeId(2), &start(2, 2), 5, 14, 14).expect("its start");
-        assert!(memory.admit(&hello(7, 3, 3, 5, 13)).await.unwrap_err().contains("lost entries"));
-    }
-
-    #[tokio::test]
-    async fn a_start_that_could_not_be_written_is_not_known() {
-        let dir = tempfile::tempdir().expect("a temporary folder");
-        let folder = dir.path().join("later");
-        let memory = Arc::new(PeerMemory::open(&folder.join("PEERS")).expect("an empty memory"));
-        for connection in ["the first", "the second"] {
-            let refused = memory.admit(&hello(7, 3, 30, 1, 0)).await;
-            assert!(refused.is_err_and(|why| why.contains("cannot be written")), "{connection}");
-        }
-        std::fs::create_dir(&folder).expect("the folder");
-        memory.admit(&hello(7, 3, 30, 1, 0)).await.expect("it can be written now");
-    }
-
-    #[tokio::test]
-    async fn peers_that_are_met_at_once_are_all_known_afterwards() {
-        let (dir, memory) = memory();
-        let hellos: Vec<Hello> =
-            (1..=20).map(|node| Hello { node: NodeId(node), ..hello(u128::from(node), 3, 30, 1, 0) }).collect();
-        let met = futures::future::join_all(hellos.iter().map(|hello| memory.admit(hello))).await;
-        assert!(met.iter().all(Result::is_ok), "{met:?}");
-        let starts: BTreeMap<u64, StoreStart> =
-            folder::read_value(&dir.path().join("PEERS")).expect("the file").expect("it is there");
-        assert_eq!(starts.len(), 20);
-    }
 }

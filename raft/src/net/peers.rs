@@ -10,7 +10,7 @@ use tonic::transport::Channel;
 
 use super::codec::MESSAGE_MAX;
 use super::connect;
-use super::hello::HelloContext;
+use super::hello::{Hello, HelloContext};
 use super::outages::OutageTracker;
 use super::tls::Tls;
 use super::wire::peer_client::PeerClient;
@@ -81,16 +81,29 @@ impl Peers {
         self.addresses.lock().expect("no panic while addresses are locked").retain(|node, _| member(*node));
     }
 
-    /// Returns the node's connections, recreated if its address has changed. Returns `None` if no address is known.
-    pub fn channels(&self, node: NodeId) -> Option<PeerChannels> {
-        let address = self.addresses.lock().expect("no panic while addresses are locked").get(&node)?.clone();
+    fn address(&self, node: NodeId) -> Option<String> {
+        self.addresses.lock().expect("no panic while addresses are locked").get(&node).cloned()
+    }
+
+    /// Returns the hello of the process at the node's known address, if one answers.
+    pub(super) async fn occupant(&self, node: NodeId) -> Option<Hello> {
+        let target = (self.route)(node, &self.address(node)?);
+        // A node that has moved waits for this within its own timeout, and its old address may be silent.
+        connect::read_hello(&self.tls, node, &target, self.connect_timeout / 2).await.ok()
+    }
+
+    /// Returns the node's connections, recreated if its address has changed. Fails if no address is known, or if this
+    /// node's data folder was refused for good.
+    pub fn channels(&self, node: NodeId) -> Result<PeerChannels, String> {
+        self.us.exclusion.check()?;
+        let address = self.address(node).ok_or_else(|| format!("no address of node {node} is known"))?;
         let mut channels = self.channels.lock().expect("no panic while channels are locked");
         if let Some(found) = channels.get(&node).filter(|found| found.address == address) {
-            return Some(found.clone());
+            return Ok(found.clone());
         }
         let made = self.connect(node, address);
         channels.insert(node, made.clone());
-        Some(made)
+        Ok(made)
     }
 
     fn connect(&self, node: NodeId, address: String) -> PeerChannels {

@@ -24,11 +24,13 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::server::Connected;
 
 use super::codec::MESSAGE_MAX;
-use super::hello::HelloContext;
+use super::hello::{Admitted, HelloContext};
 use super::join::{self, JoinHandlerSlot};
+use super::peers::Peers;
 use super::service::PeerService;
 use super::tls::{PeerIdentity, Tls};
 use super::wire::peer_server::PeerServer as WireServer;
+use crate::folder::StoreStart;
 use crate::roster::RosterStore;
 
 /// The maximum number of concurrent handshakes. A further one evicts the oldest. A real peer needs only milliseconds,
@@ -41,6 +43,7 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct PeerServer {
     pub tls: Tls,
     pub us: Arc<HelloContext>,
+    pub peers: Arc<Peers>,
     pub service: PeerService,
     pub join_handler: JoinHandlerSlot,
     pub stop: CancellationToken,
@@ -62,23 +65,27 @@ impl PeerNode {
     }
 }
 
-/// An authenticated incoming connection. Its reads and writes fail once the peer is removed from the cluster.
+/// An authenticated incoming connection. Its reads and writes fail once the peer is removed from the cluster, or once
+/// either side turns out to be a copy.
 pub struct PeerStream {
     stream: TlsStream<TcpStream>,
     peer: PeerNode,
-    rosters: Arc<RosterStore>,
+    start: StoreStart,
+    us: Arc<HelloContext>,
     /// Completes when the peer is removed from the cluster. This wakes a pending read even on an idle connection.
     ended: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
 impl PeerStream {
-    fn new(stream: TlsStream<TcpStream>, peer: PeerNode, rosters: Arc<RosterStore>) -> PeerStream {
-        let ended = Box::pin(ended(peer.clone(), Arc::clone(&rosters)).fuse());
-        PeerStream { stream, peer, rosters, ended }
+    fn new(stream: TlsStream<TcpStream>, peer: PeerNode, start: StoreStart, us: Arc<HelloContext>) -> PeerStream {
+        let ended = Box::pin(ended(peer.clone(), Arc::clone(&us.rosters)).fuse());
+        PeerStream { stream, peer, start, us, ended }
     }
 
     fn admitted(&self) -> io::Result<()> {
-        self.peer.still_admitted(&self.rosters).map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why))
+        let denied = |why| io::Error::new(io::ErrorKind::PermissionDenied, why);
+        self.peer.still_admitted(&self.us.rosters).map_err(denied)?;
+        self.us.check_connection(self.peer.identity.node, &self.start).map_err(denied)
     }
 }
 
@@ -107,8 +114,14 @@ impl PeerServer {
         let (passed, connections) = mpsc::channel(MAX_HANDSHAKES);
         let members_only = members_only(Arc::clone(&self.us.rosters));
         let (joins, stop) = (Semaphore::new(MAX_JOINS), self.stop.clone());
-        let acceptor =
-            Arc::new(PeerAcceptor { tls: self.tls, us: self.us, join_handler: self.join_handler, joins, stop });
+        let acceptor = Arc::new(PeerAcceptor {
+            tls: self.tls,
+            us: self.us,
+            peers: self.peers,
+            join_handler: self.join_handler,
+            joins,
+            stop,
+        });
         let accept = accept_all(listener, acceptor, passed);
         let service =
             WireServer::new(self.service).max_decoding_message_size(MESSAGE_MAX).max_encoding_message_size(MESSAGE_MAX);
@@ -134,6 +147,7 @@ impl PeerServer {
 struct PeerAcceptor {
     tls: Tls,
     us: Arc<HelloContext>,
+    peers: Arc<Peers>,
     join_handler: JoinHandlerSlot,
     joins: Semaphore,
     stop: CancellationToken,
@@ -191,9 +205,10 @@ impl PeerAcceptor {
             return Ok(None);
         };
         let peer = self.tls.peer(Some(certificates)).map_err(io::Error::other)?;
-        let vouched_by = self.us.exchange(&mut stream, &peer, HELLO_TIMEOUT).await?;
+        let exchange = self.us.exchange(&mut stream, &peer, self.peers.occupant(peer.node));
+        let Admitted { start, vouched_by } = timeout(HELLO_TIMEOUT, exchange).await??;
         let peer = PeerNode { identity: peer, vouched_by };
-        Ok(Some(PeerStream::new(stream, peer, Arc::clone(&self.us.rosters))))
+        Ok(Some(PeerStream::new(stream, peer, start, Arc::clone(&self.us))))
     }
 
     async fn join(self: Arc<Self>, mut stream: TlsStream<TcpStream>, from: SocketAddr) {

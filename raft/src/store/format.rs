@@ -4,9 +4,10 @@
 //! |---|---|
 //! | `VERSION` | CRC, then postcard: the format's number |
 //! | `CLUSTER` | CRC, then postcard: the cluster id and node id |
-//! | `START` | CRC, then postcard: the store's identity and start counter |
+//! | `START` | CRC, then postcard: the store's identity, its starts, and a peer's final refusal |
 //! | `ROSTER` | CRC, then postcard: the members with their keys |
-//! | `PEERS` | CRC, then postcard: the last seen start of each peer's store |
+//! | `ACKS` | CRC, then postcard: what each peer had acknowledged when this node last refused one |
+//! | `PEERS` | written by releases up to 0.2.0. It is ignored, because it may hold a clone's start. |
 //! | `log/sled.N/` | a sled store. The highest N that holds the file `COMPLETE` is the log. |
 //! | `log/log.redb` | a redb store, in place of sled's |
 //! | `snapshots/INDEX.fls` | `FLSNAP1\n`, then frames: a [`SnapshotHead`], the state's chunks, an empty frame |

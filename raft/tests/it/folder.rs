@@ -53,7 +53,7 @@ async fn a_folder_of_a_newer_program_is_refused() {
     assert!(refused.contains("version 9, newer than this program knows"), "{refused}");
 }
 
-fn copy(from: &Path, to: &Path) {
+pub fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("the copy's folder");
     for found in std::fs::read_dir(from).expect("the folder") {
         let found = found.expect("an entry of the folder");
@@ -82,6 +82,7 @@ async fn a_store_that_was_set_back_is_refused_by_its_peers() {
     bed.start(3).await.kill();
     copy(&bed.dir.path().join("node3"), &bed.dir.path().join("old"));
     nodes[2] = bed.start(3).await;
+    nodes[2].handle.wait_for_lease(LONG).await.expect("this start is registered");
     nodes[2].handle.submit(request(), "test", put_token("later"), LONG).await.expect("it takes part again");
     nodes[2].kill();
     // Waits until the writer has closed the folder.

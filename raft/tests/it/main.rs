@@ -2,6 +2,7 @@
 
 mod cluster;
 mod consensus;
+mod copies;
 mod disk_full;
 mod failover;
 mod folder;

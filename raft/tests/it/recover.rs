@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::cluster::{LONG, Running, Testbed, leader, request};
 
 /// Runs `recover` once the killed node has unlocked its folder.
-async fn recover_when_closed(bed: &Testbed, node: u64) -> Result<RecoveryReport, RecoverError> {
+pub async fn recover_when_closed(bed: &Testbed, node: u64) -> Result<RecoveryReport, RecoverError> {
     loop {
         match recover(&bed.config(node)).await {
             Err(RecoverError::Start(StartError::Folder(FolderError::Locked(_)))) => tokio::task::yield_now().await,
@@ -37,7 +37,7 @@ async fn cluster(bed: &Testbed) -> Vec<Running> {
 }
 
 /// Kills a node and waits until its port is closed.
-async fn kill(bed: &Testbed, nodes: &mut [Running], node: u64) {
+pub async fn kill(bed: &Testbed, nodes: &mut [Running], node: u64) {
     nodes[node as usize - 1].kill();
     let address = &bed.peers[&NodeId(node)].peer;
     let closed = async { while TcpStream::connect(address).await.is_ok() {} };

@@ -13,7 +13,6 @@ use super::*;
 use crate::config::StoreChoice;
 use crate::folder::{DataFolder, read_value};
 use crate::machine::StateMachine;
-use crate::net::PeerMemory;
 use crate::roster::{Roster, RosterStore};
 use crate::shared::Shared;
 use crate::store::backend::LogReads;
@@ -48,7 +47,7 @@ async fn opens_whole(dir: TempDir) -> anyhow::Result<()> {
         let (cluster, _): (String, u64) = read_value(&path.join("CLUSTER"))?.expect("the folder has an owner");
         let folder = DataFolder::open(&path, &cluster, NodeId(node))?;
         assert_eq!(folder.start().counter, 2);
-        PeerMemory::open(&folder.peers_file())?;
+        assert!(folder.lineage().earlier.contains_key(&1));
         let rosters = RosterStore::open(&cluster, &folder.roster_file(), Roster::default())?;
         assert_eq!(rosters.current().members.len(), 3);
 
