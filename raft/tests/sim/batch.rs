@@ -111,6 +111,8 @@ impl Sum {
             ("installed snapshots", self.snapshots, self.runs / 2),
             ("compared states", self.compared, self.runs),
             ("nodes that lost their lease cut off again", self.faults.ended_cut, self.runs / 20),
+            ("clones", self.faults.clones, self.runs),
+            ("copies that were put back", self.faults.put_back, self.runs / 4),
             ("overtaken leaders that were suspended", self.faults.overtaken, self.runs / 20),
         ];
         least.iter().filter(|(_, count, least)| count < least).map(|(name, ..)| *name).collect()

@@ -60,6 +60,14 @@ struct Inner {
     pub lost_groups: u64,
 }
 
+impl Inner {
+    fn sync(&mut self) {
+        for ops in std::mem::take(&mut self.unsynced) {
+            self.durable.apply(&ops);
+        }
+    }
+}
+
 /// A node's simulated disk. It keeps its contents when the node's process restarts.
 pub struct Disk {
     inner: Mutex<Inner>,
@@ -114,8 +122,29 @@ impl Disk {
         self.inner().fail = false;
     }
 
+    /// Returns another disk with what this one has synced.
+    pub fn copy(&self, rng: Rng) -> Arc<Self> {
+        let copy = Disk::new(rng);
+        copy.inner().durable = self.inner().durable.clone();
+        copy.power_cut();
+        copy
+    }
+
     /// Opens a log store on this disk. Call it on the node's runtime, because it spawns the writer task.
     pub fn open(self: &Arc<Self>) -> io::Result<LogStore> {
+        // The product syncs what a killed process has left, because it may acknowledge those entries without a write.
+        self.inner().sync();
+        let queue = Arc::new(Queue::default());
+        tokio::spawn(write_all(Arc::clone(self), Arc::clone(&queue)));
+        self.open_with(queue)
+    }
+
+    /// Opens a log store whose writes never complete.
+    pub fn open_read_only(self: &Arc<Self>) -> io::Result<LogStore> {
+        self.open_with(Arc::default())
+    }
+
+    fn open_with(self: &Arc<Self>, queue: Arc<Queue>) -> io::Result<LogStore> {
         let recovered = {
             let inner = self.inner();
             let image = &inner.current;
@@ -128,8 +157,6 @@ impl Disk {
             }
             StoreContents { vote: image.vote, committed: image.committed, purged: image.purged, present }
         };
-        let queue = Arc::new(Queue::default());
-        tokio::spawn(write_all(Arc::clone(self), Arc::clone(&queue)));
         LogStore::open(Box::new(QueueWriter(queue)), Box::new(Reads(Arc::clone(self))), recovered)
     }
 
@@ -178,9 +205,7 @@ impl LogBackend for Backend {
         if inner.fail {
             return Err(io::Error::other("the disk says no (simulated)"));
         }
-        for ops in std::mem::take(&mut inner.unsynced) {
-            inner.durable.apply(&ops);
-        }
+        inner.sync();
         Ok(())
     }
 

@@ -41,6 +41,8 @@ pub struct FaultCounts {
     pub disks: u64,
     pub snapshots: u64,
     pub transfers: u64,
+    pub clones: u64,
+    pub put_back: u64,
 }
 
 impl FaultCounts {
@@ -53,6 +55,8 @@ impl FaultCounts {
             + self.disks
             + self.snapshots
             + self.transfers
+            + self.clones
+            + self.put_back
     }
 
     pub fn add(&mut self, other: FaultCounts) {
@@ -67,6 +71,8 @@ impl FaultCounts {
         self.disks += other.disks;
         self.snapshots += other.snapshots;
         self.transfers += other.transfers;
+        self.clones += other.clones;
+        self.put_back += other.put_back;
     }
 }
 
@@ -151,7 +157,7 @@ impl Faults {
                 oracle.note(|| format!("node {node} is back"));
                 self.net.heal();
             }
-            Undo::Disk(at) => nodes[at].disk.set_slow(0),
+            Undo::Disk(at) => nodes[at].folder.disk.set_slow(0),
         }
     }
 
@@ -308,11 +314,11 @@ impl Faults {
         self.counts.disks += 1;
         if self.rng.permille(250) {
             oracle.note(|| format!("node {}: the next sync fails", nodes[at].id));
-            nodes[at].disk.fail_next_sync();
+            nodes[at].folder.disk.fail_next_sync();
         } else {
             let ms = self.rng.between(5, 600);
             oracle.note(|| format!("node {}: a slow disk, {ms} ms", nodes[at].id));
-            nodes[at].disk.set_slow(ms);
+            nodes[at].folder.disk.set_slow(ms);
             let after = self.outage();
             self.undo.push((now + after, Undo::Disk(at)));
         }

@@ -7,6 +7,7 @@
 mod agent;
 mod batch;
 mod clients;
+mod copies;
 mod disk;
 mod faults;
 mod net;

@@ -4,6 +4,7 @@
 //! directions. Append streams keep their order, as a connection does. Other calls may overtake each other.
 
 mod client;
+mod hellos;
 mod stream;
 
 use std::collections::BTreeMap;
@@ -116,6 +117,7 @@ struct Inner {
     /// The duplication rate, per thousand calls that may be duplicated.
     twice: u64,
     pub streams: Streams,
+    hellos: hellos::Hellos,
 }
 
 #[derive(Clone)]
@@ -135,6 +137,7 @@ impl Net {
             calls: 0,
             twice,
             streams: Streams::default(),
+            hellos: hellos::Hellos::default(),
         };
         Net { inner: Arc::new(Mutex::new(inner)) }
     }
@@ -180,16 +183,12 @@ impl Net {
             inner.send(node, from, Packet::StreamReset { stream });
         }
         inner.flying.remove(&node);
+        inner.hellos.process_ended(node);
     }
 
     /// Refuses a packet for a node without a process, and notifies its sender.
     pub fn refuse(&self, node: u64, packet: Packet) {
-        let inner = &mut *self.inner();
-        match packet {
-            Packet::Ask { from, call, .. } => inner.send(node, from, Packet::Refused { call }),
-            Packet::StreamAsk { from, stream, .. } => inner.send(node, from, Packet::StreamReset { stream }),
-            _ => {}
-        }
+        self.inner().refuse(node, packet);
     }
 
     /// Asks another node and waits for its answer.
@@ -230,6 +229,14 @@ impl Net {
 }
 
 impl Inner {
+    fn refuse(&mut self, node: u64, packet: Packet) {
+        match packet {
+            Packet::Ask { from, call, .. } => self.send(node, from, Packet::Refused { call }),
+            Packet::StreamAsk { from, stream, .. } => self.send(node, from, Packet::StreamReset { stream }),
+            _ => {}
+        }
+    }
+
     fn ask(&mut self, from: u64, to: u64, question: Question) -> oneshot::Receiver<Result<Answer, CallError>> {
         self.calls += 1;
         let call = self.calls;
@@ -250,6 +257,9 @@ impl Inner {
         self.sent += 1;
         if link.cut || self.rng.permille(link.lost) {
             return;
+        }
+        if matches!(packet, Packet::Ask { .. } | Packet::StreamAsk { .. }) && !self.hellos.connect(from, to) {
+            return self.refuse(to, packet);
         }
         let usual = if self.rng.permille(20) { self.rng.between(3, 40) } else { self.rng.between(1, 3) };
         let extra = if link.slow_ms == 0 { 0 } else { self.rng.below(link.slow_ms + 1) };

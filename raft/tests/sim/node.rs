@@ -4,10 +4,11 @@
 //! and all due timers fire at once.
 
 mod deliver;
+mod folder;
 mod start;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -15,14 +16,14 @@ use std::time::Duration;
 use deliver::Delivery;
 use flotilla_cluster::{Clock, Clocks};
 use flotilla_model::{NodeId, WallTime};
-use flotilla_raft::testing::simulation::{Core, StoreStart};
+use flotilla_raft::testing::simulation::Core;
 use flotilla_raft::{Config, PeerAddress};
+pub use folder::DataFolder;
 use start::Starting;
 use tokio::runtime::{Builder, RngSeed, Runtime};
 use tokio::time::Instant;
 
 use crate::agent::Sessions;
-use crate::disk::Disk;
 use crate::net::Net;
 use crate::oracle::Oracle;
 use crate::rng::Rng;
@@ -66,6 +67,24 @@ pub struct World {
     pub keep_entries: u64,
 }
 
+impl World {
+    fn config(&self, id: u64, dir: &Path) -> Config {
+        let listen = "127.0.0.1:1".parse().expect("an address");
+        let mut config = Config::new(NodeId(id), "simulation", dir.to_owned(), listen);
+        let peer = |node: u64| PeerAddress {
+            name: format!("n{node}"),
+            peer: format!("n{node}:1"),
+            admin: format!("n{node}:2"),
+            sftp: format!("n{node}:3"),
+            public_key: vec![node as u8],
+        };
+        config.peers = (1..=self.nodes).map(|node| (NodeId(node), peer(node))).collect::<BTreeMap<_, _>>();
+        config.snapshot_entries = self.snapshot_entries;
+        config.keep_entries = self.keep_entries;
+        config
+    }
+}
+
 /// A node's running process.
 struct Process {
     runtime: Runtime,
@@ -79,8 +98,7 @@ struct Process {
 pub struct Node {
     pub id: u64,
     world: World,
-    pub disk: Arc<Disk>,
-    dir: PathBuf,
+    pub folder: DataFolder,
     clock: Arc<SimClock>,
     rng: Rng,
     /// How much faster the node's clocks run than simulated time, in parts per million.
@@ -93,7 +111,6 @@ pub struct Node {
     /// The simulated time, in ms, during which the node was not suspended.
     lived: u64,
     starts: u64,
-    identity: u128,
     process: Option<Process>,
     pub paused: Option<Pause>,
     owed: u64,
@@ -104,18 +121,15 @@ pub struct Node {
 impl Node {
     pub fn new(id: u64, world: World, dir: &Path, mut rng: Rng, wants_ops: Arc<AtomicBool>) -> Self {
         let rate = rng.between(0, 20_000) as i64 - 10_000;
-        let identity = u128::from(rng.number()) << 64 | u128::from(rng.number());
         let wall_ahead = rng.between(0, 4_000) as i64 - 2_000;
-        let disk = Disk::new(rng.fork());
         let clock = Arc::new(SimClock::default());
         // Clocks of different machines have nothing in common.
         let local = rng.below(1_000_000);
-        let dir = dir.join(format!("node{id}"));
+        let folder = DataFolder::new(&world.config(id, &dir.join(format!("node{id}"))), rng.fork());
         Node {
             id,
             world,
-            disk,
-            dir,
+            folder,
             clock,
             rng,
             rate,
@@ -124,7 +138,6 @@ impl Node {
             wall_ahead,
             lived: 0,
             starts: 0,
-            identity,
             process: None,
             paused: None,
             owed: 0,
@@ -178,21 +191,8 @@ impl Node {
         self.clock.now()
     }
 
-    fn config(&self) -> Config {
-        let listen = "127.0.0.1:1".parse().expect("an address");
-        let mut config = Config::new(NodeId(self.id), "simulation", self.dir.clone(), listen);
-        let peer = |node: u64| PeerAddress {
-            name: format!("n{node}"),
-            peer: format!("n{node}:1"),
-            admin: format!("n{node}:2"),
-            sftp: format!("n{node}:3"),
-            public_key: vec![node as u8],
-        };
-        config.peers = (1..=self.world.nodes).map(|node| (NodeId(node), peer(node))).collect::<BTreeMap<_, _>>();
-        config.clock = Arc::clone(&self.clock) as Arc<dyn Clock>;
-        config.snapshot_entries = self.world.snapshot_entries;
-        config.keep_entries = self.world.keep_entries;
-        config
+    pub fn config(&self) -> Config {
+        Config { clock: Arc::clone(&self.clock) as Arc<dyn Clock>, ..self.world.config(self.id, &self.folder.dir) }
     }
 
     /// Starts a process on the node's disk.
@@ -206,16 +206,18 @@ impl Node {
             .rng_seed(RngSeed::from_bytes(&seed.to_le_bytes()))
             .build()
             .expect("a runtime");
-        let nonce = u128::from(self.rng.number());
-        let start = StoreStart { identity: self.identity, counter: self.starts, nonce };
+        let config = self.config();
+        let lineage = self.folder.next_start(&config, &mut self.rng);
         let core: Arc<Mutex<Option<Core>>> = Arc::default();
         let sessions = Sessions::new(self.id, Arc::clone(&self.world.oracle), self.rng.fork());
         let began = runtime.block_on(async { Instant::now() });
         let starting = Starting {
-            config: self.config(),
-            start,
-            disk: Arc::clone(&self.disk),
-            snapshot_dir: self.dir.join(format!("snapshots{}", self.id)),
+            config,
+            lineage,
+            number: self.starts,
+            rosters: Arc::clone(&self.folder.rosters),
+            disk: Arc::clone(&self.folder.disk),
+            snapshot_dir: self.folder.dir.join(format!("snapshots{}", self.id)),
             world: self.world.clone(),
             core: Arc::clone(&core),
             sessions: Arc::clone(&sessions),
@@ -234,13 +236,13 @@ impl Node {
         process.sessions.end();
         drop(process.runtime);
         self.paused = None;
-        self.disk.process_ended();
+        self.folder.disk.process_ended();
         self.world.net.process_ended(self.id);
     }
 
     pub fn power_cut(&mut self) {
         self.kill();
-        self.disk.power_cut();
+        self.folder.disk.power_cut();
     }
 
     /// Advances the node by one simulated millisecond. Unless it is paused, delivers its packets and runs its tasks.
@@ -279,7 +281,7 @@ impl Node {
             net: self.world.net.clone(),
             core: ready,
             snapshots: &self.snapshots,
-            dir: &self.dir,
+            dir: &self.folder.dir,
         };
         process.runtime.block_on(async {
             if jump > 0 {

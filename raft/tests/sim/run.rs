@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::agent::lives;
 use crate::clients::Clients;
+use crate::copies::Copies;
 use crate::faults::{FaultCounts, Faults};
 use crate::net::Net;
 use crate::node::{Node, World};
@@ -74,6 +75,7 @@ struct Run {
     nodes: Vec<Node>,
     clients: Clients,
     faults: Faults,
+    copies: Copies,
     oracle: Arc<Oracle>,
     net: Net,
     wants_ops: Arc<AtomicBool>,
@@ -98,11 +100,12 @@ pub fn run(options: Options) -> Outcome {
     let clients = Clients::new(Arc::clone(&oracle), rng.fork());
     let faults = Faults::new(rng.fork(), net.clone());
     let length = rng.between(15_000, 60_000);
-    let mut run = Run { now: 0, nodes, clients, faults, oracle, net, wants_ops };
+    let copies = Copies::new(rng.fork(), net.clone(), count);
+    let mut run = Run { now: 0, nodes, clients, faults, copies, oracle, net, wants_ops };
     run.found();
     run.storm(length);
     run.calm();
-    let lost_groups = run.nodes.iter().map(|node| node.disk.lost_groups()).sum();
+    let lost_groups = run.nodes.iter().map(|node| node.folder.disk.lost_groups()).sum();
     run.nodes.clear();
     run.take_panics();
     Outcome {
@@ -135,6 +138,7 @@ impl Run {
         let length = self.now + length;
         while self.now < length && self.oracle.violation().is_none() {
             self.faults.tick(self.now, &mut self.nodes, &self.oracle);
+            self.copies.tick(self.now, &mut self.nodes, &self.oracle, &mut self.faults.counts);
             self.tick(true);
         }
     }
@@ -144,6 +148,7 @@ impl Run {
         if self.oracle.violation().is_some() {
             return;
         }
+        self.copies.end(&mut self.nodes, &self.oracle);
         self.faults.end(self.now, &mut self.nodes, &self.oracle);
         self.wants_ops.store(false, Ordering::Relaxed);
         let until = self.now + CALM;
@@ -151,7 +156,7 @@ impl Run {
         while self.now < until && self.oracle.violation().is_none() {
             for node in &mut self.nodes {
                 node.paused = None;
-                node.disk.set_slow(0);
+                node.folder.disk.set_slow(0);
                 if !node.is_up() {
                     node.start();
                 }
@@ -207,6 +212,7 @@ impl Run {
         }
         if self.now.is_multiple_of(LOOK) {
             self.look_at_leases();
+            self.copies.check(self.now, &self.nodes, &self.oracle);
             self.take_panics();
         }
     }

@@ -80,10 +80,16 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
         let within = if self.heartbeats { option.hard_ttl() } else { CALL };
-        match self.ask(Question::Append(request), within).await? {
-            Answer::Append(answer) => Ok(answer),
-            _ => Err(rpc(other())),
+        let ack = self.net.expect_ack(self.from, self.to, &request);
+        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+        let Answer::Append(answer) = self.ask(Question::Append(request), within).await? else {
+            return Err(rpc(other()));
+        };
+
+        if let (AppendEntriesResponse::Success, Some(ack), Some(last)) = (&answer, ack, last) {
+            ack.record(last).map_err(|why| rpc(CallError::Unanswered(why)))?;
         }
+        Ok(answer)
     }
 
     fn stream_append<'s, S>(

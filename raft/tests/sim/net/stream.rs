@@ -12,6 +12,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::{Instant, timeout_at};
 
+use super::hellos::ExpectedAck;
 use super::{Net, Packet};
 
 /// The maximum number of requests in flight, as in the product.
@@ -152,8 +153,8 @@ struct State<S> {
     ends: (u64, u64),
     stream: u64,
     sent: u64,
-    /// The send times of the requests in flight.
-    under_way: VecDeque<Instant>,
+    /// The requests in flight, with their send times.
+    under_way: VecDeque<(Instant, Option<ExpectedAck>)>,
     input: Option<S>,
     answers: UnboundedReceiver<Appended>,
     within: Duration,
@@ -194,9 +195,10 @@ where
 impl<S> State<S> {
     fn send(&mut self, request: Request) {
         let (from, to) = self.ends;
+        let ack = self.net.expect_ack(from, to, &request);
         let packet = Packet::StreamAsk { from, stream: self.stream, number: self.sent, request: Box::new(request) };
         self.sent += 1;
-        self.under_way.push_back(Instant::now());
+        self.under_way.push_back((Instant::now(), ack));
         self.net.inner().send(from, to, packet);
     }
 }
@@ -206,7 +208,7 @@ impl<S: Stream<Item = Request> + Unpin> State<S> {
     /// oldest request times out.
     async fn next(&mut self) -> Option<Answer> {
         loop {
-            let oldest = self.under_way.front().copied();
+            let oldest = self.under_way.front().map(|(sent, _)| *sent);
             let until = oldest.unwrap_or_else(Instant::now) + self.within;
             let room = self.under_way.len() < IN_FLIGHT && self.input.is_some();
             if !room && oldest.is_none() {
@@ -222,7 +224,12 @@ impl<S: Stream<Item = Request> + Unpin> State<S> {
                 biased;
                 answer = timeout_at(until, self.answers.recv()) => match answer {
                     Ok(Some(answer)) => {
-                        self.under_way.pop_front();
+                        if let Some((_, Some(ack))) = self.under_way.pop_front()
+                            && let Ok(Some(matched)) = &answer
+                            && let Err(why) = ack.record(*matched)
+                        {
+                            return Some(Err(broken(&why)));
+                        }
                         return Some(Ok(answer));
                     }
                     Ok(None) => return Some(Err(broken("the connection broke"))),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flotilla_model::command::{InitCluster, PutNode};
 use flotilla_model::{Command, CommandId, NodeId, RequestId};
-use flotilla_raft::testing::simulation::{Core, CoreParts, StoreStart, Witness, settings};
+use flotilla_raft::testing::simulation::{Core, CoreParts, HelloContext, Lineage, Witness, settings};
 use flotilla_raft::testing::{RosterStore, Shared, StateMachine};
 use flotilla_raft::{Config, PeerAddress};
 use openraft::impls::BasicNode;
@@ -21,7 +21,10 @@ use crate::oracle::NodeWitness;
 
 pub struct Starting {
     pub config: Config,
-    pub start: StoreStart,
+    pub lineage: Lineage,
+    /// Counts the node's processes, on whichever folder they ran.
+    pub number: u64,
+    pub rosters: Arc<RosterStore>,
     pub disk: Arc<Disk>,
     pub snapshot_dir: PathBuf,
     pub world: World,
@@ -40,13 +43,14 @@ impl Starting {
     }
 
     async fn open(self) -> Result<(), String> {
-        let Starting { config, start, disk, snapshot_dir, world, core, sessions, wants_ops } = self;
-        let counter = start.counter;
+        let Starting { config, lineage, number, rosters, disk, snapshot_dir, world, core, sessions, wants_ops } = self;
+        let start = lineage.start.clone();
         let log = disk.open().map_err(|error| error.to_string())?;
-        let rosters = RosterStore::empty();
+        let us = HelloContext::open(&config, lineage, log.view(), Arc::clone(&rosters));
+        let us = us.map_err(|error| error.to_string())?;
         let shared = Shared::new(config.node, start.counter, Arc::clone(&config.clock), rosters);
         let witness: Arc<dyn Witness> =
-            Arc::new(NodeWitness { node: config.node.0, start: start.counter, oracle: Arc::clone(&world.oracle) });
+            Arc::new(NodeWitness { node: config.node.0, start: number, oracle: Arc::clone(&world.oracle) });
         let _ = shared.witness.set(witness);
         shared.set_callbacks(Arc::clone(&sessions) as Arc<dyn flotilla_cluster::NodeCallbacks>);
         let machine = StateMachine::open(&snapshot_dir, Arc::clone(&shared)).map_err(|error| error.to_string())?;
@@ -61,8 +65,9 @@ impl Starting {
             start,
         };
         let started = Core::start(&config, parts, network).await.map_err(|error| error.to_string())?;
+        world.net.listen(Arc::new(us));
         *core.lock().expect("no panic while the core is set") = Some(started.clone());
-        if config.node.0 == 1 && counter == 1 {
+        if config.node.0 == 1 && number == 1 {
             found(&started, &config).await?;
         }
         tokio::spawn(sessions.run(started, wants_ops));
