@@ -31,15 +31,35 @@ pub fn load(config: &Config) -> Result<Option<TlsMaterial>> {
 }
 
 /// Like [`load`], but fails if the certificate in `admin.tls.certificate_file` is expired or not yet valid. Use it
-/// where a failure leaves the node running, as in a configuration reload.
+/// where a failure leaves the node running, as in a check of the configuration.
 ///
 /// A certificate issued by the cluster's CA is not checked, because the node renews it automatically.
 pub fn load_valid(config: &Config) -> Result<Option<TlsMaterial>> {
     let material = load(config)?;
-    if let (Some(material), Some(file)) = (&material, operator_certificate_file(config)) {
-        material.check_validity().with_context(|| format!("admin.tls.certificate_file = {}", file.display()))?;
+    if let Some(material) = &material {
+        check_dates(material, config)?;
     }
     Ok(material)
+}
+
+/// Reads the files of `[admin.tls]` again. On an error, the listener stays as it is.
+pub fn reload(tls: &Tls, config: &Config) -> Result<()> {
+    let Some(material) = load(config)? else { return Ok(()) };
+
+    if let Err(error) = check_dates(&material, config) {
+        // The expiry of the certificate in use must not hold back a change of the client CAs.
+        if material.certified("admin").context("admin.tls")?.validity != tls.certificate() {
+            return Err(error);
+        }
+        tracing::error!(sender = "config", error = format!("{error:#}"), "callers refuse the admin listener");
+    }
+
+    tls.replace(&material).context("admin.tls")
+}
+
+fn check_dates(material: &TlsMaterial, config: &Config) -> Result<()> {
+    let Some(file) = operator_certificate_file(config) else { return Ok(()) };
+    material.check_validity().with_context(|| format!("admin.tls.certificate_file = {}", file.display()))
 }
 
 fn operator_certificate_file(config: &Config) -> Option<&Path> {

@@ -60,16 +60,15 @@ impl Certificates {
         self.0.iter().map(|(_, current)| current.0.load().validity.clone())
     }
 
-    /// Reads the files again, and returns the step that puts them in force.
-    pub fn prepare(&self, config: &Config) -> Result<impl FnOnce()> {
-        let loaded = self.0.iter().map(|(section, current)| Ok((current, section.load_valid(config)?)));
-        let loaded = loaded.collect::<Result<Vec<_>>>()?;
-        Ok(move || {
-            for (current, new) in loaded.into_iter().filter_map(|(current, new)| Some((current, new?))) {
-                new.publish_expiry();
-                current.0.store(Arc::new(new));
-            }
-        })
+    /// Reads a section's files again. On an error, the old certificate stays in use.
+    pub fn reload(&self, section: Section, config: &Config) -> Result<()> {
+        if let Some((_, current)) = self.0.iter().find(|(known, _)| *known == section)
+            && let Some(new) = section.load_valid(config)?
+        {
+            new.publish_expiry();
+            current.0.store(Arc::new(new));
+        }
+        Ok(())
     }
 }
 

@@ -82,13 +82,13 @@ struct Changes {
 }
 
 impl Reloader {
-    /// Reloads the configuration on every SIGHUP. A failed reload changes nothing.
+    /// Reloads the configuration on every SIGHUP. A failed reload only reopens the log.
     pub async fn run(self, mut hangup: Signal) {
         let this = Arc::new(self);
         while hangup.recv().await.is_some() {
             notify::reloading();
             let own = Arc::clone(&this);
-            match this.running.apply(move || own.reload()).await {
+            match this.running.apply(move || own.reload().inspect_err(|_| own.reopen_log())).await {
                 Ok(Changes { applied, needs_restart }) => tracing::info!(
                     sender = "config",
                     applied = applied.join(", "),
@@ -110,24 +110,52 @@ impl Reloader {
     fn reload(&self) -> Result<Changes> {
         let next = self.arguments.load()?.config;
         let config = self.running.current();
-        let changes = compare(&config, &next, self.tls.is_some())?;
-        let applied = self.merged(&config, &next);
-        // All that can fail comes first.
-        let ssh = applied.sftp.limits()?.reloadable(applied.sftp.trusted_proxies()?);
-        let material = admin_tls::load_valid(&applied)?;
-        let replace_certificates = self.certificates.prepare(&applied)?;
-        let outlets = Loaded::of(&applied)?;
-        let log = self.logs.prepare(&applied.log)?;
-        // The last step that can fail.
-        if let (Some(tls), Some(material)) = (&self.tls, &material) {
-            tls.replace(material).context("admin.tls")?;
-        }
-        replace_certificates();
+        let needs_restart = compare(&config, &next, self.tls.is_some())?.needs_restart;
+        let mut merged = self.merged(&config, &next);
+
+        // All that can fail the whole reload comes first.
+        let ssh = merged.sftp.limits()?.reloadable(merged.sftp.trusted_proxies()?);
+        let outlets = Loaded::of(&merged)?;
+        let log = self.logs.prepare(&merged.log)?;
+
         self.logs.replace(log);
         self.outlets.loaded.store(outlets);
         self.ssh.reload(ssh);
-        self.running.replace(applied);
-        Ok(changes)
+        self.reload_certificates(&config, &mut merged);
+        self.running.replace(merged.clone());
+
+        let applied = compare(&config, &merged, self.tls.is_some())?.applied;
+        Ok(Changes { applied, needs_restart })
+    }
+
+    /// Reloads each listener's certificate by itself. A listener whose files are unusable keeps what it has, and its
+    /// keys in `merged` return to those of `running`.
+    fn reload_certificates(&self, running: &Config, merged: &mut Config) {
+        let log = |error: anyhow::Error| {
+            tracing::error!(sender = "config", error = format!("{error:#}"), "a listener keeps its old certificate");
+        };
+
+        if let Some(tls) = &self.tls
+            && let Err(error) = admin_tls::reload(tls, merged)
+        {
+            log(error);
+            merged.admin.tls = running.admin.tls.clone();
+        }
+
+        for section in Section::ALL {
+            if let Err(error) = self.certificates.reload(section, merged) {
+                log(error);
+                section.follow(merged, running);
+            }
+        }
+    }
+
+    /// Reopens the log with the running settings, because the file may have been rotated.
+    fn reopen_log(&self) {
+        match self.logs.prepare(&self.running.current().log) {
+            Ok(log) => self.logs.replace(log),
+            Err(error) => tracing::error!(sender = "config", error = format!("{error:#}"), "the log was not reopened"),
+        }
     }
 
     /// Returns the running configuration with the reloadable keys taken from `next`.

@@ -24,7 +24,7 @@ const STORAGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// A certificate that expires within this time causes a warning.
 const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3_600);
 
-/// Checks the files that a reload reads. Any of these problems makes a reload fail.
+/// Checks the files that a reload reads. Any of these problems makes a reload fail, in whole or in part.
 pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     certificates(config, &mut found);
