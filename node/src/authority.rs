@@ -14,6 +14,7 @@ use flotilla_api::{HostKeyChange, HostKeyView, PasswordMarker, Vault, VaultError
 use flotilla_auth::algorithms::RSA_RISK;
 use flotilla_cluster::{Cluster, new_request_id, voter_notes};
 use flotilla_model::command::{AdmitNode, PutSecret, ResealSecrets};
+use flotilla_model::level::FEATURE_LEVEL;
 use flotilla_model::{Command, CommandId, CommandOutput, MembershipRefusal, NodeId, Refusal};
 use flotilla_raft::roster::{Voucher, voucher_message};
 use flotilla_raft::{Handle, JOIN_VERSION, JoinHandler, JoinRequest, JoinResponse, Welcome, pki};
@@ -115,6 +116,34 @@ impl ClusterAuthority {
         Err(JoinResponse::Refused { why: Refusal::from(MembershipRefusal::UnknownToken).to_string(), again: false })
     }
 
+    /// Refuses a program that could not read the cluster's log.
+    async fn check_level(&self, request: &JoinRequest) -> Result<(), JoinResponse> {
+        let offered = request.feature_level();
+        if offered >= FEATURE_LEVEL {
+            return Ok(());
+        }
+
+        // This node may not have applied the latest rise yet.
+        if let Err(error) = self.handle.barrier(ADMIT_TIMEOUT).await {
+            let why = format!("{error}; the same token may be tried again");
+            return Err(JoinResponse::Refused { why, again: true });
+        }
+
+        // A level that all members support is about to be the cluster's.
+        let state = self.handle.state();
+        let needed = state.nodes().map(|node| node.known_level()).min().unwrap_or_default().max(state.feature_level());
+        if offered >= needed {
+            return Ok(());
+        }
+
+        let why = format!(
+            "the cluster needs feature level {needed}, and this machine's program supports at most {offered}: \
+             install the cluster's version ({}) and join again with the same token",
+            env!("CARGO_PKG_VERSION")
+        );
+        Err(JoinResponse::Refused { why, again: false })
+    }
+
     async fn admit(&self, request: &JoinRequest) -> Result<NodeId, JoinResponse> {
         let command = AdmitNode {
             token_hash: Sha256::digest(&request.secret).into(),
@@ -169,6 +198,9 @@ impl JoinHandler for ClusterAuthority {
             return JoinResponse::Refused { why, again: false };
         }
         if let Err(refused) = self.known_token(&request).await {
+            return refused;
+        }
+        if let Err(refused) = self.check_level(&request).await {
             return refused;
         }
         let node = match self.admit(&request).await {

@@ -332,7 +332,7 @@ pub async fn join_folder(config: &Config, token: &JoinToken, contacts: &[String]
         admin_address: admin,
         sftp_address: sftp,
         wall_ms: crate::authority::wall_ms(),
-        program: env!("CARGO_PKG_VERSION").to_owned(),
+        program: flotilla_model::registered_as(env!("CARGO_PKG_VERSION")),
     };
     let welcome = request_join(token, contacts, request).await?;
     let member = Member {

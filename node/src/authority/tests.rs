@@ -48,6 +48,10 @@ impl Founder {
     }
 
     async fn join(&self, secret: &[u8], public_key: &[u8]) -> JoinResponse {
+        self.join_as(&flotilla_model::registered_as("test"), secret, public_key).await
+    }
+
+    async fn join_as(&self, program: &str, secret: &[u8], public_key: &[u8]) -> JoinResponse {
         let request = JoinRequest {
             version: JOIN_VERSION,
             cluster_id: CLUSTER.into(),
@@ -58,7 +62,7 @@ impl Founder {
             admin_address: String::new(),
             sftp_address: String::new(),
             wall_ms: wall_ms(),
-            program: "test".into(),
+            program: program.into(),
         };
         self.authority.join(request).await
     }
@@ -100,5 +104,25 @@ async fn a_cluster_key_that_no_majority_has_does_not_come_into_use() {
     let error = founder.authority.distribute_new_key().await.unwrap_err();
     assert!(error.to_string().contains("only 1 of 2 members"), "{error:#}");
     assert_eq!(founder.authority.keyring.text(), alone, "this node goes on sealing with the key that all have");
+    founder.raft.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_below_the_feature_level_hears_why_and_keeps_its_token() {
+    let founder = Founder::start().await;
+    let handle = &founder.authority.handle;
+    let raise = Command::RaiseFeatureLevel(FEATURE_LEVEL);
+    handle.submit(CommandId::Unnumbered, "test", raise, ADMIT_TIMEOUT).await.unwrap();
+    let new_key = || pki::public_key(&pki::make_key().unwrap()).unwrap();
+
+    for (program, level) in [("0.1.0", 10), ("0.2.0+level.12", 12), ("unknown", 1)] {
+        let JoinResponse::Refused { why, again: false } = founder.join_as(program, SECRET, &new_key()).await else {
+            panic!("{program} was not refused for good");
+        };
+        assert!(why.contains(&format!("level {FEATURE_LEVEL},")) && why.contains(&format!("most {level}:")), "{why}");
+    }
+
+    assert_eq!(handle.state().nodes().count(), 1);
+    assert!(matches!(founder.join(SECRET, &new_key()).await, JoinResponse::Welcome(_)));
     founder.raft.shutdown().await;
 }
