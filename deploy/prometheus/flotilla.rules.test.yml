@@ -665,6 +665,19 @@ tests:
               description: Changes at the source may not arrive, and that includes revocations. `flotilla import list` says why.
     input_series:
       - {series: 'flotilla_imports_failing{instance="n1",job="flotilla"}', values: '0x9 1x1 0x8 2x20'}
+  - name: a share lacks an option until it is mounted anew (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaMountOptionMissing, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaMountOptionMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla, instance: n1, storage: files, option: hard, harm: transfers fail}
+            exp_annotations:
+              summary: n1 mounts the storage files without hard
+              description: Without it, transfers fail. Mount the share anew with that option.
+    input_series:
+      - {series: 'flotilla_mount_option_missing{harm="transfers fail",instance="n1",job="flotilla",option="hard",storage="files"}', values: '1x9 0x9'}
   - name: retention is paused for a while (written series)
     interval: 1m
     alert_rule_test:

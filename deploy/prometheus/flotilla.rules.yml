@@ -95,6 +95,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses the storage {{ $labels.storage }}"
           description: It is not there, or carries another cluster's marker. Is the share mounted?
+      - alert: FlotillaMountOptionMissing
+        expr: flotilla_mount_option_missing{job="flotilla"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} mounts the storage {{ $labels.storage }} without {{ $labels.option }}"
+          description: "Without it, {{ $labels.harm }}. Mount the share anew with that option."
       - alert: FlotillaRetentionPaused
         expr: max by (job) (flotilla_retention_paused_users{job="flotilla"}) > 0
         for: 5m

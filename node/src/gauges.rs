@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use flotilla_api::Readiness;
 use flotilla_cluster::Cluster;
-use flotilla_cluster::report::{Certificate, Space};
+use flotilla_cluster::report::{Certificate, MountFlaw, Space};
 use flotilla_model::ActionSet;
 use flotilla_model::{Automation, JobState};
+use flotilla_vfs::local::missing_mount_options;
 use metrics::gauge;
 
 use crate::config::Config;
@@ -42,6 +43,11 @@ pub fn start(config: &Config, cluster: Arc<dyn Cluster>, readiness: Arc<NodeRead
             let found = space(&name, &path);
             polled.lock().spaces.insert(path.clone(), found);
         });
+    }
+    for storage in config.storage.iter().filter(|storage| storage.is_folder()) {
+        let storage = storage.clone();
+        let polled = Arc::clone(&polled);
+        every(POLL_INTERVAL, move || mount(&storage.name, &storage.path, &polled));
     }
     let certificate = crate::identity::certificate_file(&config.node.data);
     let results = Arc::clone(&polled);
@@ -115,6 +121,23 @@ fn space(name: &str, path: &Path) -> Option<Space> {
     gauge!("flotilla_folder_available_bytes", "folder" => name.to_owned()).set(free_bytes as f64);
     gauge!("flotilla_folder_size_bytes", "folder" => name.to_owned()).set(total_bytes as f64);
     Some(Space { free_bytes, total_bytes })
+}
+
+/// Records the options that a storage's mount lacks. The last result stays while the folder hangs or is missing.
+fn mount(storage: &str, path: &Path, polled: &Polled) {
+    let Ok(missing) = missing_mount_options(path) else { return };
+    let flaws = Vec::from_iter(missing.iter().map(|option| MountFlaw {
+        storage: storage.to_owned(),
+        option: option.name.to_owned(),
+        harm: option.harm.to_owned(),
+    }));
+    let before = polled.lock().mount_flaws.insert(storage.to_owned(), flaws.clone()).unwrap_or_default();
+
+    for flaw in before.iter().chain(&flaws) {
+        let MountFlaw { storage, option, harm } = flaw.clone();
+        gauge!("flotilla_mount_option_missing", "storage" => storage, "option" => option, "harm" => harm)
+            .set(f64::from(u8::from(flaws.contains(flaw))));
+    }
 }
 
 fn peer_certificate(file: &Path) -> Option<Certificate> {

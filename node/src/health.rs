@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use flotilla_api::{Readiness, Tls};
-use flotilla_cluster::report::{Certificate, NodeHealth, Space, StorageHealth};
+use flotilla_cluster::report::{Certificate, MountFlaw, NodeHealth, Space, StorageHealth};
 
 use crate::config::{Config, StorageSection};
 use crate::listener_tls::Certificates;
@@ -19,6 +19,8 @@ pub struct Polled(Mutex<PollResults>);
 #[derive(Default)]
 pub struct PollResults {
     pub spaces: BTreeMap<PathBuf, Option<Space>>,
+    /// The flaws by the name of their storage.
+    pub mount_flaws: BTreeMap<String, Vec<MountFlaw>>,
     pub peer_certificate: Option<Certificate>,
 }
 
@@ -44,7 +46,8 @@ pub fn publish(
     let (config, node) = (config.clone(), Arc::downgrade(readiness));
     let source = move || {
         let listeners = admin.iter().map(|tls| tls.certificate()).chain(certificates.validities());
-        node.upgrade().map(|node| health(&config, &node, &polled, listeners.collect()))
+        let mount_flaws = polled.lock().mount_flaws.values().flatten().cloned().collect();
+        node.upgrade().map(|node| (health(&config, &node, &polled, listeners.collect()), mount_flaws))
     };
     readiness.core.set_health_source(Box::new(source));
 }

@@ -27,6 +27,7 @@ impl Cluster for GrpcAdapter {
             applied_index: view.applied_index,
             nodes: view.nodes.into_iter().map(node).collect(),
             notes: view.notes,
+            feature_level: Some(view.feature_level),
         };
         Ok(answer(message.applied_index, message))
     }
@@ -84,5 +85,6 @@ fn node(node: NodeView) -> v1::NodeStatus {
         version: node.version,
         answers: Some(node.answers),
         presumed_down: node.presumed_down,
+        feature_level: node.feature_level,
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct ClusterShown {
     state_hash: String,
     /// Whether this node reaches a quorum. Without one, this view may be stale and changes are refused.
     has_quorum: bool,
+    /// The cluster's feature level. It rises once all nodes support a higher one.
+    feature_level: u32,
     /// Warnings for the operator, such as a missing quorum, an isolated leader or an even number of voters.
     notes: Vec<String>,
     nodes: Vec<NodeShown>,
@@ -52,6 +54,8 @@ struct NodeShown {
     sftp_address: String,
     /// The version of the program that the node runs.
     version: String,
+    /// The highest feature level that the node supports. Null before its first start.
+    feature_level: Option<u32>,
     applied_index: u64,
 }
 
@@ -68,6 +72,7 @@ pub(super) async fn cluster(
         applied_index: view.applied_index,
         state_hash: hex::encode(view.state_hash),
         has_quorum: view.has_quorum,
+        feature_level: view.feature_level,
         nodes: view.nodes.iter().map(node).collect(),
         notes: view.notes,
     };
@@ -86,6 +91,7 @@ fn node(node: &NodeView) -> NodeShown {
         admin_address: node.admin_address.clone(),
         sftp_address: node.sftp_address.clone(),
         version: node.version.clone(),
+        feature_level: node.feature_level,
         applied_index: node.applied_index,
     }
 }

@@ -2,10 +2,11 @@
 
 use flotilla_model::{LogIndex, NodeId, State};
 
-use super::monitor::Answers;
-use super::{Caller, Service};
+use super::monitor::{Answers, MountFlaw};
+use super::{Caller, Service, wall_ms};
 use crate::access::Verb;
 use crate::error::ApiError;
+use crate::human::date;
 
 /// This node's view of the cluster.
 #[derive(Clone, Debug)]
@@ -24,6 +25,7 @@ pub struct ClusterView {
     /// Whether this node reached a quorum while it handled the status request.
     pub has_quorum: bool,
     pub last_event: u64,
+    pub feature_level: u32,
     pub nodes: Vec<NodeView>,
     /// Warnings for the operator.
     pub notes: Vec<String>,
@@ -50,6 +52,8 @@ pub struct NodeView {
     /// their last lease renewal.
     pub applied_index: LogIndex,
     pub version: String,
+    /// The highest feature level that the node supports. `None` before its first start.
+    pub feature_level: Option<u32>,
 }
 
 impl Service {
@@ -60,7 +64,7 @@ impl Service {
         let status = self.cluster.status();
         let state = self.cluster.state();
         let nodes = nodes(&status, &state, &answers, has_quorum(caller, &status));
-        let storage_problems = storage_problems(&nodes, &answers);
+        let reported_problems = reported_problems(&nodes, &answers);
         let archive_problem = self.history.archive.as_ref().and_then(|archive| archive.problem());
         let archive_problem =
             archive_problem.map(|why| format!("node {} cannot write its archive of events: {why}", status.node));
@@ -75,7 +79,8 @@ impl Service {
             caught_up: status.caught_up,
             has_quorum: has_quorum(caller, &status),
             last_event: state.last_event_number(),
-            notes: [notes(caller, &status, &nodes), storage_problems, Vec::from_iter(archive_problem)].concat(),
+            feature_level: state.feature_level(),
+            notes: [notes(caller, &status, &nodes), reported_problems, Vec::from_iter(archive_problem)].concat(),
             nodes,
         })
     }
@@ -123,15 +128,28 @@ fn notes(caller: &Caller, status: &flotilla_cluster::Status, nodes: &[NodeView])
     notes
 }
 
-/// Returns a line for each storage that a live node cannot use.
-fn storage_problems(nodes: &[NodeView], answers: &Answers) -> Vec<String> {
-    let live = nodes.iter().filter(|node| node.state != "down");
-    let reports = live.filter_map(|node| Some((node, answers.get(&node.id)?.report()?)));
-    let lines = reports.flat_map(|(NodeView { id, name, .. }, report)| {
-        let failing = report.health.storages.iter().filter_map(|one| Some((&one.name, one.problem.as_ref()?)));
-        failing.map(move |(storage, problem)| format!("node {id} ({name}): storage {storage}: {problem}"))
-    });
-    lines.collect()
+/// Returns a line for each unusable storage, missing mount option and expired certificate of a live node.
+fn reported_problems(nodes: &[NodeView], answers: &Answers) -> Vec<String> {
+    let mut lines = Vec::new();
+    for NodeView { id, name, .. } in nodes.iter().filter(|node| node.state != "down") {
+        let Some(report) = answers.get(id).and_then(|answer| answer.report()) else { continue };
+        let mut note = |text: String| lines.push(format!("node {id} ({name}): {text}"));
+
+        for storage in &report.health.storages {
+            if let Some(problem) = &storage.problem {
+                note(format!("storage {}: {problem}", storage.name));
+            }
+        }
+
+        for MountFlaw { storage, option, harm } in &report.mount_flaws {
+            note(format!("storage {storage} is mounted without {option}: {harm}"));
+        }
+
+        for expired in report.health.certificates.iter().filter(|one| one.expires_at < wall_ms()) {
+            note(format!("its {} certificate expired on {}", expired.name, date::display(expired.expires_at)));
+        }
+    }
+    lines
 }
 
 fn nodes(status: &flotilla_cluster::Status, state: &State, answers: &Answers, has_quorum: bool) -> Vec<NodeView> {
@@ -165,6 +183,7 @@ fn nodes(status: &flotilla_cluster::Status, state: &State, answers: &Answers, ha
         sftp_address: node.sftp_address.clone(),
         applied_index: if node.id == status.node { status.applied_index } else { node.renewed_index },
         version: node.program().to_owned(),
+        feature_level: (!node.version.is_empty()).then(|| node.known_level()),
     };
     state.nodes().map(view).collect()
 }

@@ -8,7 +8,8 @@ mod sessions;
 use std::collections::BTreeMap;
 
 pub use flotilla_cluster::report::{
-    Certificate, HookFailure, Interval, MeteredTransfer, NodeHealth, Rates, Refusals, Space, Span, StorageHealth,
+    Certificate, HookFailure, Interval, MeteredTransfer, MountFlaw, NodeHealth, Rates, Refusals, Space, Span,
+    StorageHealth,
 };
 use flotilla_model::{LogIndex, Node, NodeId, State};
 
@@ -40,6 +41,7 @@ pub struct NodeActivity {
     /// The number of the node's sessions that the caller may see, by the replicated state.
     pub sessions: u64,
     pub health: Option<NodeHealth>,
+    pub mount_flaws: Vec<MountFlaw>,
     /// For a caller with a role, this is the sum of its users' running transfers.
     pub rates: Option<Rates>,
 }
@@ -110,6 +112,7 @@ fn node_activity(caller: &Caller, state: &State, node: &Node, answer: &Answer) -
         answers: !answer.is_silent(),
         sessions: sessions.count() as u64,
         health: health.map(|health| NodeHealth { hook_error: health.hook_error.filter(|_| sees_hook), ..health }),
+        mount_flaws: answer.report().map(|report| report.mount_flaws.clone()).unwrap_or_default(),
         rates: answer.report().map(|report| match caller.role {
             None => report.rates,
             Some(_) => report.transfers.iter().filter(sees).map(MeteredTransfer::rates).sum(),

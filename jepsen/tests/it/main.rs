@@ -29,6 +29,7 @@ mod life_restart;
 mod logs;
 mod malformed;
 mod manual;
+mod mount_options;
 mod openapi;
 mod order;
 mod protocol;

@@ -11,6 +11,8 @@ use flotilla_jepsen::rest::Rest;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 
+const KEEPS_CERTIFICATE: &str = "a listener keeps its old certificate";
+
 /// A node that runs as a child process of the test, with a socket that receives its systemd notifications.
 struct Service {
     process: Child,
@@ -116,7 +118,8 @@ async fn systemd_hears_of_start_life_reload_and_stop_and_a_reload_names_what_it_
     }
     assert!(lab.logged(1, "sender", "httpd").unwrap().is_empty());
 
-    // A mistake changes nothing and is named.
+    // A mistake changes nothing and is named, and the log is reopened all the same.
+    std::fs::rename(&log, &rotated).unwrap();
     service.change("max_connections = 77", "max_connections = 0");
     service.signal(Signal::HUP);
     service.until("RELOADING=1");
@@ -215,20 +218,69 @@ async fn admin_over_tls_is_reached_with_the_clusters_ca_and_by_nothing_else() {
     .unwrap();
 
     // The node rejects a certificate that clients would refuse, and keeps the valid one.
-    let key = rcgen::KeyPair::generate().unwrap();
-    let mut params = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
-    params.not_after = rcgen::date_time_ymd(2021, 1, 1);
-    let [certificate, key_file] = ["own.pem", "own.key"].map(|name| lab.folder().join(name));
-    std::fs::write(&certificate, params.self_signed(&key).unwrap().pem()).unwrap();
-    std::fs::write(&key_file, key.serialize_pem()).unwrap();
-    std::fs::set_permissions(&key_file, std::fs::Permissions::from_mode(0o600)).unwrap();
-    let text = format!("[admin.tls]\ncertificate_file = {certificate:?}\nkey_file = {key_file:?}\n");
+    let text = format!("[admin.tls]\n{}", certificate(&lab, "own", 2021));
     std::fs::write(extra.join("tls.toml"), text).unwrap();
     service.signal(Signal::HUP);
     service.until("RELOADING=1");
     service.until("READY=1");
-    let line = last_line(&lab, &lab.folder().join("node1/node.log"), "config");
+    let line = lab.logged(1, "message", KEEPS_CERTIFICATE).unwrap().pop().unwrap();
     assert!(line["error"].as_str().unwrap().contains("has expired on 2021-01-01"), "{line}");
     let (ok, text) = ask(&["--ca-file", ca.to_str().unwrap(), "user", "list"]).await;
     assert!(ok, "{text}");
+}
+
+/// Writes a certificate that expires when `year` begins. Returns the settings that name its files.
+fn certificate(lab: &Lab, name: &str, year: i32) -> String {
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut params = rcgen::CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
+    params.not_after = rcgen::date_time_ymd(year, 1, 1);
+
+    let [certificate, key_file] = ["pem", "key"].map(|end| lab.folder().join(name).with_extension(end));
+    std::fs::write(&certificate, params.self_signed(&key).unwrap().pem()).unwrap();
+    std::fs::write(&key_file, key.serialize_pem()).unwrap();
+    std::fs::set_permissions(&key_file, std::fs::Permissions::from_mode(0o600)).unwrap();
+    format!("certificate_file = {certificate:?}\nkey_file = {key_file:?}\n")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn expired_certificates_are_shown_and_stop_no_other_part_of_a_reload() {
+    let mut lab = Lab::start(1).await.unwrap();
+    let node = lab.folder().join("node1");
+    let port = lab.sftp_port(1);
+    let configure = |admin: &str, ftp: &str, portal: &str| {
+        let text = format!(
+            "[admin.tls]\n{admin}\n[ftp]\nlisten = [{{ address = '127.0.0.2:{port}' }}]\n\
+             passive_ports = '{passive}-{passive}'\n[ftp.tls]\n{ftp}\
+             [portal]\nlisten = [{{ address = '127.0.0.3:{port}' }}]\n[portal.tls]\n{portal}",
+            passive = port + 1
+        );
+        std::fs::create_dir_all(node.join("conf.d")).unwrap();
+        std::fs::write(node.join("conf.d/tls.toml"), text).unwrap();
+    };
+    let show = async |what: &str| {
+        let endpoint = format!("--endpoint=unix:{}/data/admin.sock", node.display());
+        let output = Command::new(binary().unwrap()).args(["cluster", what, &endpoint]).output().await.unwrap();
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    };
+    let expired = certificate(&lab, "expired", 2021);
+    configure(&expired, &expired, &expired);
+    let service = Service::take_over(&mut lab).await;
+    service.until("READY=1");
+
+    let log = node.join("node.log");
+    std::fs::rename(&log, node.join("node.log.1")).unwrap();
+    let admin = format!("{expired}client_ca_file = {:?}", node.join("data/identity/ca.pem"));
+    configure(&admin, &certificate(&lab, "also-expired", 2022), &certificate(&lab, "renewed", 2099));
+    service.change("max_connections = 10000", "max_connections = 77");
+    service.signal(Signal::HUP);
+    service.until("RELOADING=1");
+    service.until("READY=1");
+
+    let applied = "admin.tls.client_ca_file, portal.tls.certificate_file, portal.tls.key_file, sftp.max_connections";
+    assert_eq!(last_line(&lab, &log, "config")["applied"], applied);
+    assert_eq!(lab.logged(1, "message", KEEPS_CERTIFICATE).unwrap().len(), 1);
+    let status = show("status").await;
+    assert!(status.contains("its ftp certificate expired on 2021-01-01") && !status.contains("portal"), "{status}");
+    let activity = show("activity").await;
+    assert!(activity.contains("ftp") && !activity.contains("portal"), "{activity}");
 }

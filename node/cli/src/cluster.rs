@@ -79,7 +79,8 @@ pub enum ClusterCommand {
     Remove { node: u64 },
 }
 
-const COLUMNS: &[&str] = &["id", "name", "role", "state", "address", "applied_index", "sftp_address", "version"];
+const COLUMNS: &[&str] =
+    &["id", "name", "role", "state", "address", "applied_index", "sftp_address", "version", "feature_level"];
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(client: &Client, command: ClusterCommand, format: Format) -> Result<Output, CliError> {
@@ -114,12 +115,20 @@ async fn status(client: &Client) -> Result<Output, CliError> {
         "term": status.term,
         "log_index": status.log_index,
         "applied_index": status.applied_index,
+        "feature_level": status.feature_level,
         "nodes": nodes,
         "notes": status.notes,
     });
     let table = Data::Many(COLUMNS, nodes).text(Format::Table);
     let mut output = Output::preformatted(whole, table);
     output.notes = status.notes;
+    if let Some(level) = status.feature_level
+        && status.nodes.iter().any(|node| node.feature_level > Some(level))
+    {
+        output
+            .notes
+            .push(format!("the cluster's feature level is {level}; it rises once all nodes support a higher one"));
+    }
     Ok(output)
 }
 
@@ -310,5 +319,6 @@ fn node(node: &v1::NodeStatus) -> Value {
         "admin_address": node.admin_address,
         "sftp_address": node.sftp_address,
         "version": node.version,
+        "feature_level": node.feature_level,
     })
 }

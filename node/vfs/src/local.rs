@@ -65,6 +65,7 @@ mod system;
 mod walk;
 mod writers;
 
+pub use mount_options::{NeededOption, missing_mount_options};
 pub use rename_into::RenameTarget;
 pub use root::LocalRoot;
 use system::{Identity, blocking, identity, stat_of, vfs_error};

@@ -5714,6 +5714,9 @@ pub struct ClusterStatus {
     /// Warnings for the operator, such as a missing quorum, a stale leader or an even number of voters.
     #[prost(string, repeated, tag = "8")]
     pub notes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The cluster's feature level. It rises once all nodes support a higher one. Not set by older versions.
+    #[prost(uint32, optional, tag = "9")]
+    pub feature_level: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeStatus {
@@ -5745,6 +5748,9 @@ pub struct NodeStatus {
     /// network partition.
     #[prost(bool, tag = "11")]
     pub presumed_down: bool,
+    /// The highest feature level that the node supports. Not set before its first start, nor by older versions.
+    #[prost(uint32, optional, tag = "12")]
+    pub feature_level: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetActivityRequest {

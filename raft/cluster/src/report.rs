@@ -1,11 +1,12 @@
 //! What a node reports about itself to operators: its health, its transfers and its past traffic.
 //!
 //! No decision about access depends on a report. Peers encode these types by position, so a released one cannot grow.
+//! Only [`NodeReport`] can, at its end, because it is the last part of its message.
 
 use std::ops::RangeInclusive;
 
 use flotilla_model::LogIndex;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::login_monitor::RefusedLogin;
 use crate::{ActiveTransfer, LastRequest};
@@ -29,6 +30,22 @@ pub struct NodeReport {
     pub traffic: [Vec<Interval>; 3],
     /// `None` on a node that does not serve FTP.
     pub ftp_ports: Option<FtpPorts>,
+    #[serde(deserialize_with = "empty_if_absent")]
+    pub mount_flaws: Vec<MountFlaw>,
+}
+
+/// Decodes a list before which an older node's report ends. That node ignores the list in a newer report.
+fn empty_if_absent<'de, D: Deserializer<'de>>(rest: D) -> Result<Vec<MountFlaw>, D::Error> {
+    Ok(Vec::deserialize(rest).unwrap_or_default())
+}
+
+/// An option that the mount of a storage lacks. The node uses the storage all the same.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MountFlaw {
+    pub storage: String,
+    pub option: String,
+    /// What can go wrong without the option.
+    pub harm: String,
 }
 
 /// The ports on which a node accepts the data connections of its FTP sessions.

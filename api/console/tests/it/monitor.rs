@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use flotilla_api::service::wall_ms;
 use flotilla_cluster::login_monitor::RefusedLogin;
 use flotilla_cluster::report::{
-    Certificate, Interval, MeteredTransfer, NodeHealth, NodeReport, Rates, Refusals, Space,
+    Certificate, Interval, MeteredTransfer, MountFlaw, NodeHealth, NodeReport, Rates, Refusals, Space,
 };
 use flotilla_cluster::{ActiveTransfer, Cluster, LastRequest, NodeCallbacks, ProbeAnswer, StateChange};
 use flotilla_model::{SessionId, State};
@@ -68,6 +68,7 @@ fn busy_site() -> (Site, [SessionId; 2]) {
         last_requests: vec![LastRequest { session: sessions[0], at: now - 300_000 }],
         traffic: [vec![past; 4], Vec::new(), Vec::new()],
         ftp_ports: None,
+        mount_flaws: Vec::new(),
     })));
     (site, sessions)
 }
@@ -132,4 +133,15 @@ async fn ending_all_sessions_twice_spares_one_that_began_after_the_question() {
         assert_eq!(root.submit(&answer).await.shows("Ended 2 sessions.").location, "/sessions?user=acme-in");
     }
     assert_eq!([first, second, later, other].map(|id| is_open(&site, id)), [false, false, true, true]);
+}
+
+#[tokio::test]
+async fn a_missing_mount_option_is_shown_with_its_harm() {
+    let site = Site::start();
+    let flaw = MountFlaw { storage: "files".into(), option: "hard".into(), harm: "some transfers fail".into() };
+    site.cluster.set_callbacks(Arc::new(Reporter(NodeReport { mount_flaws: vec![flaw], ..NodeReport::default() })));
+
+    let root = site.root();
+    root.get("/").await.shows("mounts files without hard").shows("Some transfers fail");
+    root.get("/cluster").await.shows("storage files is mounted without hard: some transfers fail");
 }

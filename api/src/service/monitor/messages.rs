@@ -14,7 +14,7 @@ impl ClusterActivity {
 }
 
 fn node(node: NodeActivity) -> v1::NodeActivity {
-    let NodeActivity { id, name, answers, sessions, health, rates } = node;
+    let NodeActivity { id, name, answers, sessions, health, rates, .. } = node;
     v1::NodeActivity { id: id.0, name, answers, sessions, report: health.zip(rates).map(report) }
 }
 

@@ -1,5 +1,6 @@
 //! `flotilla cluster activity`, which shows the nodes' live figures or the past traffic.
 
+use flotilla_api::service::wall_ms;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -7,8 +8,18 @@ use crate::connect::Client;
 use crate::failure::CliError;
 use crate::output::Output;
 
-const NODE_COLUMNS: &[&str] =
-    &["id", "name", "answers", "sessions", "upload_rate", "download_rate", "data_free_size", "unready", "hook_error"];
+const NODE_COLUMNS: &[&str] = &[
+    "id",
+    "name",
+    "answers",
+    "sessions",
+    "upload_rate",
+    "download_rate",
+    "data_free_size",
+    "unready",
+    "hook_error",
+    "expired_certificates",
+];
 const TRAFFIC_COLUMNS: &[&str] = &["ended_at", "upload_rate", "download_rate", "sessions", "refused_logins", "partial"];
 
 pub(super) async fn show(client: &Client, span: Option<String>) -> Result<Output, CliError> {
@@ -37,9 +48,14 @@ fn node(node: &v1::NodeActivity) -> Value {
         "data_total_size": report.and_then(|report| report.data_total_size),
         "storages": report.map(|report| Value::from_iter(report.storages.iter().map(storage))),
         "certificates": report.map(|report| Value::from_iter(report.certificates.iter().map(certificate))),
+        "expired_certificates": report.map(expired_certificates),
         "hook_error": report.map(|report| &report.hook_error),
         "hook_failed_at": report.map(|report| report.hook_failed_at),
     })
+}
+
+fn expired_certificates(report: &v1::NodeReport) -> Vec<&str> {
+    report.certificates.iter().filter(|one| one.expires_at < wall_ms()).map(|one| one.name.as_str()).collect()
 }
 
 fn storage(storage: &v1::NodeStorage) -> Value {

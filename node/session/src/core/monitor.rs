@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use flotilla_cluster::report::{FtpPorts, MeteredTransfer, NodeHealth, NodeReport, Rates, Span};
+use flotilla_cluster::report::{FtpPorts, MeteredTransfer, MountFlaw, NodeHealth, NodeReport, Rates, Span};
 use flotilla_cluster::{Clock, SystemClock};
 use flotilla_model::SessionId;
 use parking_lot::Mutex;
@@ -28,7 +28,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 const MAX_WITH_RECENT_RATES: usize = 100;
 
 /// Returns the node's health without blocking, or `None` once the node has stopped.
-pub type HealthSource = Box<dyn Fn() -> Option<NodeHealth> + Send + Sync>;
+pub type HealthSource = Box<dyn Fn() -> Option<(NodeHealth, Vec<MountFlaw>)> + Send + Sync>;
 
 /// The traffic counters of a node, and their past values.
 pub(crate) struct Monitor {
@@ -81,7 +81,7 @@ impl Monitor {
 
     /// Builds the report, with intervals that are aligned to the asker's clock. Returns `None` while the node starts.
     pub fn report(&self, asked_at: u64) -> Option<NodeReport> {
-        let health = self.health.get()?()?;
+        let (health, mount_flaws) = self.health.get()?()?;
         let mut readings = self.readings.lock();
         let now = self.sample();
         Some(NodeReport {
@@ -94,6 +94,7 @@ impl Monitor {
             at: SystemClock.wall().0,
             last_requests: self.registry.last_requests(),
             ftp_ports: self.ftp_ports.get().cloned(),
+            mount_flaws,
         })
     }
 

@@ -1,35 +1,75 @@
-//! Warns at startup if a share lacks the mount options that a cluster needs (`docs/file-systems.md`).
+//! Finds the mount options that a cluster needs and a share lacks (`docs/file-systems.md`).
 
-/// A finding about a mount's options.
-#[derive(Debug, PartialEq, Eq)]
-enum Advice {
-    Mount(&'static str),
-    /// The mount options do not show the cache settings.
-    Unknown,
+use std::path::Path;
+
+use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+
+/// A mount option that a cluster needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NeededOption {
+    pub name: &'static str,
+    /// What can go wrong without the option.
+    pub harm: &'static str,
 }
 
-const NAMES: &str =
-    "names that other nodes made or replaced are remembered for up to a minute: mount it with lookupcache=none";
-const SOFT: &str = "when the server is slow, what was written is given up: mount it with hard";
-const LOOSE: &str = "files and sizes that other nodes changed are not asked for again: mount it with cache=strict";
-const SECOND: &str = "sizes that other nodes changed are remembered for a second: mount it with actimeo=0";
-const OWN_NUMBERS: &str = "files cannot be told apart by their numbers: mount it with serverino";
+const MOUNTS: &str = "/proc/self/mountinfo";
+
+const NAMES: NeededOption = NeededOption {
+    name: "lookupcache=none",
+    harm: "an upload can land in a folder that another node has renamed, and quotas can count wrongly",
+};
+const HARD: NeededOption = NeededOption {
+    name: "hard",
+    harm: "a slow server makes transfers fail, and can leave holes in files that are written in place",
+};
+const NFS_LOCKS: NeededOption = NeededOption {
+    name: "lock,local_lock=none",
+    harm: "appends through two nodes can overwrite each other, and a rename that copies can miss a writer",
+};
+const SMB_LOCKS: NeededOption = NeededOption { name: "brl", ..NFS_LOCKS };
+const STRICT: NeededOption =
+    NeededOption { name: "cache=strict", harm: "a download can get old bytes of a file that another node has changed" };
+const SIZES: NeededOption = NeededOption {
+    name: "actimeo=0",
+    harm: "names and sizes that another node has changed are seen late, so quotas can count wrongly",
+};
+const NUMBERS: NeededOption = NeededOption {
+    name: "serverino",
+    harm: "nodes cannot tell files apart, so quotas can count one file twice, or two as one",
+};
+
+/// Returns the needed options that the mount at `path` lacks now. The lookup of `path` blocks if its share hangs.
+pub fn missing_mount_options(path: &Path) -> std::io::Result<Vec<NeededOption>> {
+    let mount = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::MNT_ID)?.stx_mnt_id;
+    let lines = mount_table()?;
+    let (kind, options) = lines.lines().find_map(|line| read(line, mount)).ok_or(std::io::ErrorKind::NotFound)?;
+
+    Ok(check_options(kind, options))
+}
 
 /// Logs a warning for each mount option that a cluster needs and the storage's mount lacks. `mount` is the mount id
 /// from `statx`.
 pub(super) fn advise(storage: &str, mount: u64) {
-    let lines = std::fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
+    let lines = mount_table().unwrap_or_default();
     let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return };
-    for advice in check_options(kind, options) {
-        match advice {
-            Advice::Mount(advice) => tracing::warn!(storage, kind, options, advice, "share lacks a mount option"),
-            Advice::Unknown => tracing::info!(
-                storage,
-                kind,
-                "what this file system remembers of names and sizes cannot be seen from here (docs/file-systems.md)"
-            ),
-        }
+
+    for NeededOption { name, harm } in check_options(kind, options) {
+        let advice = format!("{harm}: mount it with {name}");
+        tracing::warn!(storage, kind, options, advice, "share lacks a mount option");
     }
+
+    if kind.starts_with("fuse") || kind == "virtiofs" {
+        tracing::info!(
+            storage,
+            kind,
+            "what this file system remembers of names and sizes cannot be seen from here (docs/file-systems.md)"
+        );
+    }
+}
+
+/// Reads the table of all mounts. Any of them may have a name that is not UTF-8.
+fn mount_table() -> std::io::Result<String> {
+    Ok(String::from_utf8_lossy(&std::fs::read(MOUNTS)?).into_owned())
 }
 
 /// Returns the file system's type and options if this `proc_pid_mountinfo(5)` line describes `mount`.
@@ -45,17 +85,26 @@ fn read(line: &str, mount: u64) -> Option<(&str, &str)> {
     Some((parts.next()?, parts.nth(1)?))
 }
 
-fn check_options(kind: &str, options: &str) -> Vec<Advice> {
+/// Checks the options as Linux prints them in `nfs_show_mount_options` and `cifs_show_options`. The latter has no word
+/// for `noserverino`, and prints `actimeo` only if it holds for both files and folders.
+fn check_options(kind: &str, options: &str) -> Vec<NeededOption> {
     let has = |wanted: &str| options.split(',').any(|option| option == wanted);
-    let advices = match kind {
-        "nfs" | "nfs4" => vec![(!has("lookupcache=none"), NAMES), (has("soft") || has("softerr"), SOFT)],
-        "cifs" | "smb3" => {
-            vec![(has("cache=loose"), LOOSE), (!has("actimeo=0"), SECOND), (has("noserverino"), OWN_NUMBERS)]
-        }
-        _ if kind.starts_with("fuse") || kind == "virtiofs" => return vec![Advice::Unknown],
+    let needs = match kind {
+        "nfs" | "nfs4" => vec![
+            (!has("lookupcache=none"), NAMES),
+            (has("soft") || has("softerr"), HARD),
+            (has("nolock") || has("local_lock=all") || has("local_lock=posix"), NFS_LOCKS),
+        ],
+        "cifs" | "smb3" => vec![
+            (!has("cache=strict") && !has("cache=none"), STRICT),
+            (!has("actimeo=0"), SIZES),
+            (!has("serverino"), NUMBERS),
+            (has("nobrl"), SMB_LOCKS),
+        ],
         _ => vec![],
     };
-    advices.into_iter().filter(|(lacks, _)| *lacks).map(|(_, advice)| Advice::Mount(advice)).collect()
+
+    needs.into_iter().filter(|(lacks, _)| *lacks).map(|(_, option)| option).collect()
 }
 
 #[cfg(test)]
@@ -79,12 +128,16 @@ mod tests {
     fn what_a_share_lacks_is_said() {
         let cases = [
             ("nfs4", "rw,vers=4.2,hard,lookupcache=none", vec![]),
-            ("nfs4", "rw,vers=4.2,hard,lookupcache=pos", vec![Advice::Mount(NAMES)]),
-            ("nfs", "rw,vers=3,softerr", vec![Advice::Mount(NAMES), Advice::Mount(SOFT)]),
+            ("nfs4", "rw,vers=4.2,hard,lookupcache=pos,local_lock=flock", vec![NAMES]),
+            ("nfs", "rw,vers=3,softerr,local_lock=none", vec![NAMES, HARD]),
+            ("nfs", "rw,vers=3,soft,nolock,lookupcache=none,local_lock=all", vec![HARD, NFS_LOCKS]),
+            ("nfs", "rw,vers=3,hard,lookupcache=none,local_lock=posix", vec![NFS_LOCKS]),
             ("cifs", "rw,cache=strict,soft,serverino,actimeo=0", vec![]),
-            ("cifs", "rw,cache=loose,noserverino,actimeo=0", vec![Advice::Mount(LOOSE), Advice::Mount(OWN_NUMBERS)]),
-            ("smb3", "rw,cache=strict,serverino,actimeo=1", vec![Advice::Mount(SECOND)]),
-            ("fuse.sshfs", "rw,user_id=0", vec![Advice::Unknown]),
+            ("cifs", "rw,cache=loose,soft,actimeo=0", vec![STRICT, NUMBERS]),
+            ("cifs", "rw,cache=singleclient,serverino,nobrl,actimeo=0", vec![STRICT, SMB_LOCKS]),
+            ("smb3", "rw,cache=strict,serverino,actimeo=1", vec![SIZES]),
+            ("smb3", "rw,cache=none,serverino,acdirmax=1,acregmax=0", vec![SIZES]),
+            ("fuse.sshfs", "rw,user_id=0", vec![]),
             ("ext4", "rw", vec![]),
             ("ceph", "rw", vec![]),
         ];

@@ -1,7 +1,7 @@
 //! Puts into words what needs an operator's attention.
 
 use flotilla_api::human::size;
-use flotilla_api::service::monitor::{Certificate, NodeActivity, RefusedUser, Space};
+use flotilla_api::service::monitor::{Certificate, MountFlaw, NodeActivity, RefusedUser, Space};
 use flotilla_api::service::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
 use flotilla_api::service::wall_ms;
 use flotilla_api::{ApiError, Verb};
@@ -168,9 +168,10 @@ fn nodes(nodes: &[NodeActivity]) -> Vec<Concern> {
     let disks = reports().filter_map(|(name, health)| full_disk("The data disk of", name, health.data_disk?));
     let certificates =
         reports().flat_map(|(name, health)| health.certificates.iter().filter_map(move |one| ending(&name, one)));
-    let kinds: [(_, Vec<_>); 4] = [
+    let kinds: [(_, Vec<_>); 5] = [
         ("Nodes without a report", nodes.iter().filter_map(without_report).collect()),
         ("Nodes that do not serve", nodes.iter().filter_map(not_serving).collect()),
+        ("Missing mount options", nodes.iter().flat_map(mount_flaws).collect()),
         ("Full disks", storages.chain(disks).collect()),
         ("Expiring certificates", certificates.collect()),
     ];
@@ -199,6 +200,14 @@ fn without_report(node: &NodeActivity) -> Option<Concern> {
     let title = html! { b { (ui::text(&node.name)) } " sends no report" };
     let detail = "It is starting or runs an older version. Its disks and refusals are not checked";
     (node.answers && node.health.is_none()).then(|| of_cluster(Tone::Soft, title, detail))
+}
+
+fn mount_flaws(node: &NodeActivity) -> impl Iterator<Item = Concern> {
+    node.mount_flaws.iter().map(|MountFlaw { storage, option, harm }| {
+        let title =
+            html! { b { (ui::text(&node.name)) } " mounts " (ui::text(storage)) " without " (ui::code(option)) };
+        of_cluster(Tone::Warn, title, ui::text(ui::sentence(harm)))
+    })
 }
 
 fn full_disk(kind: &str, name: Markup, space: Space) -> Option<Concern> {
