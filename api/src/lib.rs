@@ -6,6 +6,7 @@ pub mod backup;
 pub mod error;
 pub mod grpc;
 pub mod human;
+pub mod interface;
 pub mod join_token;
 mod peer;
 mod readiness;

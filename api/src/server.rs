@@ -98,8 +98,8 @@ impl ApiServer {
         let calls = grpc::routes(Arc::clone(&service), readiness, shutdown.clone()).layer(logged.clone());
         let rest = rest::routes(Arc::clone(&service), shutdown.clone()).layer(logged.clone());
         let calls = rest.merge(calls);
-        let local =
-            config.local.map(|path| LocalListener::bind(&path, without_last_slash(calls.clone()))).transpose()?;
+        let on_socket = calls.clone().route("/livez", get(livez));
+        let local = config.local.map(|path| LocalListener::bind(&path, without_last_slash(on_socket))).transpose()?;
         let console = config.console.unwrap_or_default().layer(axum::Extension(shutdown.clone())).layer(logged);
         let admin = console.merge(calls).merge(plain.clone()).merge(metrics);
         let (admin, plain) = (without_last_slash(admin), without_last_slash(plain));
@@ -199,8 +199,8 @@ fn require_loopback(address: SocketAddr) -> std::io::Result<()> {
     Err(std::io::Error::new(std::io::ErrorKind::InvalidInput, text))
 }
 
-async fn livez() -> &'static str {
-    "ok"
+async fn livez() -> impl IntoResponse {
+    ([(crate::interface::HEADER, crate::interface::ID.as_str())], "ok")
 }
 
 async fn readyz(State(health): State<Health>) -> Response {

@@ -15,6 +15,7 @@ use tonic::{Request, Status};
 use tower::{Service, ServiceExt};
 
 use super::Globals;
+use super::checked_channel::CheckedChannel;
 use super::failure::{CliError, root_cause};
 use super::tls;
 use crate::Machine;
@@ -26,7 +27,7 @@ const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:8080";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The client's timeout for a gRPC call. It exceeds the node's own waits for a quorum (two of 10 s), so the node's
 /// error arrives first.
-const CALL_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The size limit of a message with events. With long paths or values, 1,000 events exceed gRPC's default of 4 MiB.
 const MAX_EVENTS_BYTES: usize = 64 << 20;
 
@@ -54,11 +55,11 @@ impl Interceptor for Bearer {
     }
 }
 
-pub(super) type AuthenticatedChannel = InterceptedService<Channel, Bearer>;
+pub(super) type AuthenticatedChannel = InterceptedService<CheckedChannel, Bearer>;
 
 /// A connection to a node, from which the gRPC service clients are created.
 pub(super) struct Client {
-    channel: Channel,
+    channel: CheckedChannel,
     bearer: Bearer,
     /// The idempotency key sent with the change that this CLI command makes. A retry with the same id is not applied
     /// twice.
@@ -81,7 +82,7 @@ impl Client {
         let mut failures = Vec::new();
         for address in endpoint.split(',').map(str::trim).filter(|address| !address.is_empty()) {
             match channel(address, globals).await {
-                Ok(channel) => return Ok(Client { channel, bearer, request_id }),
+                Ok(channel) => return Ok(Client { channel: CheckedChannel(channel), bearer, request_id }),
                 Err(failure) => failures.push(failure),
             }
         }

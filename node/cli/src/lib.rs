@@ -9,6 +9,7 @@ mod authority;
 mod automation;
 pub mod backup;
 mod ban;
+mod checked_channel;
 mod cluster;
 mod confirm;
 mod connect;

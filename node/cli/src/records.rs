@@ -18,7 +18,6 @@ pub(super) use self::role::{RoleCommand, run as role};
 use super::connect::Client;
 use super::failure::CliError;
 use super::output::{Data, Format, Output, table};
-use super::rule_fields::dropped_by_old_node;
 use super::user::shown::filesystem;
 use crate::confirm::confirm;
 
@@ -36,11 +35,6 @@ trait Message {
     /// Returns the warnings about restrictions that can match nothing.
     fn flaws(&self) -> Vec<String> {
         Vec::new()
-    }
-
-    /// Returns whether an older node created this record without fields that `sent` has.
-    fn lacks(&self, _sent: &Self) -> bool {
-        false
     }
 }
 
@@ -96,16 +90,13 @@ macro_rules! noun {
                     let mut record = v1::$message { name: name.clone(), ..Default::default() };
                     $(let $dry_run = fields.$dry_run;)?
                     fields.apply(&mut record, &mut Vec::new())?;
-                    let request = v1::$create_request { $field: Some(record.clone()), request_id };
+                    let request = v1::$create_request { $field: Some(record), request_id };
                     $(if $dry_run {
                         return crate::preview::output(client.previews().$create(request).await, false);
                     })?
                     let answer = client.changed(client.$client().$create(request).await)?;
                     let output = Output::changed(&format!(concat!($word, " {} is created"), name), answer.result);
                     let created = answer.$field.unwrap_or_default();
-                    if created.lacks(&record) {
-                        return Err(dropped_by_old_node(&format!(concat!($word, " {}"), name)));
-                    }
                     Ok(output.with(Data::Preformatted(created.to_json(), String::new())))
                 }
                 $command::List => {

@@ -135,11 +135,3 @@ fn list<T>(option: &str, given: &[String], parse: fn(&str) -> Result<T, String>)
     let parsed = parsed.map_err(|why| CliError::usage(format!("--{option} {why}")))?;
     Ok((!given.is_empty()).then_some(parsed))
 }
-
-/// Returns the error for a record that an older node created without the fields that it does not know.
-pub(super) fn dropped_by_old_node(record: &str) -> CliError {
-    CliError::other(format!(
-        "{record} is created without some of its settings, because this node is too old for them: remove it, and \
-         finish the upgrade first"
-    ))
-}

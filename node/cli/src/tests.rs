@@ -1,6 +1,7 @@
 //! Tests of the admin commands against a real listener and an in-memory cluster.
 
 mod history;
+mod old_node;
 mod user_list;
 
 use std::sync::Arc;

@@ -21,7 +21,6 @@ use super::failure::CliError;
 use super::mounts::{MountCommand, forget_quotas};
 use super::output::{Data, Format, Output};
 use super::preview;
-use super::rule_fields::dropped_by_old_node;
 use super::secret;
 use super::user_fields::UserFields;
 use crate::confirm::confirm;
@@ -295,14 +294,10 @@ fn has_other_login(user: &v1::User) -> bool {
 }
 
 async fn add(client: &Client, request: v1::CreateUserRequest) -> Result<Output, CliError> {
-    let (v1::User { username, rules, virtual_folders, .. }, make_folders) =
-        (request.user.clone().unwrap_or_default(), request.make_folders);
-    let has_rules = rules.is_some() || !virtual_folders.is_empty();
+    let username = request.user.as_ref().map(|user| user.username.clone()).unwrap_or_default();
+    let make_folders = request.make_folders;
     let answer = client.users().create_user(request).await;
     let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
-    if has_rules && answer.user.as_ref().is_some_and(|user| user.rules.is_none()) {
-        return Err(dropped_by_old_node(&format!("user {username}")));
-    }
     if make_folders {
         folders::require_made(&username, &answer)?;
     }

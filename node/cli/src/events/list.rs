@@ -36,6 +36,9 @@ pub struct ListArgs {
     /// Adds the changes of the groups that --user was a member of at the time.
     #[arg(long, requires = "user", conflicts_with = "follow")]
     pub with_groups: bool,
+    /// Like `with_groups`, but an older node may answer without them.
+    #[arg(skip)]
+    pub prefers_groups: bool,
 }
 
 impl ListArgs {
@@ -130,6 +133,7 @@ pub(super) async fn follow(
 /// The facts about a node that a search needs.
 struct Probe {
     is_old: bool,
+    knows_groups: bool,
     last: u64,
     compacted_through: u64,
 }
@@ -149,7 +153,7 @@ async fn probe(client: &Client, arguments: &ListArgs) -> Result<Probe, CliError>
     if is_old && arguments.needs_new_node() || !page.knows_parts && arguments.filter.needs_parts() {
         return Err(old_node_error());
     }
-    Ok(Probe { is_old, last: page.last, compacted_through: page.compacted_through })
+    Ok(Probe { is_old, knows_groups: page.knows_parts, last: page.last, compacted_through: page.compacted_through })
 }
 
 /// Fails if the node would ignore a part of an export's filter.
@@ -181,7 +185,7 @@ impl<'a> Pages<'a> {
             search: filter.search(),
             newest_first: arguments.is_newest_first(),
             allow_short_page: true,
-            with_groups: arguments.with_groups,
+            with_groups: arguments.with_groups || arguments.prefers_groups && node.knows_groups,
             allow_missing: !filter.is_resumed(),
             consistency: consistency(arguments.stale),
             ..Default::default()

@@ -53,6 +53,12 @@ impl Job<'_> {
         let master_key = MasterKey::read(options.master_key_file.as_deref())?;
         let prepared =
             link.call(async |mut node| node.prepare_plan(v1::PreparePlanRequest { source: name.into() }).await).await?;
+        // No release that lacks merges stores an ASCII mode. Revocations do not depend on it.
+        let wants_ascii = self.mapping.ftp_ascii.as_ref().is_some_and(|mode| mode != "off");
+        if wants_ascii && !prepared.merges && scope == Scope::Everything {
+            return Err(CliError::conflict("--ftp-ascii needs this version on every node: finish the upgrade first"));
+        }
+
         let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
         let mut bar = ProgressBar::new(format!("plan of {name}"));
         let (survey, mut layout) = self.read(prepared.default_parent, scope, &mut bar).await?;
@@ -67,6 +73,9 @@ impl Job<'_> {
         let (mut file, mut summary) = (self.create_file(&base, scope)?, Summary::of(layout, seen.rows));
         if !prepared.takes_records && !catalog.records.is_empty() {
             summary.notes.push("only users are imported until all nodes are upgraded".into());
+        }
+        if !prepared.merges && mapping.ftp_ascii.is_some() {
+            summary.notes.push("new users get no ASCII mode for FTP until all nodes are upgraded".into());
         }
         let records = match prepared.takes_records {
             true => PlannedRecords::plan(link, &base, catalog, &master_key, options).await?,

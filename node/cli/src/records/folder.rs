@@ -107,10 +107,4 @@ impl Message for v1::Folder {
             "revision": self.revision,
         })
     }
-
-    fn lacks(&self, sent: &Self) -> bool {
-        let has_new_fields =
-            |folder: &Self| folder.quota_size != 0 || folder.quota_files != 0 || is_store(&folder.filesystem);
-        has_new_fields(sent) && !has_new_fields(self)
-    }
 }

@@ -155,8 +155,4 @@ impl Message for v1::Group {
         let settings = GroupSettings { filters, ..GroupSettings::default() };
         flaws_of_settings(&as_user(&GroupSpec { settings, rules, ..GroupSpec::default() }))
     }
-
-    fn lacks(&self, sent: &Self) -> bool {
-        self.rules.is_none() && (sent.rules.is_some() || is_store(&sent.filesystem))
-    }
 }

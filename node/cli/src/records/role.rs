@@ -88,9 +88,4 @@ impl Message for v1::Role {
             "revision": self.revision,
         })
     }
-
-    fn lacks(&self, sent: &Self) -> bool {
-        let ceilings = |role: &Self| [role.total_quota_size, role.total_sessions, role.total_transfer_size];
-        ceilings(self) != ceilings(sent)
-    }
 }

@@ -47,9 +47,6 @@ pub(super) async fn check(client: &Client, arguments: CheckArgs) -> Result<Outpu
         no_tls: arguments.no_tls,
     };
     let answer = client.users().check_access(request).await?.into_inner();
-    if arguments.no_tls && answer.findings.iter().any(|one| one.source.is_empty()) {
-        return Err(CliError::other("this node is too old for --no-tls: ask an upgraded one"));
-    }
     let row = |v1::AccessFinding { check, allowed, rule, source, source_name }: &_| json!({"check": check, "allowed": allowed, "rule": rule, "source": source, "source_name": source_name});
     let findings = Vec::from_iter(answer.findings.iter().map(row));
     let verdict = if answer.allowed { "allowed" } else { "refused" };

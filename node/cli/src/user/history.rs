@@ -36,7 +36,7 @@ pub(super) async fn list(client: &Client, arguments: HistoryArgs, format: Format
     let HistoryArgs { username, all, times, limit, stale } = arguments;
     let kind = if all { Vec::new() } else { KINDS.map(String::from).into() };
     let filter = Filter { user: Some(username), kind, times, ..Filter::default() };
-    let arguments = ListArgs { filter, follow: false, newest_first: true, limit, stale, with_groups: true };
+    let arguments = ListArgs { filter, newest_first: true, limit, stale, prefers_groups: true, ..ListArgs::default() };
     events::list(client, &arguments, format, &mut std::io::stdout()).await
 }
 
