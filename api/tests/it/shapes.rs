@@ -139,10 +139,10 @@ async fn the_cluster_has_the_shape_of_the_design() {
     }
     let expected = json!({
         "cluster_id": "local", "applied_index": index, "leader": 1, "term": 1, "log_index": index,
-        "has_quorum": true, "notes": [],
+        "has_quorum": true, "notes": [], "feature_level": flotilla_model::level::FEATURE_LEVEL,
         "nodes": [{
             "id": 1, "name": "node1", "role": "leader", "state": "alive", "address": "127.0.0.1:7982",
-            "applied_index": index, "answers": true, "presumed_down": false,
+            "applied_index": index, "answers": true, "presumed_down": false, "feature_level": 1,
         }],
     });
     assert_eq!(shown, expected);
