@@ -15,7 +15,7 @@ from file_server import OFFICE
 from machines import KEY, SSH_OPTIONS
 from processes import CommandFailed
 
-FIRST_NODE = ("10.0.0.1", DIRECT_PORT)
+SINGLE_NODE = ("10.0.0.4", DIRECT_PORT)
 BROKEN = (OSError, EOFError, paramiko.SSHException, paramiko.SFTPError)
 
 
@@ -27,10 +27,11 @@ class Lost(Exception):
     pass
 
 
-def log_in(user, address=FIRST_NODE):
+def log_in(user, address=SINGLE_NODE):
     line = socket.create_connection(address)
     line.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     transport = paramiko.Transport(line)
+    transport.banner_timeout = transport.handshake_timeout = 60
     transport.connect(username=user, pkey=paramiko.PKey.from_path(KEY))
 
     client = Client.from_transport(transport)
@@ -40,7 +41,7 @@ def log_in(user, address=FIRST_NODE):
 
 
 class Paramiko:
-    def __init__(self, user, address=FIRST_NODE):
+    def __init__(self, user, address=SINGLE_NODE):
         self.sftp = log_in(user, address)
 
     def call(self, verb, *arguments):
@@ -78,7 +79,7 @@ class Paramiko:
 
 
 class OpenSsh:
-    def __init__(self, user, address=FIRST_NODE, options=()):
+    def __init__(self, user, address=SINGLE_NODE, options=()):
         host, port = address
         self.process = subprocess.Popen(
             ["sftp", *SSH_OPTIONS, *options, "-P", str(port), "-b", "-", f"{user}@{host}"],

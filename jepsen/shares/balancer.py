@@ -1,9 +1,10 @@
 """HAProxy with the shipped configuration, on the host's side of the machines' network."""
 
 import csv
+import re
 import socket
 
-from deployment import DEPLOY
+from deployment import DEPLOY, SLOWDOWN
 from machines import BED
 from processes import Processes, soon
 
@@ -14,9 +15,13 @@ class Balancer(Processes):
     address = ("10.0.0.10", 22)
 
     def start(self):
+        text = (DEPLOY / "haproxy/haproxy.cfg").read_text()
         # This host has two addresses, and the nodes trust only one as a proxy.
-        shipped = (DEPLOY / "haproxy/haproxy.cfg").read_text()
-        (BED / "haproxy.cfg").write_text(shipped.replace("\ndefaults\n", f"\ndefaults\n  source {self.address[0]}\n"))
+        text = text.replace("\ndefaults\n", f"\ndefaults\n  source {self.address[0]}\n")
+        # The health checks follow the nodes' clocks.
+        text = re.sub(r"(inter|timeout check) (\d+)", lambda found: f"{found[1]} {int(found[2]) * SLOWDOWN}", text)
+        (BED / "haproxy.cfg").write_text(text)
+
         self.spawn("haproxy", "haproxy", "-db", "-f", "haproxy.cfg", FLOTILLA_LB_SOCKET=f"{CONTROL[0]}:{CONTROL[1]}")
         self.await_all_nodes()
 

@@ -23,7 +23,7 @@ def parameter(item, name):
 
 
 def pytest_collection_modifyitems(items):
-    """Orders the tests so that the cluster only grows, and mounts change seldom."""
+    """Orders the tests so that clusters and mounts change seldom."""
     kinds = [None, *MOUNTS]
     items.sort(key=lambda item: ("three_nodes" in item.fixturenames, kinds.index(parameter(item, "kind"))))
 
@@ -44,26 +44,25 @@ def deployment(request):
 def logged(deployment, request):
     """Saves the nodes' logs of a test."""
     random.seed(SEED)
-    start = time.time()
     yield deployment
 
     while Client.all:
         Client.all.pop().leave()
-    for node in deployment.powered():
-        log = node.log(start)
+    for node in deployment.members:
+        log = node.log("--cursor-file /var/tmp/cursor")
         (BED / f"{request.node.name}-{node.name}.log").write_text(log)
         assert "panicked" not in log
 
 
 @pytest.fixture
 def bed(logged, kind):
-    logged.arrange(kind, 1)
+    logged.arrange(kind, [logged.single])
     return logged
 
 
 @pytest.fixture
 def three_nodes(logged, kind):
-    logged.arrange(kind, 3)
+    logged.arrange(kind, logged.nodes)
     try:
         BALANCER.start()
         yield logged

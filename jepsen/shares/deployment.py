@@ -16,6 +16,8 @@ from processes import TOOLS, run, soon
 DEPLOY = Path(__file__).parents[2] / "deploy"
 CONFIG = "/etc/flotilla/flotilla.toml"
 DIRECT_PORT = 2023
+# Emulated test builds cannot answer a heartbeat every 75 ms. So all clocks of the three nodes run this many times slower.
+SLOWDOWN = int(os.environ.get("SLOWDOWN", "6"))
 INSTALL = """
 mountpoint -q /opt || mount -o ro /dev/vdb /opt
 ln -sf /opt/flotilla /usr/bin/
@@ -60,14 +62,16 @@ class Node(Machine):
         self.run("sync; timeout 400 systemctl start flotilla")
 
     def stop(self):
-        self.run("[ ! -e /etc/flotilla ] || systemctl stop flotilla; umount -a -t nfs,nfs4,cifs")
+        # The last node of a cluster would drain slowly, without a quorum.
+        self.run("systemctl kill --signal KILL flotilla || true; [ ! -e /etc/flotilla ] || systemctl stop flotilla")
+        self.run("umount -a -t nfs,nfs4,cifs")
 
     def assert_ready(self):
         answer = requests.get(f"http://{self.address}:8081/readyz", timeout=60, proxies={"http": "", "all": ""})
         assert answer.ok, answer.text
 
-    def log(self, since):
-        return self.run(f"journalctl --quiet --unit flotilla --output cat --since @{int(since)}")
+    def log(self, options):
+        return self.run(f"journalctl --quiet --unit flotilla --output cat {options}")
 
 
 class Deployment:
@@ -75,12 +79,14 @@ class Deployment:
 
     def __init__(self):
         self.server = FileServer("nas", 5)
-        self.nodes = [Node(f"n{number}", number) for number in [1, 2, 3]]
+        # A cluster of one sends no heartbeats, so this node's timeouts are the real ones.
+        self.single = Node("single", 4)
+        self.nodes = [Node(f"n{number}", number, SLOWDOWN) for number in [1, 2, 3]]
         self.members = []
         self.kind = None
 
     def powered(self):
-        return [node for node in self.nodes if node.is_on()]
+        return [node for node in [self.single, *self.nodes] if node.is_on()]
 
     def start(self, crates):
         if self.server.is_on():
@@ -89,39 +95,37 @@ class Deployment:
             each(self.powered(), lambda node: node.run("! mountpoint -q /opt || umount /opt"))
 
         write_programs_disk(crates)
-        each([self.server.power_on, self.nodes[0].install], lambda step: step())
+        self.server.power_on()
 
     def stop(self):
         self.kind = None
         each(self.powered(), Node.stop)
 
-    def arrange(self, kind, count):
-        """Leaves a ready cluster of `count` nodes on a kind of mount."""
+    def arrange(self, kind, nodes):
+        """Leaves a ready cluster of these nodes on a kind of mount."""
         self.server.end_grace()
-        if count < len(self.members):
-            self.members = []
-
-        if kind != self.kind or not self.members:
+        if nodes != self.members:
             self.stop()
-            each(self.members, lambda node: node.mount(kind))
-            each(self.members, Node.start)
-            self.kind = kind
+            self.make_cluster(kind, nodes)
+        elif kind != self.kind:
+            self.stop()
+            each(nodes, lambda node: node.mount(kind))
+            each(nodes, Node.start)
 
-        newcomers = self.nodes[len(self.members) : count]
-        each(newcomers, Node.install)
-        for node in newcomers:
-            self.add(node)
+        self.kind = kind
         self.await_ready()
 
-    def add(self, node):
-        node.configure()
-        node.mount(self.kind)
-        if self.members:
-            node.run(f"flotilla join - --config {CONFIG}", soon(lambda: self.cli("cluster", "token")))
-        else:
-            self.init(node)
-        node.start()
-        self.members.append(node)
+    def make_cluster(self, kind, nodes):
+        each(nodes, Node.install)
+        each(nodes, Node.configure)
+        each(nodes, lambda node: node.mount(kind))
+
+        self.init(nodes[0])
+        nodes[0].start()
+        self.members = nodes
+        for node in nodes[1:]:
+            node.run(f"flotilla join - --config {CONFIG}", self.cli("cluster", "token"))
+        each(nodes[1:], Node.start)
 
     def init(self, node):
         self.server.run("find /files -mindepth 1 -delete")
@@ -134,7 +138,8 @@ class Deployment:
         soon(lambda: each(self.members, Node.assert_ready), 300)
 
     def cli(self, *words):
-        where = {"FLOTILLA_ENDPOINT": "https://10.0.0.1:8080", "FLOTILLA_CA_FILE": str(BED / "ca.pem")}
+        endpoint = f"https://{self.members[0].address}:8080"
+        where = {"FLOTILLA_ENDPOINT": endpoint, "FLOTILLA_CA_FILE": str(BED / "ca.pem")}
         return run(PROGRAM, "--token-file", BED / "admin.token", *words, env=where)
 
     def json(self, *words):

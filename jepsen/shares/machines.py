@@ -30,7 +30,8 @@ def each(items, work):
 
 
 class Machine:
-    def __init__(self, name, number):
+    def __init__(self, name, number, slowdown=1):
+        self.slowdown = slowdown
         self.name = name
         self.number = number
         self.address = f"10.0.0.{number}"
@@ -76,7 +77,9 @@ class Machine:
             run("cp", "--sparse=always", IMAGE / "disk", disk)
 
         kernel = "console=ttyS0 quiet no_timer_check tsc=reliable mitigations=off cryptomgr.notests norandmaps"
+        slow_clock = ["LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME=+0 x{1 / self.slowdown}"]
         run(
+            *(["env", *slow_clock] if self.slowdown > 1 else []),
             *["qemu-system-x86_64", "-accel", os.environ.get("ACCEL", "tcg"), "-m", "1024", "-nodefaults"],
             *["-cpu", "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+rdrand", "-display", "none"],
             *["-daemonize", "-pidfile", self.pid_file, "-serial", f"file:{BED}/{self.name}-console.log"],

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.parametrize("kind", ["nfs4", "nfs3"])
 
 
 def test_the_service_has_no_privilege_on_the_share(bed):
-    node = bed.nodes[0]
+    node = bed.single
     assert node.run("stat -c %u /proc/$(systemctl show --value -p MainPID flotilla)") == str(SERVICE)
     assert node.run("id -G flotilla") == str(SERVICE)
     assert bed.server.run("cat /proc/sys/fs/protected_hardlinks") == "1"

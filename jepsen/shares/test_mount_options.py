@@ -12,7 +12,7 @@ def named_options(bed):
         status = bed.cli("cluster", "status")
     except CommandFailed as unhealthy:
         status = str(unhealthy)
-    assert "n1" in status
+    assert bed.single.name in status
     return set(re.findall(r"\b(lookupcache=none|hard|actimeo=0|cache=strict|serverino)\b", status))
 
 

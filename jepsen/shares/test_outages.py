@@ -91,12 +91,12 @@ def test_a_lost_machine_with_a_delegation_on_the_marker_stops_no_node(bed, neigh
         assert MARKER_SECONDS - 60 < age() < MARKER_SECONDS, "the machine was lost too late"
         while (seconds := age()) > MARKER_SECONDS - 60:
             assert seconds < MARKER_SECONDS + 300, "the marker is not renewed"
-            bed.nodes[0].assert_ready()
+            bed.single.assert_ready()
             with contextlib.closing(Paramiko(user)) as partner:
                 partner.upload("order", b"data")
             # The pause only spares the processor.
             time.sleep(2)
-        bed.nodes[0].assert_ready()
+        bed.single.assert_ready()
 
 
 @pytest.mark.parametrize("client", [OpenSsh, Paramiko])

@@ -16,7 +16,8 @@ SELECTIONS = [
 @pytest.fixture(scope="module")
 def machine(deployment):
     """Has three mounts. The server takes each minor version for another client, and so recalls its delegations."""
-    machine = deployment.nodes[0]
+    machine = deployment.single
+    machine.install()
     for version in ["4.2", "4.1", "4.0"]:
         options = f"vers={version},hard,lookupcache=none"
         machine.run(f"mkdir -p /mnt/{version}; mount -t nfs -o {options} nas:/scratch /mnt/{version}")

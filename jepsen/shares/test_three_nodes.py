@@ -3,7 +3,6 @@
 import contextlib
 import json
 import os
-import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
@@ -20,7 +19,6 @@ ROUNDS = int(os.environ.get("FLOTILLA_ROUNDS", "10"))
 class Run:
     def __init__(self, bed):
         self.bed = bed
-        self.start = time.time()
         self.limited = QuotaTeam(bed)
         self.teams = [OfficeTeam(bed), self.limited]
         self.workers = []
@@ -38,7 +36,7 @@ class Run:
             worker.result()
 
     def advance(self, rounds, teams=None):
-        """Waits until the nodes have acknowledged something in that many more rounds of each team."""
+        """Waits until the nodes have acknowledged something in that many more short rounds of each team."""
 
         def served(team):
             return sum(any(one.note != "Office" for one in acknowledged([played])) for played in team.rounds)
@@ -46,7 +44,7 @@ class Run:
         def has_failed():
             return any(worker.done() for worker in self.workers)
 
-        goals = {team: served(team) + rounds for team in teams or self.teams}
+        goals = {team: served(team) + rounds / team.round_length for team in teams or self.teams}
         soon(lambda: has_failed() or all(served(team) >= goal for team, goal in goals.items()), 300 + 10 * rounds)
 
     def operations(self):
@@ -72,7 +70,8 @@ class Run:
         assert any("quota" in one.note.lower() for one in self.operations()), "the quota was never reached"
 
         for node in self.bed.nodes:
-            uploads = [json.loads(line) for line in node.log(self.start).splitlines() if '"Upload"' in line]
+            lines = node.log(f"--grep '{'|'.join(team.user for team in self.teams)}'").splitlines()
+            uploads = [json.loads(line) for line in lines if '"Upload"' in line]
             assert any(not upload.get("error") for upload in uploads), f"{node.name} stored nothing"
 
 
@@ -80,7 +79,7 @@ class Run:
 def test_files_and_quota_outlast_a_power_cut_and_a_restart_of_the_server(three_nodes, kind):
     server = three_nodes.server
     victim = three_nodes.nodes[2]
-    soon(lambda: three_nodes.cli("cluster", "status").count("voter") >= 3)
+    soon(lambda: "learner" not in three_nodes.cli("cluster", "status"))
     run = Run(three_nodes)
 
     with run.working():

@@ -20,6 +20,8 @@ class Team:
     """Three clients of one user."""
 
     kinds = (OpenSsh, Paramiko, OpenSsh)
+    # How long a round takes, in short rounds.
+    round_length = 1
 
     def __init__(self, bed, *options):
         self.server = bed.server
@@ -88,6 +90,7 @@ class QuotaTeam(Team):
     """The home stays nearly full, so the nodes compete for its last room."""
 
     kinds = (Paramiko, OpenSsh, Paramiko)
+    round_length = 3
 
     def __init__(self, bed):
         super().__init__(bed, "--quota-size", f"{QUOTA_BYTES}B", "--quota-files", QUOTA_FILES)
