@@ -3,7 +3,7 @@
 //!
 //! A model simulates the environment: requests, time, pauses, and lost, repeated or late messages. It calls the real
 //! code for every decision: `State::apply` for the log, `LeaseTracker` and the lease object for leases, and the quota
-//! engine for quota. Only [`objects`] and [`replace`] implement their rules themselves.
+//! engine for quota. Only [`objects`], [`renames`] and [`replace`] implement their rules themselves.
 //!
 //! Each model documents its properties and bounds. It also has variants that break a rule on purpose. The search must
 //! find a violation in each variant, to show that it can detect such bugs.
@@ -16,6 +16,7 @@ pub mod live;
 pub mod logs;
 pub mod objects;
 pub mod quota;
+pub mod renames;
 pub mod replace;
 pub mod scan;
 pub mod slots;

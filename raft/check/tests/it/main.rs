@@ -7,6 +7,7 @@ mod folders;
 mod lease;
 mod live;
 mod objects;
+mod renames;
 mod replace;
 mod scan;
 mod slots;
