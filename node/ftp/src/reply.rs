@@ -110,7 +110,7 @@ impl From<VfsError> for Reply {
             NameTooLong | Invalid(_) => 553,
             Unsupported(_) => 502,
             NoSpace => 452,
-            Undecryptable(_) | Fenced => 451,
+            Undecryptable(_) | Fenced | Stale => 451,
             Stopped(_) => 421,
             Made(after) | Taken { after, .. } => return (*after).into(),
             // The full text of these errors may contain the server's paths.

@@ -105,7 +105,7 @@ impl From<VfsError> for Failure {
             Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
             NoSpace => StatusCode::INSUFFICIENT_STORAGE,
             Undecryptable(_) => StatusCode::INTERNAL_SERVER_ERROR,
-            Fenced | Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Fenced | Stale | Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
             Made(after) | Taken { after, .. } => return (*after).into(),
             // The full text of these errors may contain the server's paths.
             Io(error) => {

@@ -57,6 +57,10 @@ pub enum FileError {
 }
 
 impl FileError {
+    pub(crate) fn is_storage_fault(&self) -> bool {
+        matches!(self, FileError::Storage(error) if error.is_storage_fault())
+    }
+
     /// Returns the status that the history and the hook report for this error.
     pub(crate) fn status(&self) -> FileStatus {
         match self {

@@ -34,7 +34,7 @@ pub(crate) struct StorageState {
     pub storage: Arc<dyn Storage>,
     name: StorageName,
     /// The reason why the storage is unusable, or `None` if it is usable.
-    refused: ArcSwap<Option<String>>,
+    refused: ArcSwap<Option<Refusal>>,
     /// Whether this process has ever verified that the storage belongs to this cluster.
     was_usable: AtomicBool,
     /// The accounts whose files are known to fit the passphrase, or its absence. `None` if no such check is needed, as
@@ -42,9 +42,23 @@ pub(crate) struct StorageState {
     checked_accounts: Option<Mutex<BTreeSet<AccountId>>>,
 }
 
+/// The reason why a node begins no login or scan on a storage.
+#[derive(Clone, PartialEq, Eq)]
+struct Refusal {
+    why: String,
+    /// Whether a file system only fails to answer, and was the right one at its last answer. Its sessions then go on.
+    is_stall: bool,
+}
+
+impl Refusal {
+    fn for_all(why: String) -> Self {
+        Refusal { why, is_stall: false }
+    }
+}
+
 impl StorageState {
     fn new(storage: Arc<dyn Storage>, name: StorageName, refused: Option<String>) -> Arc<Self> {
-        let refused = ArcSwap::from_pointee(refused);
+        let refused = ArcSwap::from_pointee(refused.map(Refusal::for_all));
         Arc::new(StorageState { storage, name, refused, was_usable: false.into(), checked_accounts: None })
     }
 
@@ -69,22 +83,27 @@ impl StorageState {
         Ok(())
     }
 
-    /// Fails if the storage is unusable. Every operation calls this.
+    /// Fails if running sessions may not use the storage. Every operation calls this.
     pub fn check(&self) -> Result<(), VfsError> {
         match self.refused.load().as_ref() {
-            None => Ok(()),
-            Some(text) => Err(VfsError::StorageRefused(text.clone())),
+            Some(Refusal { why, is_stall: false }) => Err(VfsError::StorageRefused(why.clone())),
+            _ => Ok(()),
         }
     }
 
-    fn note(&self, found: Result<(), String>) {
-        self.was_usable.fetch_or(found.is_ok(), Ordering::Relaxed);
-        let refused = found.err();
+    fn why_refused(&self) -> Option<String> {
+        Option::as_ref(&self.refused.load()).map(|refusal| refusal.why.clone())
+    }
+
+    fn note(&self, refused: Option<Refusal>) {
+        self.was_usable.fetch_or(refused.is_none(), Ordering::Relaxed);
         let before = self.refused.swap(Arc::new(refused.clone()));
         if *before != refused {
             match &refused {
                 None => tracing::info!(sender = "storage", storage = %self.name, "storage is usable"),
-                Some(why) => tracing::error!(sender = "storage", storage = %self.name, why, "storage refused"),
+                Some(Refusal { why, .. }) => {
+                    tracing::error!(sender = "storage", storage = %self.name, why, "storage refused")
+                }
             }
         }
     }
@@ -137,7 +156,7 @@ impl Storages {
     pub fn status(&self) -> Vec<StorageStatus> {
         let one = |state: &ArcSwap<StorageState>| {
             let state = state.load();
-            StorageStatus { name: state.name.clone(), refused: state.refused.load().as_ref().clone() }
+            StorageStatus { name: state.name.clone(), refused: state.why_refused() }
         };
         self.by_name.values().map(one).collect()
     }
@@ -146,7 +165,7 @@ impl Storages {
         let state = self.by_name.get(&home.storage).map(ArcSwap::load_full);
         HomeStorage {
             case_folding: state.as_ref().is_some_and(|state| state.storage.capability().case_folding),
-            is_refused: state.is_some_and(|state| state.check().is_err()),
+            is_refused: state.is_some_and(|state| state.why_refused().is_some()),
             checks_password: false,
         }
     }
@@ -176,6 +195,19 @@ impl Storages {
         self.usable(&root.storage).await
     }
 
+    /// Like [`Self::of`], for a session that has the root open. That session waits for a stalled file system.
+    pub(crate) async fn of_open_root(&self, root: &Root, by: &Username) -> Result<Arc<StorageState>, VfsError> {
+        let refused = match self.of(root, Some(by)).await {
+            Ok(state) => return Ok(state),
+            Err(refused) => refused,
+        };
+
+        match self.by_name.get(&root.storage).map(ArcSwap::load_full) {
+            Some(state) if state.check().is_ok() => Ok(state),
+            _ => Err(refused),
+        }
+    }
+
     /// Returns the storage of a virtual folder. An own store is opened only with the folder's credentials.
     pub(crate) async fn of_folder(&self, target: &MountTarget) -> Result<Arc<StorageState>, VfsError> {
         match target.secret.as_ref().and_then(|secret| self.user_storages.sealed(secret, &target.root).transpose()) {
@@ -202,9 +234,9 @@ impl Storages {
         let refused = |why: &str| VfsError::StorageRefused(format!("{name}: {why}"));
         let state = self.refresh(self.by_name.get(name).ok_or_else(missing)?).await;
         let state = state.ok_or_else(|| refused("this node has too many open files to read its marker"))?;
-        match state.refused.load().as_ref() {
-            None => Ok(Arc::clone(&state)),
-            Some(why) => Err(refused(why)),
+        match state.why_refused() {
+            None => Ok(state),
+            Some(why) => Err(refused(&why)),
         }
     }
 
@@ -234,17 +266,21 @@ impl Storages {
     async fn refresh(&self, place: &ArcSwap<StorageState>) -> Option<Arc<StorageState>> {
         let mut state = place.load_full();
         if let Some(storage) = state.storage.reopen() {
-            let refused = state.refused.load().as_ref().clone();
+            let refused = state.why_refused();
             let next = StorageState::new(storage, state.name.clone(), refused);
             // A concurrent check may already have reopened it.
             if Arc::ptr_eq(&place.compare_and_swap(&state, Arc::clone(&next)), &state) {
-                state.refused.store(Arc::new(Some(REMOUNTED.to_owned())));
+                state.refused.store(Arc::new(Some(Refusal::for_all(REMOUNTED.to_owned()))));
             }
             state = place.load_full();
         }
         match self.check_until_adopted(&state).await {
             Ok(MarkerCheck::NoDescriptors) => return None,
-            found => state.note(found.map(drop)),
+            Ok(MarkerCheck::NoAnswer(why)) => {
+                let is_stall = state.storage.is_mounted() && state.check().is_ok();
+                state.note(Some(Refusal { why, is_stall }));
+            }
+            found => state.note(found.err().map(Refusal::for_all)),
         }
         Some(state)
     }
@@ -253,7 +289,7 @@ impl Storages {
         // Adoption takes several rounds to read, propose, write and confirm the marker.
         for _ in 0..4 {
             let looked = tokio::time::timeout(CHECK_TIMEOUT, self.check_marker(state));
-            match looked.await.unwrap_or_else(|_| Err("it does not answer".into()))? {
+            match looked.await.unwrap_or_else(|_| Ok(MarkerCheck::NoAnswer("it does not answer".into())))? {
                 MarkerCheck::Again => {}
                 last => return Ok(last),
             }
@@ -267,6 +303,9 @@ impl Storages {
             Ok(marker) => marker,
             Err(error) if error.lacks_descriptors() => return Ok(MarkerCheck::NoDescriptors),
             Err(VfsError::StorageRefused(why)) => return Err(why),
+            Err(VfsError::Io(error)) => {
+                return Ok(MarkerCheck::NoAnswer(format!("its marker cannot be read: {error}")));
+            }
             Err(error) => return Err(format!("its marker cannot be read: {error}")),
         };
         let cluster = self.cluster.state();
@@ -341,6 +380,8 @@ enum MarkerCheck {
     Again,
     /// No file descriptor was free to read the marker file that identifies the storage.
     NoDescriptors,
+    /// The read has timed out or failed, which says nothing about whose storage it is.
+    NoAnswer(String),
 }
 
 /// Returns a random UUID as text.

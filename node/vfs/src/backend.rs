@@ -164,6 +164,8 @@ pub trait Storage: Send + Sync + 'static {
     /// Durably removes the folder for the account's unfinished uploads under the ended node lease `epoch`, so that the
     /// node can no longer publish them (protocol rule 8.5). Idempotent.
     ///
+    /// Files that the node's renames have set aside get their names back.
+    ///
     /// A user's folder found there is moved to `.flotilla/kept/` and logged as an error.
     async fn fence(&self, path: &str, account: u64, epoch: u64, guard: &GuardRef) -> VfsResult<()>;
     /// Removes the account's empty staging folders that belong to ended epochs (node leases). The removal is not
@@ -296,8 +298,18 @@ pub trait Root: Send + Sync + 'static {
         guard: &GuardRef,
     ) -> VfsResult<Box<dyn CapturedFile>>;
     /// Renames an entry, or fails with [`VfsError::Exists`] if the target exists. The guard is called with
-    /// [`NameUse::Move`].
-    async fn rename(&self, _from: &[u8], _to: &[u8], _durability: Durability, _guard: &GuardRef) -> VfsResult<()> {
+    /// [`NameUse::Move`]. On a share, the fence of `epoch` undoes a rename that was interrupted (protocol rule 8.9).
+    async fn rename(&self, _from: &[u8], _to: &[u8], _epoch: u64, _: Durability, _guard: &GuardRef) -> VfsResult<()> {
+        Err(VfsError::Unsupported("renaming in one step"))
+    }
+    /// Like [`Self::rename`], for a target that only the caller knows. It is one `rename(2)` on every file system.
+    async fn rename_to_unused(
+        &self,
+        _from: &[u8],
+        _to: &[u8],
+        _durability: Durability,
+        _guard: &GuardRef,
+    ) -> VfsResult<()> {
         Err(VfsError::Unsupported("renaming in one step"))
     }
     /// Renames an entry, replacing any file at the target (posix-rename, protocol rule 8.3). Returns the replaced file,

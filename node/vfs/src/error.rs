@@ -32,6 +32,9 @@ pub enum VfsError {
     CrossDevice,
     #[error("the file is being written: try again later")]
     BeingWritten,
+    /// A share no longer has a file that is open here (ESTALE).
+    #[error("the file was replaced or removed while it was open")]
+    Stale,
     #[error("storage is full")]
     NoSpace,
     #[error("invalid: {0}")]
@@ -66,6 +69,16 @@ impl VfsError {
     /// Wraps this error in [`VfsError::Made`], to report that the file or link was created before the failure.
     pub(crate) fn made(self) -> Self {
         VfsError::Made(Box::new(self))
+    }
+
+    /// Converts the error of a call on an open file. "Not found" would tell a client that the name is free.
+    pub(crate) fn on_open_file(self) -> Self {
+        if matches!(self, VfsError::NotFound) { VfsError::Stale } else { self }
+    }
+
+    /// Returns whether the storage is at fault, so that the same request may succeed later.
+    pub fn is_storage_fault(&self) -> bool {
+        matches!(self, VfsError::Io(_) | VfsError::NoSpace | VfsError::Stale | VfsError::StorageRefused(_))
     }
 
     /// Returns whether the process or machine ran out of file descriptors, which is no fault of the storage.

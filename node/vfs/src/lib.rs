@@ -12,6 +12,7 @@ pub mod local;
 mod metadata;
 mod objects;
 pub mod sample;
+mod side_name;
 
 pub use backend::*;
 pub use buffer::Buffer;
@@ -22,3 +23,4 @@ pub use local::CREDITS_BEFORE_SYNC;
 pub use local::{LocalOptions, LocalRoot, LocalStorage, RenameTarget};
 pub use metadata::*;
 pub use objects::ObjectOps;
+pub use side_name::{side_name, split_side_name};

@@ -17,6 +17,7 @@ use crate::{
 };
 
 mod append;
+mod aside;
 mod attributes;
 mod blocking_pool;
 mod capture;
@@ -29,6 +30,7 @@ mod file;
 mod fs_kind;
 mod hard_link;
 mod hidden;
+mod inherit;
 mod inline_io;
 mod internal_dir;
 mod listing;
@@ -36,6 +38,7 @@ mod make_dir;
 mod marker;
 mod mount_options;
 mod open;
+mod open_files;
 mod open_root;
 mod opening;
 mod owner;
@@ -49,6 +52,7 @@ mod remove_dir;
 mod rename;
 mod rename_into;
 mod rename_over;
+mod replace;
 mod resolve;
 mod retransmit;
 mod review;
@@ -62,6 +66,7 @@ mod staging;
 mod stat;
 mod symlink;
 mod system;
+mod temporary_names;
 mod walk;
 mod writers;
 
@@ -116,17 +121,22 @@ struct Shared {
     capability: Capability,
     /// Whether a file can be moved by linking and then unlinking it.
     moves_by_link: bool,
+    /// Whether a rename can replace a file that is open.
+    replaces_open_files: bool,
     umask: Option<u32>,
     counted: CountedSize,
     /// The open `.flotilla` folder, cached once the storage's marker file has been found in it.
     internal_dir: Mutex<Option<Arc<OwnedFd>>>,
     staging: staging::Registry,
+    stranded: aside::Stranded,
+    open_files: open_files::OpenFiles,
     unsynced: durable::UnsyncedFolders,
     fs_kind: fs_kind::FsKind,
     io: Arc<inline_io::InlineIo>,
     /// Permits for reading the marker file as a health check. These reads bypass the storage's work queue, so that a
     /// busy storage does not appear hung.
     marker_reads: Arc<Semaphore>,
+    marker_renewal: marker::Renewal,
     /// Whether another folder or mount was found at the storage's path.
     is_replaced: AtomicBool,
 }
@@ -161,25 +171,18 @@ impl LocalStorage {
 }
 
 impl Shared {
-    /// Returns the mode for a new file or folder. Applies the umask to `wanted`, and clears the setuid, setgid and
-    /// sticky bits.
-    fn new_mode(&self, wanted: u32) -> u32 {
-        wanted & system::MODE_BITS & !self.umask.unwrap_or(system::UMASK)
-    }
-
     fn open(name: String, path: PathBuf, options: LocalOptions) -> VfsResult<Self> {
         let folder = open_storage_folder(&path)?;
         probe::require_openat2(&folder)?;
         require_proc()?;
         let stat = stat_of(&NoGuard::shared(), &folder)?;
         let fs_kind = fs_kind::FsKind::of(&folder);
-        let (mut capability, can_link) =
-            internal_dir::with_probe_folder(fs_kind, &folder, |internal_dir| probe::probe(internal_dir)).map_err(
-                |error| match error {
+        let probe::Features { mut capability, can_link, replaces_open_files } =
+            internal_dir::with_probe_folder(fs_kind, &folder, |internal_dir| probe::probe(fs_kind, internal_dir))
+                .map_err(|error| match error {
                     VfsError::Denied => refused(&path, &why_denied(&folder)),
                     error => refused(&path, &format!("it cannot be probed: {error}")),
-                },
-            )?;
+                })?;
         capability.exchange &= !options.without.exchange;
         capability.no_replace &= !options.without.no_replace;
         capability.hard_links &= !options.without.hard_links;
@@ -200,6 +203,10 @@ impl Shared {
             umask: options.umask,
             counted: options.counted,
             moves_by_link: can_link && !options.without.hard_links,
+            replaces_open_files,
+            marker_renewal: marker::Renewal::default(),
+            stranded: aside::Stranded::default(),
+            open_files: open_files::OpenFiles::default(),
             internal_dir: Mutex::new(None),
             staging: staging::Registry::default(),
             unsynced: durable::UnsyncedFolders::default(),
@@ -211,11 +218,12 @@ impl Shared {
 fn open_storage_folder(path: &Path) -> VfsResult<OwnedFd> {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     rustix::fs::open(path, flags, Mode::empty()).map_err(|errno| match errno {
-        Errno::NOENT => refused(path, "there is no such folder"),
+        Errno::NOENT | Errno::STALE => refused(path, "there is no such folder"),
         Errno::NOTDIR => refused(path, "it is not a folder"),
         Errno::ACCESS | Errno::PERM => refused(path, "this process may not open it"),
         Errno::MFILE | Errno::NFILE => vfs_error(errno),
-        other => refused(path, &vfs_error(other).to_string()),
+        // A share that fails is not known to be the wrong one.
+        other => VfsError::Io(std::io::Error::other(format!("{}: {other}", path.display()))),
     })
 }
 
@@ -288,7 +296,9 @@ impl Storage for LocalStorage {
         let place = shared.marker_reads.clone().acquire_owned().await;
         blocking(move || {
             let _place = place;
-            marker::read(&shared)
+            let marker = marker::read(&shared)?;
+            aside::Stranded::retry(&shared);
+            Ok(marker)
         })
         .await
     }

@@ -91,7 +91,7 @@ async fn what_was_done_is_not_reported_as_failed_when_its_answer_is_lost() {
         assert_eq!(upload(&root, "a", 15, 1).await, Some(10));
         assert_eq!(lost().await, 0);
         assert_eq!(root.stat(b"a", true, &guard).await.unwrap().size, 15);
-        root.rename(b"a", b"b", Durability::Close, &guard).await.unwrap();
+        root.rename(b"a", b"b", 1, Durability::Close, &guard).await.unwrap();
         assert_eq!(lost().await, 0);
         root.hard_link(b"b", b"c", Durability::Close, &guard).await.unwrap();
         upload(&root, "d", 20, 1).await;
@@ -105,8 +105,8 @@ async fn what_was_done_is_not_reported_as_failed_when_its_answer_is_lost() {
 
         // Real failures are still reported.
         upload(&root, "e", 10, 1).await;
-        assert!(matches!(root.rename(b"e", b"c", Durability::Close, &guard).await, Err(VfsError::Exists)));
-        assert!(matches!(root.rename(b"b", b"f", Durability::Close, &guard).await, Err(VfsError::NotFound)));
+        assert!(matches!(root.rename(b"e", b"c", 1, Durability::Close, &guard).await, Err(VfsError::Exists)));
+        assert!(matches!(root.rename(b"b", b"f", 1, Durability::Close, &guard).await, Err(VfsError::NotFound)));
         assert_eq!(storages[0].scan("home", 7, &guard).await.unwrap().files, 2);
     }
 }
@@ -142,8 +142,8 @@ async fn where_links_cannot_be_told_files_are_moved_and_none_is_credited_that_ma
     let root = storages[0].open_root("home", 7).await.unwrap();
     upload(&root, "a", 10, 1).await;
     upload(&root, "b", 10, 1).await;
-    root.rename(b"a", b"c", Durability::Close, &guard).await.unwrap();
-    assert!(matches!(root.rename(b"b", b"c", Durability::Close, &guard).await, Err(VfsError::Exists)));
+    root.rename(b"a", b"c", 1, Durability::Close, &guard).await.unwrap();
+    assert!(matches!(root.rename(b"b", b"c", 1, Durability::Close, &guard).await, Err(VfsError::Exists)));
     assert!(matches!(root.hard_link(b"b", b"d", Durability::Close, &guard).await, Err(VfsError::Unsupported(_))));
     assert_eq!(upload(&root, "c", 20, 1).await, None);
     assert_eq!(storages[0].scan("home", 7, &guard).await.unwrap(), Usage { bytes: 30, files: 2 });

@@ -97,12 +97,6 @@ impl VPath {
     }
 }
 
-/// Splits the name `.aside-MARK-NAME`, under which a file is set aside, into its mark and the former name.
-pub(crate) fn split_side_name(name: &[u8]) -> Option<(u64, &[u8])> {
-    let (mark, rest) = name.strip_prefix(b".aside-")?.split_at_checked(16)?;
-    Some((u64::from_str_radix(str::from_utf8(mark).ok()?, 16).ok()?, rest.strip_prefix(b"-")?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

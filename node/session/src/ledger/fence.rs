@@ -65,7 +65,7 @@ impl Inner {
     }
 
     /// Removes the account's staging folders of all ended leases. Returns the tasks that report the removals to the
-    /// Raft log.
+    /// Raft log. `by` is the user of the session that asks, if one does.
     pub(super) async fn clear_ended(
         self: &Arc<Self>,
         state: &State,
@@ -73,7 +73,10 @@ impl Inner {
         by: Option<&Username>,
         guard: &GuardRef,
     ) -> VfsResult<Vec<FenceReportTask>> {
-        let storage = Arc::clone(&self.storages.of(&row.root, by).await?.storage);
+        let storage = match by {
+            Some(user) => Arc::clone(&self.storages.of_open_root(&row.root, user).await?.storage),
+            None => self.storage_of(row).await?,
+        };
         let reported = self.fence_all(&*storage, state, row, guard).await?;
         self.sweep(&*storage, state, row, guard).await?;
         Ok(reported)
@@ -115,6 +118,7 @@ impl Inner {
             self.mark_for_ended(row, Epoch(*epoch)).await?;
         }
         for epoch in left {
+            super::parts::rescue(storage, state, row.id, Epoch(epoch), guard).await?;
             storage.fence(row.root.path(), row.id.0, epoch, guard).await?;
         }
         Ok(())

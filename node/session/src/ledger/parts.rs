@@ -29,7 +29,8 @@ pub(super) async fn expire(inner: Arc<Inner>) {
 /// Moves resumable uploads out of the staging folder of the ended lease `epoch`, before that folder is removed.
 ///
 /// `state` must show the lease as ended, so that it lists all of the lease's uploads. The folder is also searched for
-/// the uploads of other sessions, because a session may have taken over an upload since the lease ended.
+/// the uploads of other sessions, because a session may have taken over an upload since the lease ended. A failing
+/// storage may even have left the part of an ended upload there.
 pub(super) async fn rescue(
     storage: &dyn Storage,
     state: &State,
@@ -38,7 +39,7 @@ pub(super) async fn rescue(
     guard: &GuardRef,
 ) -> VfsResult<()> {
     let Some(parts) = storage.parts(account.0) else { return Ok(()) };
-    for noted in state.noted_uploads(account).iter().filter(|noted| noted.length > 0 && noted.writer.is_some()) {
+    for noted in state.noted_uploads(account).iter().filter(|noted| noted.length > 0) {
         match parts.set_aside(&noted.file, epoch.0, guard).await {
             Err(VfsError::NotFound) => {}
             moved => moved?,

@@ -2,8 +2,8 @@
 
 use flotilla_model::rights::fits;
 use flotilla_model::{FilePatterns, Permission, User};
+use flotilla_vfs::split_side_name;
 
-use crate::files::path::split_side_name;
 use crate::{FileError, VPath};
 
 /// The way in which an operation uses a name.

@@ -219,7 +219,10 @@ async fn what_was_replaced_or_shrunk_while_staged_is_counted_once() {
     file.close().await.unwrap();
     house.leave(admitted).await;
     assert_eq!(house.used("demo"), Amount::new(550, 2));
-    assert_eq!(house.staged("demo"), 0);
+
+    // NFS keeps a name in staging while the file is open.
+    drop(file);
+    crate::support::eventually("nothing is staged", || house.staged("demo") == 0).await;
 }
 
 #[tokio::test]

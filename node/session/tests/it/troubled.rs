@@ -144,8 +144,17 @@ impl Root for Troubled<dyn Root> {
     ) -> VfsResult<Box<dyn CapturedFile>> {
         self.inner.remove(path, epoch, how, guard).await
     }
-    async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        self.inner.rename(from, to, durability, guard).await
+    async fn rename(&self, from: &[u8], to: &[u8], epoch: u64, how: Durability, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.rename(from, to, epoch, how, guard).await
+    }
+    async fn rename_to_unused(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<()> {
+        self.inner.rename_to_unused(from, to, durability, guard).await
     }
     async fn rename_over(
         &self,

@@ -51,7 +51,7 @@ impl Handler {
             }
             Some(ChannelStage::Running(running)) => tokio::select! {
                 biased;
-                is_taken = running.feed(data) => is_taken.then_some(()).ok_or(HandlerError::Cut("a command takes no input".into())),
+                is_taken = running.feed(data, &self.peer.connection) => is_taken.then_some(()).ok_or(HandlerError::Cut("a command takes no input".into())),
                 reason = self.peer.connection.gate().closed() => Err(HandlerError::Cut(reason.to_string())),
             },
             // The client sent data without requesting a subsystem.

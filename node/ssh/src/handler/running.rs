@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_session::Connection;
 use tokio::io::{AsyncWriteExt, DuplexStream};
 use tokio_util::sync::DropGuard;
 
@@ -25,8 +26,17 @@ pub(super) struct RunningCommand {
 impl RunningCommand {
     /// Writes `data` to the command's standard input. Returns `false` if the command does not accept the data within
     /// [`INPUT_TIMEOUT`]. Input for a finished command is discarded.
-    pub(super) async fn feed(&mut self, data: &[u8]) -> bool {
+    ///
+    /// The time starts again while the session waits for its storage. The idle timeout bounds that wait.
+    pub(super) async fn feed(&mut self, data: &[u8], connection: &Connection) -> bool {
         let Some(input) = &mut self.input else { return true };
-        tokio::time::timeout(INPUT_TIMEOUT, input.write_all(data)).await.is_ok()
+
+        let mut write = std::pin::pin!(input.write_all(data));
+        while tokio::time::timeout(INPUT_TIMEOUT, &mut write).await.is_err() {
+            if connection.jobs() == 0 {
+                return false;
+            }
+        }
+        true
     }
 }

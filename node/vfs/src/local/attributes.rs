@@ -7,6 +7,7 @@ use rustix::io::Errno;
 
 use crate::{FileKind, GuardRef, Stopped, VfsResult};
 
+use super::inherit::NewMode;
 use super::set_stat::mode_of;
 use super::system::{MODE_BITS, attempt, descriptor_path, guarded, kind, stat_of, vfs_error};
 
@@ -16,10 +17,10 @@ const ACL_MAX: usize = 64 * 1024;
 
 /// Restores the mode bits that the process's umask removed from a new file.
 /// Returns the file's metadata from before the change.
-pub(super) fn fix_mode(file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<rustix::fs::Statx> {
+pub(super) fn fix_mode(file: &OwnedFd, mode: NewMode, guard: &GuardRef) -> VfsResult<rustix::fs::Statx> {
     let stat = stat_of(guard, file)?;
-    if u32::from(stat.stx_mode) & MODE_BITS != mode {
-        guarded(guard, || rustix::fs::fchmod(file, mode_of(mode)))?;
+    if !mode.is_under_acl && u32::from(stat.stx_mode) & MODE_BITS != mode.bits {
+        guarded(guard, || rustix::fs::fchmod(file, mode_of(mode.bits)))?;
     }
     Ok(stat)
 }

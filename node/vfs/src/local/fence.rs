@@ -9,10 +9,10 @@ use rustix::io::Errno;
 
 use crate::{EpochEndedFn, FileKind, GuardRef, VfsError, VfsResult};
 
-use super::Shared;
 use super::exchange::keep_aside;
 use super::internal_dir::enter;
 use super::system::{attempt, guarded, kind, lstat_cached, vfs_error};
+use super::{Shared, aside};
 
 /// The maximum number of attempts to empty and remove the staging folder of a node that lost its lease.
 ///
@@ -28,23 +28,25 @@ pub(super) fn fence(shared: &Shared, account: u64, epoch: u64, guard: &GuardRef)
     super::review::clear(shared, account, epoch);
     let internal_dir = shared.internal_dir(guard)?;
     let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account.to_string())? else { return Ok(()) };
-    let name = epoch.to_string();
+
+    remove_folder(shared, &of_account, &format!("{epoch}{}", aside::SUFFIX), guard)?;
+    remove_folder(shared, &of_account, &epoch.to_string(), guard)?;
+    // Sync even if another node removed the folders, because the fence holds only once it is durable.
+    guarded(guard, || rustix::fs::fsync(&of_account))
+}
+
+fn remove_folder(shared: &Shared, of_account: &OwnedFd, name: &str, guard: &GuardRef) -> VfsResult<()> {
     for round in 0..ROUNDS {
-        if let Some(folder) = enter(shared.fs_kind, guard, &of_account, &name)? {
-            empty(shared, folder, guard)?;
-        }
-        match attempt(guard, || rustix::fs::unlinkat(&of_account, &name, AtFlags::REMOVEDIR))? {
-            // Sync even if another node removed the folder, because the fence holds only once it is durable.
-            Ok(()) | Err(Errno::NOENT) => return guarded(guard, || rustix::fs::fsync(&of_account)),
+        empty(shared, of_account, name, guard)?;
+        match attempt(guard, || rustix::fs::unlinkat(of_account, name, AtFlags::REMOVEDIR))? {
+            Ok(()) | Err(Errno::NOENT) => return Ok(()),
             Err(Errno::NOTEMPTY | Errno::EXIST | Errno::BUSY) => {}
             Err(errno) => return Err(vfs_error(errno)),
         }
         // There is no event to wait for. This sleeps on the blocking pool, a bounded number of times.
         std::thread::sleep(Duration::from_millis(u64::from(round)).min(PAUSE_MAX));
     }
-    Err(VfsError::Io(std::io::Error::other(format!(
-        "the staging folder {account}/{epoch} fills as often as it is emptied"
-    ))))
+    Err(VfsError::Io(std::io::Error::other(format!("the staging folder {name} fills as often as it is emptied"))))
 }
 
 /// Removes the account's empty staging folders that belong to ended epochs (node leases). Returns the ended epochs
@@ -57,14 +59,20 @@ pub(super) fn sweep(shared: &Shared, account: u64, is_over: &EpochEndedFn, guard
     let (mut over, mut left) = (Vec::new(), Vec::new());
     each_name(shared, &of_account, guard, |name| {
         // Accept only canonical decimal numbers, as we write them.
-        let epoch = std::str::from_utf8(name).ok().and_then(|name| name.parse::<u64>().ok());
-        over.extend(epoch.filter(|epoch| epoch.to_string().as_bytes() == name && is_over(*epoch)));
+        let Ok(name) = std::str::from_utf8(name) else { return Ok(()) };
+        let number = name.strip_suffix(aside::SUFFIX).unwrap_or(name);
+        if let Ok(epoch) = number.parse::<u64>()
+            && epoch.to_string() == number
+            && is_over(epoch)
+        {
+            over.push((epoch, name.to_owned()));
+        }
         Ok(())
     })?;
-    for epoch in over {
+    for (epoch, name) in over {
         shared.staging.end(account, epoch);
         super::review::clear(shared, account, epoch);
-        if !remove_empty(&of_account, &epoch.to_string(), guard)? {
+        if !remove_empty(&of_account, &name, guard)? && !left.contains(&epoch) {
             left.push(epoch);
         }
     }
@@ -78,9 +86,7 @@ pub(super) fn forget(shared: &Shared, account: u64, guard: &GuardRef) -> VfsResu
     let Some(of_account) = enter(shared.fs_kind, guard, &internal_dir, &account)? else { return Ok(()) };
     each_name(shared, &of_account, guard, |epoch| {
         let Ok(epoch) = std::str::from_utf8(epoch) else { return Ok(()) };
-        if let Some(folder) = enter(shared.fs_kind, guard, &of_account, epoch)? {
-            empty(shared, folder, guard)?;
-        }
+        empty(shared, &of_account, epoch, guard)?;
         remove_empty(&of_account, epoch, guard).map(drop)
     })?;
     remove_empty(&internal_dir, &account, guard).map(drop)
@@ -97,9 +103,20 @@ fn remove_empty(above: &OwnedFd, folder: &str, guard: &GuardRef) -> VfsResult<bo
 }
 
 /// Deletes the files in a staging folder. A directory there belongs to a user and was swapped in by a race, so it is
-/// moved to `.flotilla/kept/` instead.
-fn empty(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
-    each_name(shared, &folder, guard, |name| clear(shared, &folder, name, guard))
+/// moved to `.flotilla/kept/` instead. Files that a rename has set aside get their names back.
+fn empty(shared: &Shared, of_account: &OwnedFd, name: &str, guard: &GuardRef) -> VfsResult<()> {
+    let Some(folder) = enter(shared.fs_kind, guard, of_account, name)? else { return Ok(()) };
+    let emptied = if name.ends_with(aside::SUFFIX) {
+        aside::recover_all(shared, folder, guard)
+    } else {
+        each_name(shared, &folder, guard, |name| clear(shared, &folder, name, guard))
+    };
+
+    match emptied {
+        // Another node's fence has removed the folder meanwhile.
+        Err(VfsError::NotFound) => Ok(()),
+        other => other,
+    }
 }
 
 pub(super) fn each_name(
@@ -123,7 +140,7 @@ pub(super) fn each_name(
     }
 }
 
-fn clear(shared: &Shared, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> VfsResult<()> {
+pub(super) fn clear(shared: &Shared, folder: &OwnedFd, name: &[u8], guard: &GuardRef) -> VfsResult<()> {
     let Some(stat) = lstat_cached(guard, folder, name)? else { return Ok(()) };
     if kind(&stat) == FileKind::Directory {
         return match keep_aside(shared, (folder, name), "a directory was in a fenced staging folder", guard) {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use rustix::fs::Advice;
+use rustix::fs::{Advice, Mode, OFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 
 use crate::{Durability, File, FileStat, GuardRef, InodeName, SetStat, VfsError, VfsResult};
@@ -16,6 +16,7 @@ use super::Shared;
 use super::append::Appender;
 use super::descriptor::Descriptor;
 use super::fs_kind::{FsKind, fstat_fresh};
+use super::place::EntryRef;
 use super::set_stat::set_file;
 use super::system::{file_stat, guarded, vfs_error};
 
@@ -43,13 +44,24 @@ impl LocalFile {
     pub(super) fn new(shared: Arc<Shared>, file: OwnedFd, inode: InodeName, named_in: Option<Arc<OwnedFd>>) -> Self {
         let named_in = Mutex::new(named_in);
         let descriptor = Descriptor::new(file, &shared.io);
+        if shared.fs_kind.is_remote() {
+            shared.open_files.add(inode);
+        }
         Self { shared, descriptor, inode, reader: Reader::default(), appender: None, named_in }
     }
 
     /// Sets whether all writes append.
-    pub(super) fn appending(self, appends: bool) -> Self {
-        let appender = (appends && self.shared.fs_kind.is_remote()).then(Arc::default);
-        Self { appender, ..self }
+    pub(super) fn appending(mut self, appends: bool) -> Self {
+        self.appender = (appends && self.shared.fs_kind.is_remote()).then(Arc::default);
+        self
+    }
+}
+
+impl Drop for LocalFile {
+    fn drop(&mut self) {
+        if self.shared.fs_kind.is_remote() {
+            self.shared.open_files.remove(self.inode);
+        }
     }
 }
 
@@ -69,25 +81,28 @@ impl File for LocalFile {
 
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
         let (fs_kind, file, guard) = (self.shared.fs_kind, self.descriptor.clone(), guard.clone());
-        match self.appender.clone() {
+        let written = match self.appender.clone() {
             Some(appender) => self.shared.io.run(move || appender.append(&file, &data, &guard)).await,
             None => self.shared.io.run(move || write_in_place(fs_kind, &file, offset, &data, &guard)).await,
-        }
+        };
+        written.map_err(VfsError::on_open_file)
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let (file, guard) = (self.descriptor.clone(), guard.clone());
-        let stat = file_stat(&self.shared.io.run(move || fstat_fresh(&guard, &**file)).await?);
+        let stat =
+            file_stat(&self.shared.io.run(move || fstat_fresh(&guard, &**file)).await.map_err(VfsError::on_open_file)?);
         self.reader.size.store(stat.size, Ordering::Relaxed);
         Ok(stat)
     }
 
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         let (file, guard) = (self.descriptor.clone(), guard.clone());
-        match wanted.size {
+        let done = match wanted.size {
             None => self.shared.io.run(move || set_file(&file, wanted, &guard)).await,
             Some(_) => self.shared.io.run_blocking(move || set_file(&file, wanted, &guard)).await,
-        }
+        };
+        done.map_err(VfsError::on_open_file)
     }
 
     async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
@@ -104,7 +119,7 @@ impl File for LocalFile {
         if synced.is_err() {
             *self.named_in.lock().expect("no holder of this lock panics") = named_in;
         }
-        synced
+        synced.map_err(VfsError::on_open_file)
     }
 
     async fn flush(&self, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
@@ -118,6 +133,15 @@ fn sync(shared: &Shared, file: &OwnedFd, named_in: Option<&OwnedFd>, guard: &Gua
         Some(folder) => shared.sync_folder(folder, guard),
         None => Ok(()),
     }
+}
+
+/// Creates a file that only this process's user may read, with the content `data`, and syncs it.
+pub(super) fn write_new(guard: &GuardRef, (folder, name): EntryRef<'_>, data: &[u8]) -> VfsResult<()> {
+    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+    let file = guarded(guard, || rustix::fs::openat(folder, name, flags, Mode::RUSR | Mode::WUSR))?;
+
+    write_all(&file, 0, data, guard)?;
+    guarded(guard, || rustix::fs::fsync(&file))
 }
 
 /// Writes all of `data`, checking the guard before each system call.
@@ -229,7 +253,7 @@ impl Reader {
             }
             read_all(&file, offset, len, &guard)
         };
-        shared.io.run_blocking(read).await
+        shared.io.run_blocking(read).await.map_err(VfsError::on_open_file)
     }
 }
 
@@ -249,7 +273,7 @@ fn read_ahead(file: &OwnedFd, from: u64, advised: &AtomicU64, guard: &GuardRef) 
     Ok(())
 }
 
-fn read_all(file: &OwnedFd, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
+pub(super) fn read_all(file: &OwnedFd, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes> {
     let mut data = Vec::with_capacity(len);
     while data.len() < len {
         let at = offset.saturating_add(data.len() as u64);

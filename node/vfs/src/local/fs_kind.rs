@@ -18,6 +18,8 @@ use super::system::{attempt, guarded, statx_mask, vfs_error};
 const LOCAL: [u64; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x794c_7630];
 const TMPFS: u64 = 0x0102_1994;
 const NFS: u64 = 0x6969;
+/// `CIFS_SUPER_MAGIC` and `SMB2_SUPER_MAGIC`.
+const SMB: [u64; 2] = [0xff53_4d42, 0xfe53_4d42];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FsKind {
@@ -26,7 +28,8 @@ pub(super) enum FsKind {
     /// A local disk.
     Disk,
     Nfs,
-    /// SMB, Ceph, FUSE or an unknown file system.
+    Smb,
+    /// Ceph, FUSE or an unknown file system.
     OtherRemote,
 }
 
@@ -36,12 +39,13 @@ impl FsKind {
             Ok(TMPFS) => FsKind::Memory,
             Ok(NFS) => FsKind::Nfs,
             Ok(kind) if LOCAL.contains(&kind) => FsKind::Disk,
+            Ok(kind) if SMB.contains(&kind) => FsKind::Smb,
             _ => FsKind::OtherRemote,
         }
     }
 
     pub fn is_remote(self) -> bool {
-        matches!(self, FsKind::Nfs | FsKind::OtherRemote)
+        matches!(self, FsKind::Nfs | FsKind::Smb | FsKind::OtherRemote)
     }
 
     /// Returns whether a file must be synced before it is published and when it is closed. A remote server reports
@@ -56,7 +60,7 @@ impl FsKind {
             FsKind::Memory | FsKind::Disk => Ok(()),
             FsKind::Nfs => self.refresh(guard, folder),
             // Linking a folder always fails, but the kernel first checks with the server whether the new name is free.
-            FsKind::OtherRemote => {
+            FsKind::Smb | FsKind::OtherRemote => {
                 attempt(guard, || rustix::fs::linkat(&folder, c".", &folder, name, AtFlags::empty())).map(drop)
             }
         }

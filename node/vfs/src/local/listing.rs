@@ -8,10 +8,12 @@ use rustix::fs::{Dir as Names, Mode, OFlags};
 use crate::{Dir, DirEntry, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::Shared;
+use super::fs_kind::FsKind;
 use super::internal_dir::is_internal;
 use super::resolve::check_path;
 use super::root::OpenRoot;
 use super::system::{Identity, file_stat, guarded, identity, lstat_cached, stat_of, vfs_error};
+use super::temporary_names::is_temporary;
 
 /// An open listing.
 pub(super) struct Listing {
@@ -30,6 +32,7 @@ impl Listing {
 
 pub(super) struct DirReader {
     names: Names,
+    fs_kind: FsKind,
     /// The identity of `.flotilla`, if it is in this folder.
     hidden: Option<Identity>,
 }
@@ -50,7 +53,7 @@ impl OpenRoot {
             Some(internal_dir) if identity(&stat_of(guard, &folder)?) == self.identity => Some(internal_dir),
             _ => None,
         };
-        guard_names(folder, guard).map(|names| DirReader { names, hidden })
+        guard_names(folder, guard).map(|names| DirReader { names, fs_kind: self.shared.fs_kind, hidden })
     }
 }
 
@@ -75,7 +78,10 @@ impl DirReader {
 
     /// Stats an entry. Returns `None` if it is hidden, or was removed since its name was read.
     fn stat_entry(&self, name: &[u8], guard: &GuardRef) -> VfsResult<Option<DirEntry>> {
-        if matches!(name, b"." | b"..") || (self.hidden.is_some() && is_internal(name)) {
+        if matches!(name, b"." | b"..")
+            || (self.hidden.is_some() && is_internal(name))
+            || is_temporary(self.fs_kind, name)
+        {
             return Ok(None);
         }
         let folder = self.names.fd().map_err(vfs_error)?;

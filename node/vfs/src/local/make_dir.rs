@@ -11,9 +11,10 @@ use super::system::{guarded, identity, lstat_cached};
 impl OpenRoot {
     pub(super) fn make_dir(&self, path: &[u8], mode: u32, durability: Durability, guard: &GuardRef) -> VfsResult<()> {
         let resolved = self.resolve(path, access(durability), guard)?;
-        let mode = Mode::from_raw_mode(self.shared.new_mode(mode));
+        let new_mode = self.shared.new_mode(&resolved.folder, mode, guard)?;
+        let mode = Mode::from_raw_mode(new_mode.bits);
         guarded(guard, || rustix::fs::mkdirat(&resolved.folder, &resolved.name[..], mode))?;
-        if self.shared.umask.is_some() {
+        if self.shared.umask.is_some() && !new_mode.is_under_acl {
             super::set_stat::widen_folder(&resolved.open_path(guard)?, mode, guard)?;
         }
         self.ownership.chown_at(resolved.fs_kind, resolved.place(), FileKind::Directory, guard)?;

@@ -2,16 +2,18 @@
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use parking_lot::{Mutex, RwLock};
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps, UTIME_NOW};
 use rustix::io::Errno;
 use rustix::time::{ClockId, clock_gettime};
 
 use crate::{GuardRef, Marker, NoGuard, VfsError, VfsResult};
 
+use super::file::{read_all, write_new};
 use super::internal_dir::{INTERNAL_DIR, enter, enter_or_make};
-use super::system::{guarded, identity, stat_of, statx_mask, vfs_error};
+use super::system::{Identity, guarded, identity, stat_of, statx_mask, vfs_error};
 use super::{Shared, open_storage_folder, refused};
 
 pub(super) const MARKER: &str = "marker";
@@ -23,9 +25,21 @@ const TRIES: usize = 16;
 /// files spare it.
 const FRESH_SECONDS: i64 = 600;
 
+/// Keeps the health check from waiting for a renewal of the marker's timestamps.
+///
+/// An NFS 4 server holds a renewal back until every client has returned its delegation, which takes 90 s for a lost
+/// machine. Meanwhile this machine's kernel lets nobody read the file.
+#[derive(Default)]
+pub(super) struct Renewal {
+    is_running: AtomicBool,
+    /// Held shared while the marker is read, and exclusively while it is renewed.
+    access: RwLock<()>,
+    last_read: Mutex<Option<(Identity, Vec<u8>)>>,
+}
+
 /// Reads the marker file that identifies the storage. Resolves the storage's path again, to detect an unmounted or
 /// replaced network share.
-pub(super) fn read(shared: &Shared) -> VfsResult<Option<Marker>> {
+pub(super) fn read(shared: &Arc<Shared>) -> VfsResult<Option<Marker>> {
     let guard = NoGuard::shared();
     require_same_folder(shared, &guard)?;
     let Some(internal_dir) = enter(shared.fs_kind, &guard, &shared.folder, INTERNAL_DIR)? else {
@@ -55,33 +69,46 @@ fn require_same_folder(shared: &Shared, guard: &GuardRef) -> VfsResult<()> {
     Ok(())
 }
 
-fn read_text(shared: &Shared, guard: &GuardRef, internal_dir: impl AsFd) -> VfsResult<Option<Vec<u8>>> {
+fn read_text(shared: &Arc<Shared>, guard: &GuardRef, internal_dir: impl AsFd) -> VfsResult<Option<Vec<u8>>> {
+    let renewal = &shared.marker_renewal;
+    let reading = renewal.access.try_read();
+    if reading.is_none() {
+        let Some(found) = shared.fs_kind.lstat(guard, &internal_dir, MARKER.as_bytes())? else { return Ok(None) };
+        if let Some((file, text)) = &*renewal.last_read.lock()
+            && *file == identity(&found)
+        {
+            return Ok(Some(text.clone()));
+        }
+    }
+
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK;
     let file = match shared.fs_kind.open(guard, &internal_dir, MARKER.as_bytes(), flags, Mode::empty())? {
         Ok(file) => file,
         Err(Errno::NOENT) => return Ok(None),
         Err(errno) => return Err(vfs_error(errno)),
     };
-    keep_fresh(&file);
-    let mut text = Vec::with_capacity(MARKER_MAX);
-    while text.len() < MARKER_MAX {
-        let offset = text.len() as u64;
-        let count = guarded(guard, || rustix::io::pread(&file, rustix::buffer::spare_capacity(&mut text), offset))?;
-        if count == 0 {
-            break;
-        }
+    let text = read_all(&file, 0, MARKER_MAX, guard)?.to_vec();
+    let stat = stat_of(guard, &file)?;
+    *renewal.last_read.lock() = Some((identity(&stat), text.clone()));
+
+    if stat.stx_mtime.tv_sec < clock_gettime(ClockId::Realtime).tv_sec - FRESH_SECONDS {
+        renew(Arc::clone(shared), file);
     }
     Ok(Some(text))
 }
 
-/// Renews the timestamps of the storage's marker file if it is older than [`FRESH_SECONDS`]. Ignores errors, because a
-/// read-only storage is still usable.
-fn keep_fresh(marker: &OwnedFd) {
-    let limit = clock_gettime(ClockId::Realtime).tv_sec - FRESH_SECONDS;
-    if rustix::fs::fstat(marker).is_ok_and(|stat| stat.st_mtime < limit) {
+/// Renews the marker's timestamps in the background. Ignores errors, because a read-only storage is still usable.
+fn renew(shared: Arc<Shared>, marker: OwnedFd) {
+    if shared.marker_renewal.is_running.swap(true, Ordering::AcqRel) {
+        return;
+    }
+
+    tokio::task::spawn_blocking(move || {
+        let _alone = shared.marker_renewal.access.write();
         let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
         let _ = rustix::fs::futimens(marker, &Timestamps { last_access: now, last_modification: now });
-    }
+        shared.marker_renewal.is_running.store(false, Ordering::Release);
+    });
 }
 
 /// Creates the marker file that identifies the storage. Fails with [`VfsError::Exists`] if that file exists.
@@ -107,25 +134,15 @@ pub(super) fn write(shared: &Shared, marker: &Marker) -> VfsResult<()> {
 fn write_into(shared: &Shared, internal_dir: &OwnedFd, text: &[u8], guard: &GuardRef) -> VfsResult<()> {
     if !shared.capability.no_replace && !shared.moves_by_link {
         // This is exclusive but not atomic. A crash here leaves a marker that is refused as damaged.
-        return write_draft(guard, internal_dir, MARKER, text);
+        return write_new(guard, (internal_dir, MARKER.as_bytes()), text);
     }
     let draft = format!("{MARKER}-{:016x}", rand::random::<u64>());
     let (from, to) = ((internal_dir, draft.as_bytes()), (internal_dir, MARKER.as_bytes()));
-    let placed = write_draft(guard, internal_dir, &draft, text).and_then(|()| shared.place_new(guard, from, to));
+    let placed = write_new(guard, from, text).and_then(|()| shared.place_new(guard, from, to));
     if placed.is_err() {
         let _ = rustix::fs::unlinkat(internal_dir, &draft, AtFlags::empty());
     }
     placed
-}
-
-fn write_draft(guard: &GuardRef, internal_dir: &OwnedFd, draft: &str, text: &[u8]) -> VfsResult<()> {
-    let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file = guarded(guard, || rustix::fs::openat(internal_dir, draft, flags, Mode::RUSR | Mode::WUSR))?;
-    let mut done = 0;
-    while done < text.len() {
-        done += guarded(guard, || rustix::io::pwrite(&file, &text[done..], done as u64))?;
-    }
-    guarded(guard, || rustix::fs::fsync(&file))
 }
 
 fn print(marker: &Marker) -> VfsResult<String> {

@@ -9,6 +9,7 @@ use crate::{FileKind, GuardRef, InodeName, OpenHow, VfsError, VfsResult};
 
 use super::attributes::fix_mode;
 use super::file::LocalFile;
+use super::inherit::NewMode;
 use super::resolve::{Access, HOPS};
 use super::root::OpenRoot;
 use super::system::{inode_name, kind, stat_of};
@@ -24,9 +25,9 @@ impl OpenRoot {
     /// Creates a file that is written in place (protocol rule 8.4). Its first sync also syncs its folder.
     fn make_exclusive(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
         let resolved = self.resolve(path, Access::Sync, guard)?;
-        let mode = self.shared.new_mode(how.mode);
+        let mode = self.shared.new_mode(&resolved.folder, how.mode, guard)?;
         let flags = flags(how) | OFlags::CREATE | OFlags::EXCL;
-        let file = resolved.open(flags, Mode::from_raw_mode(mode), guard)?;
+        let file = resolved.open(flags, Mode::from_raw_mode(mode.bits), guard)?;
         // Do not unlink on failure, because the name may refer to another file by now.
         let inode = self.init_new_file(&file, mode, guard).map_err(VfsError::made)?;
         if !mark_writer_at(&resolved, &file, guard).map_err(VfsError::made)? {
@@ -35,7 +36,7 @@ impl OpenRoot {
         Ok(LocalFile::new(self.shared.clone(), file, inode, Some(resolved.folder)))
     }
 
-    fn init_new_file(&self, file: &OwnedFd, mode: u32, guard: &GuardRef) -> VfsResult<InodeName> {
+    fn init_new_file(&self, file: &OwnedFd, mode: NewMode, guard: &GuardRef) -> VfsResult<InodeName> {
         fix_mode(file, mode, guard)?;
         self.ownership.chown(file, guard)?;
         Ok(inode_name(&stat_of(guard, file)?))

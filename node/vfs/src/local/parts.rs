@@ -64,6 +64,20 @@ impl LocalParts {
         self.move_durably(file, &staging, &parts, guard)
     }
 
+    /// Fetches a part that a failing storage has kept its node from moving out of staging (protocol rule 11.3).
+    fn fetch_from_staging(&self, file: &str, guard: &GuardRef) -> VfsResult<()> {
+        let internal_dir = self.shared.internal_dir(guard)?;
+        let of_account = enter(self.shared.fs_kind, guard, &internal_dir, &self.account.to_string())?;
+
+        each_name(&self.shared, &of_account.ok_or(VfsError::NotFound)?, guard, |name| {
+            let Ok(epoch) = String::from_utf8_lossy(name).parse() else { return Ok(()) };
+            match self.set_aside_now(file, epoch, guard) {
+                Err(VfsError::NotFound) => Ok(()),
+                moved => moved,
+            }
+        })
+    }
+
     /// Opens an interrupted upload for reading and writing. If the client set permission bits that forbid this, relaxes
     /// them for the open.
     fn open_now(&self, file: &str, guard: &GuardRef) -> VfsResult<OwnedFd> {
@@ -145,7 +159,13 @@ impl OpenRoot {
     ) -> VfsResult<Arc<StagedFile>> {
         let (target, staging) = (self.target(path, guard)?, self.staging(epoch, guard)?);
         let parts = LocalParts { shared: self.shared.clone(), account: self.account };
-        let file = parts.open_now(validate_name(name)?, guard)?;
+        let file = match parts.open_now(validate_name(name)?, guard) {
+            Err(VfsError::NotFound) => {
+                parts.fetch_from_staging(name, guard)?;
+                parts.open_now(name, guard)?
+            }
+            opened => opened?,
+        };
         let own = identity(&stat_of(guard, &file)?);
         parts.move_durably(name, &parts.folder(guard)?, &staging.folder, guard)?;
         let staged = Arc::new(StagedFile::new(self.clone(), staging.clone(), name.to_owned(), own, file, target));

@@ -3,16 +3,19 @@
 use std::os::fd::OwnedFd;
 
 use rustix::fs::{AtFlags, RenameFlags};
+use rustix::io::Errno;
 
 use crate::{GuardRef, VfsError, VfsResult};
 
 use super::Shared;
+use super::system::guarded;
 
 /// A name in an open folder.
 pub(super) type EntryRef<'a> = (&'a OwnedFd, &'a [u8]);
 
 impl Shared {
-    /// Moves a file (not a directory) to a free name, by a no-replace rename or else by link and unlink.
+    /// Moves a file (not a directory) to a free name, by a no-replace rename or else by link and unlink. `from`
+    /// must be a private name, because the unlink takes whichever file has it by then.
     ///
     /// Fails with [`VfsError::Exists`] if the name is taken, and with [`VfsError::Unsupported`] if neither method
     /// works.
@@ -30,5 +33,40 @@ impl Shared {
             tracing::warn!(error = %errno, "a second link of a placed file stays in staging");
         }
         Ok(())
+    }
+
+    /// Like [`Self::place_new`], for any entry. Where the link is forbidden, checks that the name is free and then
+    /// renames. That replaces a file which takes the name between the two steps.
+    pub(super) fn move_private(&self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
+        match self.place_new(guard, from, to) {
+            Err(error) if !self.capability.no_replace && forbids_link(&error) => {
+                self.require_free(guard, to)?;
+                self.fs_kind.rename_plainly(guard, from, to)
+            }
+            placed => placed,
+        }
+    }
+
+    pub(super) fn require_free(&self, guard: &GuardRef, (folder, name): EntryRef<'_>) -> VfsResult<()> {
+        match self.fs_kind.lstat(guard, folder, name)? {
+            Some(_) => Err(VfsError::Exists),
+            None => Ok(()),
+        }
+    }
+}
+
+/// A folder cannot be linked. Under `fs.protected_hardlinks`, neither can another user's file that one may not write.
+pub(super) fn forbids_link(error: &VfsError) -> bool {
+    match error {
+        VfsError::Denied | VfsError::Unsupported(_) => true,
+        VfsError::Io(error) => Errno::from_io_error(error) == Some(Errno::MLINK),
+        _ => false,
+    }
+}
+
+pub(super) fn unlink_if_present(guard: &GuardRef, (folder, name): EntryRef<'_>) -> VfsResult<()> {
+    match guarded(guard, || rustix::fs::unlinkat(folder, name, AtFlags::empty())) {
+        Err(VfsError::NotFound) => Ok(()),
+        other => other,
     }
 }

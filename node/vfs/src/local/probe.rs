@@ -7,6 +7,7 @@ use rustix::io::Errno;
 
 use crate::{Capability, VfsError, VfsResult};
 
+use super::fs_kind::FsKind;
 use super::system::vfs_error;
 
 const A: &str = "a";
@@ -27,12 +28,19 @@ pub(super) fn require_openat2(folder: impl AsFd) -> VfsResult<()> {
     }
 }
 
-/// Tests each feature with temporary files in `internal_dir`. Also returns whether hard links can be created at all.
+pub(super) struct Features {
+    pub capability: Capability,
+    /// Whether hard links can be created at all.
+    pub can_link: bool,
+    pub replaces_open_files: bool,
+}
+
+/// Tests each feature with temporary files in `internal_dir`.
 ///
 /// The files are empty, so that a full disk can still be opened and cleaned up.
-pub(super) fn probe(internal_dir: impl AsFd) -> VfsResult<(Capability, bool)> {
+pub(super) fn probe(fs_kind: FsKind, internal_dir: impl AsFd) -> VfsResult<Features> {
     let names = Names(format!("probe-{:016x}", rand::random::<u64>()));
-    let tried = try_all(internal_dir.as_fd(), &names);
+    let tried = try_all(fs_kind, internal_dir.as_fd(), &names);
     names.remove(internal_dir.as_fd());
     tried
 }
@@ -56,7 +64,7 @@ impl Names {
     }
 }
 
-fn try_all(internal_dir: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability, bool)> {
+fn try_all(fs_kind: FsKind, internal_dir: BorrowedFd<'_>, names: &Names) -> VfsResult<Features> {
     let (a, b) = (names.of(A), names.of(B));
     make_file(internal_dir, &a)?;
     make_file(internal_dir, &b)?;
@@ -73,7 +81,19 @@ fn try_all(internal_dir: BorrowedFd<'_>, names: &Names) -> VfsResult<(Capability
         case_folding: rustix::fs::statat(internal_dir, a.to_ascii_uppercase(), AtFlags::SYMLINK_NOFOLLOW).is_ok(),
         symlinks,
     };
-    Ok((capability, can_link))
+    let replaces_open_files = match fs_kind {
+        FsKind::Memory | FsKind::Disk | FsKind::Nfs => true,
+        // A probe cannot show what another machine's open file does.
+        FsKind::Smb => false,
+        FsKind::OtherRemote => can_replace_open_file(internal_dir, names)?,
+    };
+    Ok(Features { capability, can_link, replaces_open_files })
+}
+
+fn can_replace_open_file(internal_dir: BorrowedFd<'_>, names: &Names) -> VfsResult<bool> {
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+    let _open = rustix::fs::openat(internal_dir, names.of(B), flags, Mode::empty()).map_err(vfs_error)?;
+    Ok(rustix::fs::renameat(internal_dir, names.of(A), internal_dir, names.of(B)).is_ok())
 }
 
 /// Returns whether `stat` shows two hard links as one inode. sshfs shows them as separate files, so removing one link

@@ -3,7 +3,7 @@
 
 use std::os::fd::OwnedFd;
 
-use rustix::fs::{AtFlags, RenameFlags, Statx};
+use rustix::fs::{RenameFlags, Statx};
 use rustix::io::Errno;
 
 use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
@@ -11,6 +11,7 @@ use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 use super::attributes::copy_attributes;
 use super::capture::LocalCapture;
 use super::exchange::{UndoOutcome, undo};
+use super::replace::Replaced;
 use super::resolve::open_path_at;
 use super::stage::Target;
 use super::staged::{Stage, StagedFile};
@@ -122,7 +123,7 @@ impl StagedFile {
             }
             Err(VfsError::Exists) => Ok(PublishOutcome::Retry),
             Err(VfsError::NotFound) => Err(self.why_missing(guard)),
-            Err(VfsError::Unsupported(_)) => self.rename_plainly(target, None, guard),
+            Err(VfsError::Unsupported(_)) => self.rename_over(target, guard),
             Err(error) => Err(error),
         }
     }
@@ -140,21 +141,19 @@ impl StagedFile {
     /// Copies owner, ACL and mode to the upload from the file that it will replace. Returns whether any of them
     /// changed.
     fn inherit_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
-        match open_path_at(self.staging.fs_kind, target.place(), guard) {
-            Ok(old) => copy_attributes(&old, file, self.chosen(), guard),
+        let old = open_path_at(self.staging.fs_kind, target.place(), guard);
+        match old.and_then(|old| copy_attributes(&old, file, self.chosen(), guard)) {
+            // On NFS, even the opened file vanishes when another node replaces it.
             Err(VfsError::NotFound) => Ok(false),
-            Err(error) => Err(error),
+            copied => copied,
         }
     }
 
     fn replace(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
-        let capability = &self.root.shared.capability;
-        if capability.exchange {
+        if self.root.shared.capability.exchange {
             self.exchange(target, guard)
-        } else if capability.hard_links {
-            self.link_and_rename(target, guard)
         } else {
-            self.rename_plainly(target, None, guard)
+            self.rename_over(target, guard)
         }
     }
 
@@ -201,49 +200,18 @@ impl StagedFile {
         }
     }
 
-    /// Replaces a file where `RENAME_EXCHANGE` is unavailable. Hard-links the old file into the staging folder for
-    /// measuring, then renames the upload over it.
-    ///
-    /// A file stored at the destination between the two steps is overwritten without freeing its quota. Recorded usage
-    /// can thus be too high, but never too low.
-    fn link_and_rename(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
-        let (name, link) = (target.place(), self.staging.fresh_name('c'));
-        let linked =
-            attempt(guard, || rustix::fs::linkat(name.0, name.1, &self.staging.folder, &link, AtFlags::empty()))?;
-        match linked {
-            // The name is unique, so EEXIST means that the link was created and the reply was lost.
-            Ok(()) | Err(Errno::EXIST) => self.rename_plainly(target, Some(link), guard),
-            Err(Errno::NOENT | Errno::STALE) => self.again_unless_fenced(guard),
-            // Too many links, or the system forbids links to others' files.
-            Err(Errno::MLINK | Errno::PERM | Errno::ACCESS | Errno::OPNOTSUPP) => {
-                self.rename_plainly(target, None, guard)
-            }
-            Err(errno) => Err(vfs_error(errno)),
-        }
-    }
+    /// Replaces a file where `RENAME_EXCHANGE` is unavailable.
+    fn rename_over(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
+        let staged = (&self.staging.folder, self.name.as_bytes());
+        let outcome = match target.root.replace_file(staged, target.place(), &self.staging, guard) {
+            Ok(Replaced::Captured(name)) => PublishOutcome::Done(Some(name)),
+            Ok(Replaced::NotCaptured) => PublishOutcome::NotCaptured,
+            Ok(Replaced::Vanished) => return self.again_unless_fenced(guard),
+            Err(VfsError::NotFound) => return Err(self.why_missing(guard)),
+            Err(error) => return Err(error),
+        };
 
-    fn rename_plainly(&self, target: &Target, link: Option<String>, guard: &GuardRef) -> VfsResult<PublishOutcome> {
-        let (staged, name) = ((&self.staging.folder, self.name.as_bytes()), target.place());
-        let call = || rustix::fs::renameat(staged.0, staged.1, name.0, name.1);
-        let renamed = self.staging.fs_kind.rename(guard, staged, name, call);
-        if renamed.is_err() {
-            self.unlink_again(link.as_deref());
-        }
-        match renamed {
-            Ok(()) => {
-                self.set_published(true);
-                Ok(link.map_or(PublishOutcome::NotCaptured, |link| PublishOutcome::Done(Some(link))))
-            }
-            Err(VfsError::NotFound) => Err(self.why_missing(guard)),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Removes the staging folder's hard link to a file that a failed rename did not replace. This is always safe, so
-    /// it needs no guard. If it fails, the cleanup after the node's lease ends removes the link.
-    fn unlink_again(&self, link: Option<&str>) {
-        if let Some(link) = link {
-            let _ = rustix::fs::unlinkat(&self.staging.folder, link, AtFlags::empty());
-        }
+        self.set_published(true);
+        Ok(outcome)
     }
 }

@@ -7,6 +7,7 @@ use rustix::fs::{CWD, OFlags};
 use crate::{GuardRef, VfsError, VfsResult};
 
 use super::internal_dir::is_internal;
+use super::place::EntryRef;
 use super::resolve::check_path;
 use super::root::OpenRoot;
 use super::system::{descriptor_path, guarded};
@@ -62,6 +63,12 @@ impl OpenRoot {
             [b'/', rest @ ..] => Ok(rest.to_vec()),
             _ => Err(VfsError::NotFound),
         }
+    }
+
+    /// Returns the path of an entry of this root, relative to the storage.
+    pub(super) fn path_in_storage(&self, (folder, name): EntryRef<'_>, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        let below = join(self.path_below(folder, guard)?, name);
+        Ok(join(self.path.clone().into_bytes(), &below))
     }
 
     fn refuse_real(&self, path: Vec<u8>) -> VfsResult<Vec<u8>> {

@@ -24,9 +24,7 @@ impl OpenRoot {
         }
         let staging = self.staging(epoch, guard)?;
         let name = staging.fresh_name('c');
-        // A plain rename is enough, because the staging name is unique.
-        let call = || rustix::fs::renameat(&resolved.folder, &resolved.name[..], &staging.folder, &name);
-        self.shared.fs_kind.rename(guard, resolved.place(), (&staging.folder, name.as_bytes()), call).map_err(
+        self.shared.fs_kind.rename_to_unused(guard, resolved.place(), (&staging.folder, name.as_bytes())).map_err(
             |error| match error {
                 VfsError::NotFound => staging.missing_error(guard),
                 other => other,
@@ -70,7 +68,7 @@ impl OpenRoot {
             return Ok(());
         }
         let held = (&staging.folder, name.as_bytes());
-        if self.shared.place_new(guard, held, resolved.place()).is_err() {
+        if self.shared.move_private(guard, held, resolved.place()).is_err() {
             keep_aside(&self.shared, held, "a directory was caught by a remove and its name is taken", guard)?;
         }
         Err(VfsError::IsDirectory)

@@ -1,64 +1,120 @@
-//! Renames an entry without replacing the target.
+//! Renames an entry without replacing the target (protocol rule 8.9).
 
-use rustix::fs::{AtFlags, RenameFlags};
+use rustix::fs::{RenameFlags, Statx};
 
-use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, NameUse, VfsResult};
 
+use super::aside::Goal;
 use super::make_dir::access;
+use super::place::EntryRef;
 use super::resolve::ResolvedPath;
 use super::root::OpenRoot;
-use super::system::{guarded, identity, kind, lease_only, lstat_cached, stat_of};
+use super::system::{guarded, identity, kind, lstat_cached, stat_of};
 
-impl OpenRoot {
-    pub(super) fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
-        let from = self.resolve(from, access(durability), guard)?;
-        let to = self.resolve(to, access(durability), guard)?;
-        self.authorize_move(&from, &to, guard)?;
-        self.move_to_free_name(&from, &to, guard)?;
-        self.sync_rename(&from, &to, durability, guard)
+/// A rename that the user may make. The two roots are on one mount.
+pub(super) struct Rename<'a> {
+    pub source_root: &'a OpenRoot,
+    pub from: &'a ResolvedPath,
+    /// What was found at `from`.
+    pub source: Statx,
+    pub target_root: &'a OpenRoot,
+    pub to: &'a ResolvedPath,
+    pub epoch: u64,
+    /// The guard for the target's root.
+    pub guard: &'a GuardRef,
+}
+
+impl Rename<'_> {
+    pub fn to_free_name(&self) -> VfsResult<()> {
+        if !self.needs_private_name() {
+            return self.directly_to_free_name();
+        }
+
+        let shared = &self.target_root.shared;
+        shared.require_free(self.guard, self.to.place())?;
+        self.through_private_name(|held| shared.move_private(self.guard, held, self.to.place()))
     }
 
-    /// Checks the user's permission for a rename, and returns the source's file type. Uses the open parent folders, so
+    /// Returns whether the source must be set aside first. A share may lack `RENAME_NOREPLACE`. It also cannot tell a
+    /// lost reply from another node's rename of the same file to the same target.
+    pub fn needs_private_name(&self) -> bool {
+        let shared = &self.target_root.shared;
+        kind(&self.source) != FileKind::Directory && (shared.fs_kind.is_remote() || !shared.capability.no_replace)
+    }
+
+    /// Sets the source aside, and lets `place` move it to the target. Puts it back if that fails.
+    pub fn through_private_name<T>(&self, place: impl FnOnce(EntryRef<'_>) -> VfsResult<T>) -> VfsResult<T> {
+        let goal = Goal { path: self.target_root.path_in_storage(self.to.place(), self.guard)?, replacement: None };
+        let aside = self.source_root.set_aside(self.from.place(), goal, self.epoch, self.guard)?;
+
+        let placed = place(aside.place());
+        aside.settle(placed)
+    }
+
+    pub fn directly_to_free_name(&self) -> VfsResult<()> {
+        let shared = &self.target_root.shared;
+        if shared.capability.no_replace {
+            return self.directly(RenameFlags::NOREPLACE);
+        }
+
+        // The source is a folder, so at worst it replaces an empty folder that is made between the two steps.
+        shared.require_free(self.guard, self.to.place())?;
+        self.directly(RenameFlags::empty())
+    }
+
+    pub fn directly(&self, flags: RenameFlags) -> VfsResult<()> {
+        let from = self.from.place();
+        let to = self.to.place();
+        guarded(self.guard, || rustix::fs::renameat_with(from.0, from.1, to.0, to.1, flags))
+    }
+}
+
+impl OpenRoot {
+    pub(super) fn rename(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        epoch: u64,
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<()> {
+        let from = &self.resolve(from, access(durability), guard)?;
+        let to = &self.resolve(to, access(durability), guard)?;
+        let source = self.authorize_move(from, to, guard)?;
+
+        Rename { source_root: self, from, source, target_root: self, to, epoch, guard }.to_free_name()?;
+        self.sync_rename(from, to, durability, guard)
+    }
+
+    pub(super) fn rename_to_unused(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<()> {
+        let from = &self.resolve(from, access(durability), guard)?;
+        let to = &self.resolve(to, access(durability), guard)?;
+        self.shared.require_free(guard, to.place())?;
+        self.authorize_move(from, to, guard)?;
+
+        self.shared.fs_kind.rename_to_unused(guard, from.place(), to.place())?;
+        self.sync_rename(from, to, durability, guard)
+    }
+
+    /// Checks the user's permission for a rename, and returns the source's metadata. Uses the open parent folders, so
     /// no symlink is resolved again.
     ///
     /// If a folder replaces the source file after this check, that folder is renamed, because no system call renames
     /// only files. The harm is small. A user who may not rename folders can move only a folder that just appeared at
     /// the source path. If permission rules exist below that path, the check refuses files and folders alike.
-    pub(super) fn authorize_move(
-        &self,
-        from: &ResolvedPath,
-        to: &ResolvedPath,
-        guard: &GuardRef,
-    ) -> VfsResult<FileKind> {
+    pub(super) fn authorize_move(&self, from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<Statx> {
         let found = from.stat(guard)?;
         let kind = kind(&found);
         self.authorize(&from.folder, &from.name, NameUse::Move(kind), guard)?;
         self.authorize(&to.folder, &to.name, NameUse::Move(kind), guard)?;
         guard.may_move(identity(&found).inode)?;
-        Ok(kind)
-    }
-
-    pub(super) fn move_to_free_name(&self, from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
-        if self.shared.capability.no_replace {
-            let flags = RenameFlags::NOREPLACE;
-            return from.fs_kind.rename(guard, from.place(), to.place(), || {
-                rustix::fs::renameat_with(&from.folder, &from.name[..], &to.folder, &to.name[..], flags)
-            });
-        }
-        match kind(&from.stat(guard)?) {
-            FileKind::Directory => self.move_folder(from, to, guard),
-            _ if self.shared.moves_by_link => link_and_unlink(from, to, guard),
-            _ => Err(VfsError::Unsupported("this storage can neither refuse to replace a name nor link")),
-        }
-    }
-
-    /// Moves a folder with a plain rename, after checking that the target does not exist. At worst this replaces an
-    /// empty folder created between the two steps.
-    fn move_folder(&self, from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
-        if to.lstat(guard)?.is_some() {
-            return Err(VfsError::Exists);
-        }
-        rename_plainly(from, to, guard)
+        Ok(found)
     }
 
     /// Syncs the parent folder of `to`, then that of `from` if it is another. With [`Durability::None`], skips both syncs and, if the
@@ -86,14 +142,4 @@ impl OpenRoot {
             },
         }
     }
-}
-
-pub(super) fn rename_plainly(from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
-    let call = || rustix::fs::renameat(&from.folder, &from.name[..], &to.folder, &to.name[..]);
-    from.fs_kind.rename(guard, from.place(), to.place(), call)
-}
-
-fn link_and_unlink(from: &ResolvedPath, to: &ResolvedPath, guard: &GuardRef) -> VfsResult<()> {
-    from.fs_kind.link(guard, from.place(), to.place())?;
-    guarded(&lease_only(guard), || rustix::fs::unlinkat(&from.folder, &from.name[..], AtFlags::empty()))
 }

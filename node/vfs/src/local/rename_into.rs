@@ -3,6 +3,7 @@
 use crate::{CapturedFile, Durability, FileKind, GuardRef, InodeName, NameUse, VfsError, VfsResult};
 
 use super::capture::LocalCapture;
+use super::rename::Rename;
 use super::resolve::{Access, ResolvedPath};
 use super::root::{LocalRoot, OpenRoot};
 use super::system::{inode_name, kind, lease_only, stat_of};
@@ -10,8 +11,10 @@ use super::system::{inode_name, kind, lease_only, stat_of};
 /// The new name in [`LocalRoot::rename_into`].
 pub struct RenameTarget {
     pub path: Vec<u8>,
-    /// The epoch whose staging folder takes a replaced file, or `None` if the name must be free.
-    pub replaces_in: Option<u64>,
+    /// Whether a file at the path is replaced. Otherwise the name must be free.
+    pub replaces: bool,
+    /// The epoch of this node's lease.
+    pub epoch: u64,
     /// The guard for the target's root.
     pub guard: GuardRef,
 }
@@ -50,22 +53,30 @@ impl OpenRoot {
     ) -> VfsResult<Option<LocalCapture>> {
         let from = self.resolve(from, Access::Sync, guard)?;
         let to = other.resolve(&target.path, Access::Sync, &target.guard)?;
-        let authorize = || {
-            let found = from.stat(guard)?;
-            if inode_name(&found) != file || kind(&found) != FileKind::File {
-                return Err(VfsError::NotFound);
-            }
-            if found.stx_nlink != 1 {
-                return Err(VfsError::CrossDevice);
-            }
-            guard.may_move(file)?;
-            other.authorize(&to.folder, &to.name, NameUse::Move(FileKind::File), &target.guard).map(|()| FileKind::File)
+
+        let source = from.stat(guard)?;
+        if inode_name(&source) != file || kind(&source) != FileKind::File {
+            return Err(VfsError::NotFound);
+        }
+        if source.stx_nlink != 1 {
+            return Err(VfsError::CrossDevice);
+        }
+        guard.may_move(file)?;
+        other.authorize(&to.folder, &to.name, NameUse::Move(FileKind::File), &target.guard)?;
+
+        let rename = Rename {
+            source_root: self,
+            from: &from,
+            source,
+            target_root: other,
+            to: &to,
+            epoch: target.epoch,
+            guard: &target.guard,
         };
-        let replaced = if let Some(epoch) = target.replaces_in {
-            other.move_over([&from, &to], authorize, epoch, Durability::Close, &target.guard)?
+        let replaced = if target.replaces {
+            rename.over_target(Durability::Close)?
         } else {
-            authorize()?;
-            other.move_to_free_name(&from, &to, &target.guard)?;
+            rename.to_free_name()?;
             other.sync_rename(&from, &to, Durability::Close, &target.guard).map_err(VfsError::made)?;
             None
         };

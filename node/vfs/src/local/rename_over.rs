@@ -3,22 +3,20 @@
 //! It never uses `RENAME_EXCHANGE`. If the node crashed just after the swap, the client's retry would restore the old
 //! file and remove the new one.
 
-use std::sync::Arc;
-
-use rustix::fs::AtFlags;
-use rustix::io::Errno;
+use rustix::fs::{Mode, RenameFlags, Statx};
 
 use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::capture::LocalCapture;
-use super::rename::rename_plainly;
-use super::resolve::{Access, ResolvedPath};
+use super::place::EntryRef;
+use super::rename::Rename;
+use super::replace::Replaced;
+use super::resolve::Access;
 use super::root::OpenRoot;
-use super::staging::StagingFolder;
-use super::system::{attempt, kind, vfs_error};
+use super::system::{guarded, identity, kind, lease_only};
 
-/// The maximum number of attempts at one rename. A retry happens only if another session changes the source or the
-/// target between two system calls.
+/// The maximum number of attempts at one rename. A retry happens only if another session changes the target
+/// between two system calls.
 const TRIES: usize = 64;
 
 impl OpenRoot {
@@ -30,96 +28,109 @@ impl OpenRoot {
         durability: Durability,
         guard: &GuardRef,
     ) -> VfsResult<Option<LocalCapture>> {
-        let from = self.resolve(from, Access::Sync, guard)?;
-        let to = self.resolve(to, Access::Sync, guard)?;
-        self.move_over([&from, &to], || self.authorize_move(&from, &to, guard), epoch, durability, guard)
+        let from = &self.resolve(from, Access::Sync, guard)?;
+        let to = &self.resolve(to, Access::Sync, guard)?;
+        let source = self.authorize_move(from, to, guard)?;
+
+        Rename { source_root: self, from, source, target_root: self, to, epoch, guard }.over_target(durability)
+    }
+}
+
+impl Rename<'_> {
+    /// Renames the source over whatever is at the target, and syncs the folders. Returns the replaced file.
+    pub fn over_target(&self, durability: Durability) -> VfsResult<Option<LocalCapture>> {
+        let old = self.authorize_target()?;
+        let replaced = if !self.needs_private_name() {
+            self.replace(self.from.place(), old)?
+        } else if self.are_names_of_one_file(old)? {
+            // As in rename(2), both names stay.
+            None
+        } else {
+            self.through_private_name(|held| self.replace(held, old))?
+        };
+
+        let settled = self.target_root.sync_rename(self.from, self.to, durability, self.guard);
+        match replaced {
+            Some(captured) => captured.after_sync(settled, durability).map(Some),
+            None => settled.map(|()| None),
+        }
     }
 
-    /// Renames `from` over `to`, which lies in this root. `authorize` runs before each attempt, and returns the
-    /// source's file type.
-    pub(super) fn move_over(
-        &self,
-        [from, to]: [&ResolvedPath; 2],
-        authorize: impl Fn() -> VfsResult<FileKind>,
-        epoch: u64,
-        durability: Durability,
-        guard: &GuardRef,
-    ) -> VfsResult<Option<LocalCapture>> {
+    /// Returns what is at the target. Fails if the source may not replace it.
+    fn authorize_target(&self) -> VfsResult<Option<Statx>> {
+        let Some(old) = self.to.lstat(self.guard)? else { return Ok(None) };
+        self.authorize_replace(kind(&old))?;
+
+        match (kind(&self.source) == FileKind::Directory, kind(&old) == FileKind::Directory) {
+            (false, true) => Err(VfsError::IsDirectory),
+            (true, false) => Err(VfsError::NotDirectory),
+            _ => Ok(Some(old)),
+        }
+    }
+
+    fn authorize_replace(&self, old: FileKind) -> VfsResult<()> {
+        self.target_root.authorize(&self.to.folder, &self.to.name, NameUse::Replace(old), self.guard)
+    }
+
+    fn are_names_of_one_file(&self, old: Option<Statx>) -> VfsResult<bool> {
+        let source = identity(&self.source);
+        // The second look fails if another worker has just made the same rename.
+        Ok(old.is_some_and(|old| identity(&old) == source) && identity(&self.from.stat(self.guard)?) == source)
+    }
+
+    /// Moves the source from its present name `held` to the target, where `old` was found.
+    fn replace(&self, held: EntryRef<'_>, mut old: Option<Statx>) -> VfsResult<Option<LocalCapture>> {
         for _ in 0..TRIES {
-            let moved = authorize()?;
-            let old = to.lstat(guard)?.as_ref().map(kind);
-            if let Some(old) = old {
-                self.authorize(&to.folder, &to.name, NameUse::Replace(old), guard)?;
+            match old {
+                None => match self.take_free_name(held) {
+                    Err(VfsError::Exists) => {}
+                    moved => return moved.map(|()| None),
+                },
+                // Folders are not counted, so they need no capture.
+                Some(old) if kind(&old) == FileKind::Directory => return self.replace_folder(&old).map(|()| None),
+                Some(_) => {
+                    if let Some(captured) = self.replace_file(held)? {
+                        return Ok(Some(captured));
+                    }
+                }
             }
-            let replaced = match old {
-                None => match self.move_to_free_name(from, to, guard) {
-                    Err(VfsError::Exists) => continue,
-                    Err(VfsError::Unsupported(_)) => rename_plainly(from, to, guard).map(|()| None),
-                    other => other.map(|()| None),
-                },
-                // Folders are not counted, so they need no capture. The kernel never lets a folder and a file replace
-                // each other.
-                Some(FileKind::Directory) if moved != FileKind::Directory => Err(VfsError::IsDirectory),
-                Some(FileKind::Directory) => rename_plainly(from, to, guard).map(|()| None),
-                Some(_) if moved == FileKind::Directory => Err(VfsError::NotDirectory),
-                Some(_) => match self.replace_file(from, to, epoch, guard)? {
-                    None => continue,
-                    captured => Ok(captured),
-                },
-            }?;
-            let settled = self.sync_rename(from, to, durability, guard);
-            return match replaced {
-                Some(captured) => captured.after_sync(settled, durability).map(Some),
-                None => settled.map(|()| None),
-            };
+            old = self.authorize_target()?;
         }
-        Err(VfsError::Io(std::io::Error::other("the names change as often as they are looked at")))
+        Err(VfsError::Io(std::io::Error::other("the name changes as often as it is looked at")))
     }
 
-    /// Renames `from` over the file `to`, and returns the replaced file so that its quota can be freed. Returns `None`
-    /// if `to` has vanished and the caller should retry.
-    fn replace_file(
-        &self,
-        from: &ResolvedPath,
-        to: &ResolvedPath,
-        epoch: u64,
-        guard: &GuardRef,
-    ) -> VfsResult<Option<LocalCapture>> {
-        let staging = self.staging(epoch, guard)?;
-        let Some(link) = self.link_into(&staging, to, guard)? else { return Ok(None) };
-        if let Err(error) = rename_plainly(from, to, guard) {
-            if let Some(link) = link {
-                let _ = rustix::fs::unlinkat(&staging.folder, link, AtFlags::empty());
-            }
-            return Err(error);
+    fn take_free_name(&self, held: EntryRef<'_>) -> VfsResult<()> {
+        if !self.needs_private_name() {
+            return self.directly_to_free_name();
         }
-        Ok(Some(LocalCapture::new(staging, link, vec![to.folder.clone(), from.folder.clone()])))
+
+        // The link is needed only to protect a file that arrives meanwhile from a user who may not replace it.
+        let shared = &self.target_root.shared;
+        if !shared.capability.no_replace && self.authorize_replace(FileKind::File).is_ok() {
+            return shared.fs_kind.rename_plainly(self.guard, held, self.to.place());
+        }
+        shared.move_private(self.guard, held, self.to.place())
     }
 
-    /// Hard-links the file about to be replaced into the staging folder, and returns the link's name. `None` means that
-    /// the file has vanished. `Some(None)` means that it cannot be linked, so replacing it frees no quota.
-    fn link_into(
-        &self,
-        staging: &Arc<StagingFolder>,
-        to: &ResolvedPath,
-        guard: &GuardRef,
-    ) -> VfsResult<Option<Option<String>>> {
-        if !self.shared.capability.hard_links {
-            return Ok(Some(None));
+    /// Returns `None` if the file at the target has vanished.
+    fn replace_file(&self, held: EntryRef<'_>) -> VfsResult<Option<LocalCapture>> {
+        let staging = self.target_root.staging(self.epoch, self.guard)?;
+        let name = match self.target_root.replace_file(held, self.to.place(), &staging, self.guard)? {
+            Replaced::Captured(name) => Some(name),
+            Replaced::NotCaptured => None,
+            Replaced::Vanished => return Ok(None),
+        };
+        Ok(Some(LocalCapture::new(staging, name, vec![self.to.folder.clone(), self.from.folder.clone()])))
+    }
+
+    fn replace_folder(&self, old: &Statx) -> VfsResult<()> {
+        let renamed = self.directly(RenameFlags::empty());
+
+        // Linux's SMB client removes an empty target before its last attempt.
+        if renamed.is_err() && !self.target_root.shared.replaces_open_files {
+            let mode = Mode::from_raw_mode(old.stx_mode.into());
+            let _ = guarded(&lease_only(self.guard), || rustix::fs::mkdirat(&self.to.folder, &self.to.name, mode));
         }
-        let link = staging.fresh_name('c');
-        match attempt(guard, || rustix::fs::linkat(&to.folder, &to.name[..], &staging.folder, &link, AtFlags::empty()))?
-        {
-            // The name is unique, so EEXIST means that the link was created and the reply was lost.
-            Ok(()) | Err(Errno::EXIST) => Ok(Some(Some(link))),
-            Err(Errno::NOENT | Errno::STALE) => match staging.missing_error(guard) {
-                VfsError::NotFound => Ok(None),
-                error => Err(error),
-            },
-            // Too many links, or the system forbids links to others' files. If a folder took the name, the rename
-            // fails.
-            Err(Errno::MLINK | Errno::PERM | Errno::ACCESS | Errno::OPNOTSUPP) => Ok(Some(None)),
-            Err(errno) => Err(vfs_error(errno)),
-        }
+        renamed
     }
 }

@@ -14,6 +14,7 @@ use super::fs_kind::FsKind;
 use super::place::EntryRef;
 use super::root::OpenRoot;
 use super::system::{attempt, guarded, kind, vfs_error};
+use super::temporary_names::is_temporary;
 
 /// The maximum number of symlinks that an upload follows at the final component.
 pub(super) const UPLOAD_HOPS: usize = 8;
@@ -99,7 +100,7 @@ pub(super) fn open_path_at(fs_kind: FsKind, (folder, name): EntryRef<'_>, guard:
     fs_kind.open(guard, folder, name, OFlags::PATH | OFlags::NOFOLLOW, Mode::empty())?.map_err(vfs_error)
 }
 
-fn split(path: &[u8]) -> (&[u8], &[u8]) {
+pub(super) fn split(path: &[u8]) -> (&[u8], &[u8]) {
     match path.iter().rposition(|&byte| byte == b'/') {
         Some(at) => (&path[..at], &path[at + 1..]),
         None => (&[], path),
@@ -163,7 +164,7 @@ impl OpenRoot {
 
     fn resolve_raw(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<ResolvedPath> {
         let (folder_path, name) = split(path);
-        if name.is_empty() {
+        if name.is_empty() || is_temporary(self.shared.fs_kind, name) {
             return Err(VfsError::Denied);
         }
         let folder = self.folder(folder_path, access, guard);

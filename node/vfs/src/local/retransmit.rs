@@ -14,6 +14,8 @@ use super::system::{guarded, identity, lease_only};
 impl FsKind {
     /// Runs `call`, which must rename `from` to `to`. On a network share, a retransmitted rename can report an error
     /// although the entry was moved. Such an error is ignored.
+    ///
+    /// On a share `from` must be a private name. Otherwise another's rename to the same target would look like this one.
     pub fn rename(
         self,
         guard: &GuardRef,
@@ -30,6 +32,20 @@ impl FsKind {
             let is_gone = !is_same(&moved, &self.lstat(guard, from.0, from.1)?);
             Ok(is_gone && is_same(&moved, &self.lstat(guard, to.0, to.1)?))
         })
+    }
+
+    /// Like [`Self::rename`], with a call that replaces the target.
+    pub fn rename_plainly(self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
+        self.rename(guard, from, to, || rustix::fs::renameat(from.0, from.1, to.0, to.1))
+    }
+
+    /// Renames `from` to a free name that nobody else uses. Whatever has that name after an error came by this call.
+    pub fn rename_to_unused(self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
+        let done = guarded(guard, || rustix::fs::renameat(from.0, from.1, to.0, to.1));
+        if !self.is_remote() {
+            return done;
+        }
+        self.unless_done(done, || Ok(self.lstat(&lease_only(guard), to.0, to.1)?.is_some()))
     }
 
     /// Creates `to` as a hard link of `from`.

@@ -10,6 +10,7 @@ use super::fence::each_name;
 use super::internal_dir::{INTERNAL_DIR, enter_or_make};
 use super::staged::StagedFile;
 use super::system::{guarded, identity};
+use super::temporary_names::is_temporary;
 use crate::{FileKind, GuardRef, NameUse, ReviewOutcome, VfsResult};
 
 const REVIEW: &str = "review";
@@ -49,11 +50,14 @@ impl StagedFile {
         }
         let mut has_added = false;
         each_name(&self.root.shared, &folder, guard, |name| {
+            if is_temporary(self.staging.fs_kind, name) {
+                return Ok(());
+            }
             if name == target.name && self.staging.fs_kind.lstat(guard, &target.folder, name)?.is_some() {
                 target.root.authorize(&target.folder, name, NameUse::Replace(FileKind::File), guard)?;
             }
             has_added = true;
-            guarded(guard, || rustix::fs::renameat(&folder, name, &target.folder, name))
+            target.root.overwrite((&folder, name), (&target.folder, name), self.staging.epoch, guard)
         })?;
         if has_added {
             guarded(guard, || rustix::fs::fsync(&target.folder))?;

@@ -198,10 +198,29 @@ impl Root for LocalRoot {
         Ok(Box::new(captured))
     }
 
-    async fn rename(&self, from: &[u8], to: &[u8], durability: Durability, guard: &GuardRef) -> VfsResult<()> {
+    async fn rename(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        epoch: u64,
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<()> {
         let (root, from, guard) = owned_args(self, from, guard);
         let to = to.to_vec();
-        self.run(durability, move || root.get(&guard)?.rename(&from, &to, durability, &guard)).await
+        self.run(durability, move || root.get(&guard)?.rename(&from, &to, epoch, durability, &guard)).await
+    }
+
+    async fn rename_to_unused(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<()> {
+        let (root, from, guard) = owned_args(self, from, guard);
+        let to = to.to_vec();
+        self.run(durability, move || root.get(&guard)?.rename_to_unused(&from, &to, durability, &guard)).await
     }
 
     async fn rename_over(

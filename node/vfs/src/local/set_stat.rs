@@ -7,6 +7,7 @@ use rustix::fs::{AtFlags, CWD, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 
 use crate::{FileKind, GuardRef, SetStat, VfsError, VfsResult};
 
+use super::inherit::would_lose_setgid;
 use super::resolve::{Access, FollowedPath, HOPS, check_path};
 use super::root::OpenRoot;
 use super::system::{MODE_BITS, descriptor_path, guarded, kind, stat_of};
@@ -97,7 +98,7 @@ fn set_by_path(file: impl AsFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<
 pub(super) fn widen_folder(folder: &OwnedFd, mode: Mode, guard: &GuardRef) -> VfsResult<()> {
     let found = stat_of(guard, folder)?;
     let has = Mode::from_raw_mode(found.stx_mode.into());
-    if kind(&found) != FileKind::Directory || has.contains(mode) {
+    if kind(&found) != FileKind::Directory || has.contains(mode) || would_lose_setgid(&found) {
         return Ok(());
     }
     guarded(guard, || rustix::fs::chmodat(CWD, descriptor_path(folder), has | mode, AtFlags::empty()))

@@ -9,13 +9,15 @@ use rustix::fs::{AtFlags, Mode, OFlags, Statx};
 use crate::{FileKind, GuardRef, InodeName, VfsError, VfsResult};
 
 use super::attributes::fix_mode;
-use super::owner::Ownership;
+use super::inherit::{NewMode, may_give_group};
+use super::place::EntryRef;
 use super::real_path::join;
 use super::resolve::{Access, ResolvedPath, UPLOAD_HOPS};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::staging::StagingFolder;
-use super::system::{identity, inode_name, kind, stat_of};
+use super::system::{guarded, identity, inode_name, kind, stat_of};
+use super::temporary_names::new_upload_name;
 
 /// The destination of an upload. It holds the folder open, so the upload follows if the folder is moved.
 #[derive(Clone)]
@@ -29,6 +31,8 @@ pub(super) struct Target {
     pub path: Vec<u8>,
     /// Whether the name was free when the upload began.
     pub was_free: bool,
+    /// Whether the folder may give new files its group.
+    gives_group: bool,
 }
 
 impl Target {
@@ -38,9 +42,10 @@ impl Target {
 
     pub fn stage(self, mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagedFile>> {
         let root = Arc::clone(&self.root);
+        let mode = root.shared.new_mode(&self.folder, mode, guard)?;
         let create_in = |staging: Arc<StagingFolder>| -> VfsResult<_> {
             let name = staging.fresh_name('u');
-            let created = create(&staging, &name, root.shared.new_mode(mode), &root.ownership, guard)?;
+            let created = self.create(&staging, &name, mode, guard)?;
             Ok((staging, name, created))
         };
         // Only a failure is worth the look whether another program has removed the folder.
@@ -49,6 +54,46 @@ impl Target {
         let staged = Arc::new(StagedFile::new(root, staging.clone(), name.clone(), identity(&stat), file, self));
         staging.add(&name, &staged);
         Ok(staged)
+    }
+
+    fn create(
+        &self,
+        staging: &StagingFolder,
+        name: &str,
+        mode: NewMode,
+        guard: &GuardRef,
+    ) -> VfsResult<(OwnedFd, Statx)> {
+        let staged = (&staging.folder, name.as_bytes());
+        let created = if self.gives_group || mode.is_under_acl || staging.gives_attributes {
+            self.create_in_folder(staged, mode, guard)
+        } else {
+            create_at(staged, mode, guard)
+        };
+
+        let prepared = created.and_then(|file| {
+            let stat = fix_mode(&file, mode, guard)?;
+            self.root.ownership.chown(&file, guard)?;
+            Ok((file, stat))
+        });
+        prepared.map_err(|error| {
+            let _ = rustix::fs::unlinkat(&staging.folder, name, AtFlags::empty());
+            if matches!(error, VfsError::NotFound) { staging.missing_error(guard) } else { error }
+        })
+    }
+
+    /// Creates the file in its destination folder, and moves it to `staged`. It then has what any file gets there. The
+    /// service may lack the right to set that group itself.
+    fn create_in_folder(&self, staged: EntryRef<'_>, mode: NewMode, guard: &GuardRef) -> VfsResult<OwnedFd> {
+        let name = new_upload_name();
+        let hidden = (&*self.folder, name.as_bytes());
+        let file = create_at(hidden, mode, guard)?;
+
+        if let Err(error) = self.root.shared.fs_kind.rename_to_unused(guard, hidden, staged) {
+            drop(file);
+            let _ = rustix::fs::unlinkat(&self.folder, &name, AtFlags::empty());
+            return Err(error);
+        }
+        Ok(file)
     }
 }
 
@@ -73,31 +118,23 @@ impl OpenRoot {
     }
 
     fn target_at(self: &Arc<Self>, at: ResolvedPath, was_free: bool, guard: &GuardRef) -> VfsResult<Target> {
-        let folder_inode = inode_name(&stat_of(guard, &at.folder)?);
+        let folder = stat_of(guard, &at.folder)?;
+        let folder_inode = inode_name(&folder);
+        let gives_group = may_give_group(at.fs_kind, &folder);
         let path = join(self.path_below(&at.folder, guard)?, &at.name);
-        Ok(Target { root: Arc::clone(self), folder: at.folder, folder_inode, name: at.name, path, was_free })
+        Ok(Target {
+            root: Arc::clone(self),
+            folder: at.folder,
+            folder_inode,
+            name: at.name,
+            path,
+            was_free,
+            gives_group,
+        })
     }
 }
 
-fn create(
-    staging: &StagingFolder,
-    name: &str,
-    mode: u32,
-    ownership: &Ownership,
-    guard: &GuardRef,
-) -> VfsResult<(OwnedFd, Statx)> {
+fn create_at((folder, name): EntryRef<'_>, mode: NewMode, guard: &GuardRef) -> VfsResult<OwnedFd> {
     let flags = OFlags::RDWR | OFlags::CREATE | OFlags::EXCL | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-    let file =
-        super::system::guarded(guard, || rustix::fs::openat(&staging.folder, name, flags, Mode::from_raw_mode(mode)))
-            .map_err(|error| match error {
-            VfsError::NotFound => staging.missing_error(guard),
-            other => other,
-        })?;
-    match fix_mode(&file, mode, guard).and_then(|stat| ownership.chown(&file, guard).map(|()| stat)) {
-        Ok(stat) => Ok((file, stat)),
-        Err(error) => {
-            let _ = rustix::fs::unlinkat(&staging.folder, name, AtFlags::empty());
-            Err(error)
-        }
-    }
+    guarded(guard, || rustix::fs::openat(folder, name, flags, Mode::from_raw_mode(mode.bits)))
 }

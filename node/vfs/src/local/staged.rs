@@ -127,7 +127,7 @@ impl StagedFile {
 
     fn sync_now(&self, file: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
         let changes = self.changes.load(Ordering::Acquire);
-        guarded(guard, || rustix::fs::fsync(file))?;
+        guarded(guard, || rustix::fs::fsync(file)).map_err(VfsError::on_open_file)?;
         self.synced.fetch_max(changes, Ordering::AcqRel);
         Ok(())
     }
@@ -195,7 +195,7 @@ impl StagedFile {
     fn set_stat_now(&self, file: &OwnedFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
         let done = set_file(file, wanted, guard);
         self.note_change();
-        done?;
+        done.map_err(VfsError::on_open_file)?;
         let mut state = self.state.lock();
         state.chosen.mode |= wanted.mode.is_some();
         state.chosen.owner |= wanted.owner.is_some();
@@ -242,14 +242,20 @@ impl File for Upload {
                 _ => write_all(&file, offset, &data, &guard),
             };
             staged.note_change();
-            written
+            written.map_err(VfsError::on_open_file)
         };
         self.0.root.shared.io.run(write).await
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let (file, guard) = (self.0.descriptor()?, guard.clone());
-        self.0.root.shared.io.run(move || Ok(file_stat(&fstat_fresh(&guard, &**file)?))).await
+        self.0
+            .root
+            .shared
+            .io
+            .run(move || Ok(file_stat(&fstat_fresh(&guard, &**file)?)))
+            .await
+            .map_err(VfsError::on_open_file)
     }
 
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {

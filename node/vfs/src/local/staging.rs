@@ -17,9 +17,11 @@ use crate::{GuardRef, VfsError, VfsResult};
 use super::Shared;
 use super::fs_kind::FsKind;
 use super::fs_kind::fstat_fresh;
+use super::inherit::{has_default_acl, may_give_group};
 use super::inline_io::InlineIo;
 use super::internal_dir::enter_or_make;
 use super::staged::StagedFile;
+use super::system::stat_of;
 
 /// How many staging folders of ended leases this process remembers, to refuse new uploads into them. The oldest are
 /// forgotten first.
@@ -34,6 +36,10 @@ pub(super) struct StagingFolder {
     pub epoch: u64,
     pub fs_kind: FsKind,
     pub io: Arc<InlineIo>,
+    /// Whether a file that is created here may inherit a group or an ACL from the storage's top folder.
+    pub gives_attributes: bool,
+    /// The folder in which this epoch sets files aside, once it was needed.
+    pub aside_folder: parking_lot::Mutex<Option<Arc<OwnedFd>>>,
     token: u64,
     next: AtomicU64,
     /// This process's unpublished uploads in the folder, by file name. They are closed before this process removes the
@@ -48,8 +54,8 @@ pub(super) fn is_upload_name(name: &[u8]) -> bool {
 }
 
 impl StagingFolder {
-    /// Returns a unique file name that starts with `letter`. Pass `u` for an upload, and `c` for a removed or replaced
-    /// file.
+    /// Returns a unique file name that starts with `letter`. Pass `u` for an upload, `c` for a removed or replaced
+    /// file, and `a` for one that is set aside.
     pub fn fresh_name(&self, letter: char) -> String {
         format!("{letter}-{:016x}-{}", self.token, self.next.fetch_add(1, Ordering::Relaxed))
     }
@@ -179,11 +185,15 @@ impl Shared {
         let internal_dir = self.internal_dir(guard)?;
         let (of_account, _) = enter_or_make(self.fs_kind, guard, &internal_dir, &account.to_string())?;
         let (folder, _) = enter_or_make(self.fs_kind, guard, &of_account, &epoch.to_string())?;
+        let gives_attributes =
+            may_give_group(self.fs_kind, &stat_of(guard, &folder)?) || has_default_acl(self.fs_kind, &folder, guard)?;
         let folder = StagingFolder {
             folder,
             epoch,
             fs_kind: self.fs_kind,
             io: self.io.clone(),
+            gives_attributes,
+            aside_folder: parking_lot::Mutex::default(),
             token: rand::random(),
             next: AtomicU64::new(0),
             uploads: Mutex::default(),

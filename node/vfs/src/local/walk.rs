@@ -11,6 +11,7 @@ use crate::{CountedSize, FileKind, GuardRef, InodeName, Usage, VfsError, VfsResu
 use super::fs_kind::FsKind;
 use super::internal_dir::folder_flags;
 use super::system::{Identity, guarded, identity, inode_name, kind, stat_of, vfs_error};
+use super::temporary_names::is_new_upload;
 
 /// The maximum number of nested folders that the walk holds open. Folders further up are closed, and reopened through
 /// `..` when the walk returns to them.
@@ -140,7 +141,7 @@ fn next_folder(
             Err(errno) => return Err(vfs_error(errno)),
         };
         let name = entry.file_name().to_bytes();
-        if matches!(name, b"." | b"..") {
+        if matches!(name, b"." | b"..") || is_new_upload(name) {
             continue;
         }
         level.position = entry.offset();

@@ -26,11 +26,15 @@ async fn what_cannot_be_done_is_refused_where_it_is_missing() {
     let fixture = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
     put(&*fixture.root, "a", b"a").await.unwrap();
     let close = flotilla_vfs::Durability::Close;
-    assert_fails!(fixture.root.rename(b"a", b"b", close, &free()).await, VfsError::Unsupported(_));
     assert_fails!(fixture.root.hard_link(b"a", b"b", close, &free()).await, VfsError::Unsupported(_));
     // Uploads still work, without a credit for the replaced file.
     assert_eq!(put(&*fixture.root, "a", b"again").await.unwrap(), None);
     assert_eq!(get(&*fixture.root, "a").await.unwrap(), b"again");
+
+    // So do renames, which then look at their target first.
+    put(&*fixture.root, "b", b"b").await.unwrap();
+    assert_fails!(fixture.root.rename(b"a", b"b", EPOCH, close, &free()).await, VfsError::Exists);
+    fixture.root.rename(b"a", b"c", EPOCH, close, &free()).await.unwrap();
 }
 
 #[tokio::test]

@@ -51,7 +51,9 @@ async fn uploads_are_invisible_until_published(storage: &dyn Storage) {
     assert_eq!(staged.stat(&free()).await.unwrap().size, 3);
     assert_eq!(&staged.read(1, 10, &free()).await.unwrap()[..], b"ew");
     assert!(!staged.is_published());
-    assert!(staged.publish(CLOSE, &free()).await.unwrap().is_none());
+    let caught = staged.publish(CLOSE, &free()).await.unwrap();
+    // A plain rename cannot tell whether it has replaced a file.
+    assert_eq!(caught.is_none(), storage.capability().no_replace || storage.capability().hard_links);
     assert!(staged.is_published());
     assert_eq!(get(&*root, "f").await.unwrap(), b"new");
     assert_fails!(staged.publish(CLOSE, &free()).await, VfsError::Invalid(_));
@@ -71,11 +73,13 @@ async fn uploads_replace_and_yield_what_they_replaced(storage: &dyn Storage) {
         assert_eq!(put(&*root, "f", b"old file").await.unwrap(), None);
         let old = root.stat(b"f", false, &free()).await.unwrap().inode;
         let staged = stage(&*root, "f", b"new").await.unwrap();
-        assert_eq!(get(&*root, "f").await.unwrap(), b"old file");
+        assert_eq!(root.stat(b"f", false, &free()).await.unwrap().size, 8);
         let caught = staged.publish(durability, &free()).await.unwrap().unwrap();
         assert_eq!(get(&*root, "f").await.unwrap(), b"new");
-        let claim = caught.measure_and_unlink(&free()).await.unwrap().unwrap();
-        assert_eq!((claim.bytes, claim.files, claim.inode), (8, 1, old));
+        match caught.measure_and_unlink(&free()).await.unwrap() {
+            Some(claim) => assert_eq!((claim.bytes, claim.files, claim.inode), (8, 1, old)),
+            None => assert!(!storage.capability().exchange && !storage.capability().hard_links),
+        }
         remove(&*root, "f").await.unwrap();
     }
 }
@@ -238,18 +242,18 @@ async fn renames_do_not_replace(storage: &dyn Storage) {
     let root = root_of(storage, "rename").await;
     put(&*root, "a", b"a").await.unwrap();
     put(&*root, "b", b"b").await.unwrap();
-    assert_fails!(root.rename(b"a", b"b", CLOSE, &free()).await, VfsError::Exists);
-    assert_fails!(root.rename(b"missing", b"c", CLOSE, &free()).await, VfsError::NotFound);
-    assert_fails!(root.rename(b"a", b"x/y", CLOSE, &free()).await, VfsError::NotFound);
-    root.rename(b"a", b"c", CLOSE, &free()).await.unwrap();
+    assert_fails!(root.rename(b"a", b"b", EPOCH, CLOSE, &free()).await, VfsError::Exists);
+    assert_fails!(root.rename(b"missing", b"c", EPOCH, CLOSE, &free()).await, VfsError::NotFound);
+    assert_fails!(root.rename(b"a", b"x/y", EPOCH, CLOSE, &free()).await, VfsError::NotFound);
+    root.rename(b"a", b"c", EPOCH, CLOSE, &free()).await.unwrap();
     assert_eq!(list(&*root, "").await.unwrap(), ["b", "c"]);
     root.make_dir(b"d", 0o755, Durability::None, &free()).await.unwrap();
     put(&*root, "d/f", b"f").await.unwrap();
-    root.rename(b"d", b"e", Durability::None, &free()).await.unwrap();
+    root.rename(b"d", b"e", EPOCH, Durability::None, &free()).await.unwrap();
     assert_eq!(get(&*root, "e/f").await.unwrap(), b"f");
-    assert_fails!(root.rename(b"e", b"b", CLOSE, &free()).await, VfsError::Exists);
-    assert_fails!(root.rename(b"", b"z", CLOSE, &free()).await, VfsError::Denied);
-    assert_fails!(root.rename(b"e", b"e/e", CLOSE, &free()).await, VfsError::Invalid(_));
+    assert_fails!(root.rename(b"e", b"b", EPOCH, CLOSE, &free()).await, VfsError::Exists);
+    assert_fails!(root.rename(b"", b"z", EPOCH, CLOSE, &free()).await, VfsError::Denied);
+    assert_fails!(root.rename(b"e", b"e/e", EPOCH, CLOSE, &free()).await, VfsError::Invalid(_));
     assert_eq!(get(&*root, "b").await.unwrap(), b"b");
 }
 
@@ -262,12 +266,9 @@ async fn posix_renames_replace_and_credit(storage: &dyn Storage) {
         let caught = root.rename_over(b"a", b"b", EPOCH, durability, &free()).await.unwrap();
         assert_eq!(list(&*root, "").await.unwrap(), ["b"]);
         assert_eq!(get(&*root, "b").await.unwrap(), b"aaa");
-        let claim = settle(caught).await.unwrap();
-        if storage.capability().hard_links {
-            let claim = claim.unwrap();
-            assert_eq!((claim.bytes, claim.files, claim.inode), (2, 1, old));
-        } else {
-            assert_eq!(claim, None);
+        match settle(caught).await.unwrap() {
+            Some(claim) => assert_eq!((claim.bytes, claim.files, claim.inode), (2, 1, old)),
+            None => assert!(!storage.capability().hard_links),
         }
     }
     assert!(root.rename_over(b"b", b"c", EPOCH, CLOSE, &free()).await.unwrap().is_none());

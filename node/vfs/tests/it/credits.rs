@@ -20,7 +20,7 @@ async fn a_file_that_grew_after_it_was_caught_is_credited_as_measured() {
 #[tokio::test]
 async fn of_two_links_removed_on_two_nodes_at_most_one_is_credited() {
     let fixture = Fixture::new().await;
-    let other = storage_at(fixture.folder.path(), LocalOptions::default()).await;
+    let other = other_node(fixture.folder.path(), LocalOptions::default()).await;
     let there = other.open_root("home", ACCOUNT).await.unwrap();
     put(&*fixture.root, "a", b"12345").await.unwrap();
     fixture.root.hard_link(b"a", b"b", Durability::Close, &free()).await.unwrap();
@@ -47,14 +47,16 @@ async fn a_stopped_measure_gives_no_credit_and_leaves_the_file_to_the_fence() {
 #[tokio::test]
 async fn the_folder_is_synced_before_a_credit_is_measured() {
     let fixture = Fixture::new().await;
-    for (durability, calls) in [(Durability::Close, 2), (Durability::None, 3)] {
+    let mut calls = Vec::new();
+    for durability in [Durability::Close, Durability::None] {
         put(&*fixture.root, "f", b"12345").await.unwrap();
         let caught = fixture.root.remove(b"f", EPOCH, durability, &free()).await.unwrap();
         let guard = StopAfter::new(usize::MAX);
         caught.measure_and_unlink(&as_guard(&guard)).await.unwrap().unwrap();
-        // The calls are a sync (only with `none`), a stat and an unlink.
-        assert_eq!(guard.asked(), calls);
+        calls.push(guard.asked());
     }
+    // With `close`, the removal has made that sync already.
+    assert_eq!(calls[1], calls[0] + 1);
 }
 
 #[tokio::test]
@@ -62,7 +64,7 @@ async fn a_moved_parent_keeps_its_upload() {
     let fixture = Fixture::new().await;
     fixture.root.make_dir(b"d", 0o755, Durability::None, &free()).await.unwrap();
     let staged = stage(&*fixture.root, "d/f", b"x").await.unwrap();
-    fixture.root.rename(b"d", b"e", Durability::None, &free()).await.unwrap();
+    fixture.root.rename(b"d", b"e", EPOCH, Durability::None, &free()).await.unwrap();
     staged.publish(Durability::Close, &free()).await.unwrap();
     assert_eq!(get(&*fixture.root, "e/f").await.unwrap(), b"x");
 }

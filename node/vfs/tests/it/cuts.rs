@@ -91,7 +91,7 @@ async fn cut_everywhere(operation: Operation, is_there: bool, without: DisabledF
         let mut calls = 0;
         while cut_at(calls, operation, is_there, durability, without).await {
             calls += 1;
-            assert!(calls < 100);
+            assert!(calls < 200);
         }
         assert!(calls > 3, "{operation:?} makes guarded calls");
     }

@@ -57,7 +57,7 @@ async fn try_everything(root: &dyn Root, round: u64, tally: &mut Tally) {
     tally.note(&root.remove_dir(fresh.as_bytes(), NONE, &free()).await);
     tally.note(&root.symlink(fresh.as_bytes(), b"x", NONE, &free()).await);
     tally.note(&root.read_link(fresh.as_bytes(), &free()).await);
-    tally.note(&root.rename(fresh.as_bytes(), b"d/moved", NONE, &free()).await);
+    tally.note(&root.rename(fresh.as_bytes(), b"d/moved", EPOCH, NONE, &free()).await);
     tally.note(&root.rename_over(b"d/moved", b"d/moved-2", EPOCH, NONE, &free()).await.map(drop));
     tally.note(&root.hard_link(b"d/f", b"d/link", NONE, &free()).await);
     for name in ["d/link", "d/moved-2", "d/moved"] {

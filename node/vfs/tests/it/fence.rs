@@ -12,7 +12,7 @@ const CLOSE: Durability = Durability::Close;
 #[tokio::test]
 async fn a_fence_by_another_node_makes_a_late_publish_fail() {
     let dead = Fixture::new().await;
-    let live = storage_at(dead.folder.path(), LocalOptions::default()).await;
+    let live = other_node(dead.folder.path(), LocalOptions::default()).await;
     put(&*dead.root, "f", b"good").await.unwrap();
     let over = stage(&*dead.root, "f", b"late").await.unwrap();
     let fresh = stage(&*dead.root, "g", b"late").await.unwrap();
@@ -42,6 +42,8 @@ async fn a_node_closes_its_own_handles_before_it_fences_them() {
     let fixture = Fixture::new().await;
     let staged = stage(&*fixture.root, "f", b"x").await.unwrap();
     let published = stage(&*fixture.root, "g", b"in place").await.unwrap();
+    // NFS would keep a link to an open upload in staging, if it had gone to a free name.
+    put(&*fixture.root, "g", b"old").await.unwrap();
     published.publish(CLOSE, &free()).await.unwrap();
     fixture.storage.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
     assert_fails!(staged.write(0, Bytes::from_static(b"y"), &free()).await, VfsError::Fenced);
@@ -94,7 +96,7 @@ async fn a_directory_in_a_fenced_folder_is_kept_aside() {
 async fn publishes_that_race_a_fence_succeed_whole_or_fail_fenced() {
     for round in 0..20u64 {
         let dead = Fixture::new().await;
-        let live = storage_at(dead.folder.path(), LocalOptions::default()).await;
+        let live = other_node(dead.folder.path(), LocalOptions::default()).await;
         let uploads = futures::future::join_all((0..16).map(|number| {
             let root = dead.root.clone();
             async move {
@@ -118,6 +120,10 @@ async fn publishes_that_race_a_fence_succeed_whole_or_fail_fenced() {
                 (_, Err(VfsError::Fenced)) => {}
                 (_, Err(error)) => panic!("{error:?}"),
             }
+        }
+        if !dead.storage.capability().exchange {
+            // No lease stops these uploads, so one that sets a file aside makes its folders again.
+            live.fence("", ACCOUNT, EPOCH, &free()).await.unwrap();
         }
         assert!(!dead.staging_folder(EPOCH).exists());
         for name in list(&*dead.root, "").await.unwrap() {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_vfs::{
-    CapturedFile, CreditClaim, Durability, File, GuardRef, LocalOptions, LocalStorage, Marker, NoGuard, OpenHow, Root,
-    StagedUpload, Storage, VfsError, VfsResult,
+    CapturedFile, CreditClaim, Durability, File, FileKind, GuardRef, LocalOptions, LocalStorage, Marker, NoGuard,
+    OpenHow, Root, StagedUpload, Storage, VfsError, VfsResult,
 };
 use tempfile::TempDir;
 
@@ -72,6 +72,12 @@ pub async fn storage_at(path: &Path, options: LocalOptions) -> Arc<dyn Storage> 
     storage
 }
 
+/// Opens a storage as a second node does. On a simulated share, that node has a mount of its own.
+pub async fn other_node(path: &Path, options: LocalOptions) -> Arc<dyn Storage> {
+    let Some(mount) = std::env::var_os("FLOTILLA_OTHER_MOUNT") else { return storage_at(path, options).await };
+    storage_at(&Path::new(&mount).join(path.strip_prefix(std::env::temp_dir()).unwrap()), options).await
+}
+
 pub async fn stage(root: &dyn Root, path: &str, data: &[u8]) -> VfsResult<Arc<dyn StagedUpload>> {
     let staged = root.stage(path.as_bytes(), 0o644, EPOCH, &free()).await?;
     staged.write(0, Bytes::copy_from_slice(data), &free()).await?;
@@ -79,7 +85,23 @@ pub async fn stage(root: &dyn Root, path: &str, data: &[u8]) -> VfsResult<Arc<dy
 }
 
 pub async fn put(root: &dyn Root, path: &str, data: &[u8]) -> VfsResult<Option<CreditClaim>> {
-    settle(stage(root, path, data).await?.publish(Durability::Close, &free()).await?).await
+    let caught = stage(root, path, data).await?.publish(Durability::Close, &free()).await?;
+    let claim = settle(caught).await;
+    await_close(root, path.as_bytes()).await;
+    claim
+}
+
+/// Waits for the second link to go that NFS keeps of an open file. A share closes files in the background.
+pub async fn await_close(root: &dyn Root, path: &[u8]) {
+    let began = std::time::Instant::now();
+    while root.stat(path, true, &free()).await.is_ok_and(|file| file.kind == FileKind::File && file.links > 1) {
+        assert!(began.elapsed().as_secs() < 60, "the file keeps a second link");
+    }
+}
+
+/// Returns whether temporary folders lie on a share. No share can exchange two names.
+pub async fn is_on_share() -> bool {
+    !Fixture::new().await.storage.capability().exchange
 }
 
 pub async fn settle(caught: Option<Box<dyn CapturedFile>>) -> VfsResult<Option<CreditClaim>> {

@@ -35,7 +35,7 @@ enum Late {
 
 async fn freeze_at(call: usize, late: Late, is_there: bool, without: DisabledFeatures) -> bool {
     let frozen = Fixture::with(LocalOptions { without, ..LocalOptions::default() }).await;
-    let live = storage_at(frozen.folder.path(), LocalOptions { without, ..LocalOptions::default() }).await;
+    let live = other_node(frozen.folder.path(), LocalOptions { without, ..LocalOptions::default() }).await;
     let live_root = live.open_root("home", ACCOUNT).await.unwrap();
     if is_there {
         put(&*live_root, "f", b"old").await.unwrap();
@@ -52,8 +52,9 @@ async fn freeze_at(call: usize, late: Late, is_there: bool, without: DisabledFea
     if !guard.has_acted() {
         return false;
     }
-    // A plain rename that has begun cannot be fenced (protocol rule 8.5). Every call before it can.
-    if matches!(late, Late::RenameOver) && call == RENAME_CALL {
+    // A plain rename that has begun cannot be fenced (protocol rule 8.5), unless its source was set aside. Every call
+    // before it can.
+    if matches!(late, Late::RenameOver) && call == RENAME_CALL && frozen.storage.capability().exchange {
         return true;
     }
     let context = format!("{late:?} there={is_there} {without:?} frozen in call {call}: {failed:?}");

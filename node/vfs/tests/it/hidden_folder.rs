@@ -33,8 +33,8 @@ async fn our_folder_is_hidden_and_refused() {
         assert_fails!(root.stat(bytes, false, &free()).await, VfsError::Denied);
         assert_fails!(root.make_dir(bytes, 0o755, CLOSE, &free()).await, VfsError::Denied);
         assert_fails!(root.remove_dir(bytes, CLOSE, &free()).await, VfsError::Denied);
-        assert_fails!(root.rename(bytes, b"x", CLOSE, &free()).await, VfsError::Denied);
-        assert_fails!(root.rename(b"f", bytes, CLOSE, &free()).await, VfsError::Denied);
+        assert_fails!(root.rename(bytes, b"x", EPOCH, CLOSE, &free()).await, VfsError::Denied);
+        assert_fails!(root.rename(b"f", bytes, EPOCH, CLOSE, &free()).await, VfsError::Denied);
         assert_fails!(root.rename_over(bytes, b"x", EPOCH, CLOSE, &free()).await, VfsError::Denied);
         assert_fails!(root.set_stat(bytes, SetStat::default(), &free()).await, VfsError::Denied);
         assert_fails!(root.symlink(bytes, b"x", CLOSE, &free()).await, VfsError::Denied);
@@ -53,8 +53,8 @@ async fn our_folder_is_hidden_and_refused() {
         );
         let inside = format!("{path}/marker");
         assert_fails!(remove(root, &inside).await, VfsError::Denied);
-        assert_fails!(root.rename(inside.as_bytes(), b"mine", CLOSE, &free()).await, VfsError::Denied);
-        assert_fails!(root.rename(b"f", format!("{path}/f").as_bytes(), CLOSE, &free()).await, VfsError::Denied);
+        assert_fails!(root.rename(inside.as_bytes(), b"mine", EPOCH, CLOSE, &free()).await, VfsError::Denied);
+        assert_fails!(root.rename(b"f", format!("{path}/f").as_bytes(), EPOCH, CLOSE, &free()).await, VfsError::Denied);
         assert_fails!(root.hard_link(inside.as_bytes(), b"mine", CLOSE, &free()).await, VfsError::Denied);
         assert_fails!(root.make_dir(format!("{path}/d").as_bytes(), 0o755, CLOSE, &free()).await, VfsError::Denied);
     }

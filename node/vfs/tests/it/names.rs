@@ -17,7 +17,9 @@ async fn round_trip(fixture: &Fixture, name: &[u8]) {
     assert_eq!(root.real_path(name, &free()).await.unwrap(), name);
     let file = root.open(name, READ, &free()).await.unwrap();
     assert_eq!(file.read(0, 4096, &free()).await.unwrap(), content);
-    root.rename(name, b"plain", Durability::None, &free()).await.unwrap();
+    root.rename(name, b"plain", EPOCH, Durability::None, &free()).await.unwrap();
+    drop((staged, file));
+    await_close(root, b"plain").await;
     let caught = root.remove(b"plain", EPOCH, Durability::None, &free()).await.unwrap();
     assert_eq!(settle(Some(caught)).await.unwrap().unwrap().bytes, content.len() as u64);
 }
@@ -96,12 +98,12 @@ async fn what_is_no_canonical_path_is_refused_by_every_operation() {
         assert_fails!(root.symlink(path, b"x", close, &free()).await, VfsError::Invalid(_));
         assert_fails!(root.read_link(path, &free()).await, VfsError::Invalid(_));
         assert_fails!(root.real_path(path, &free()).await, VfsError::Invalid(_));
-        assert_fails!(root.rename(path, b"x", close, &free()).await, VfsError::Invalid(_));
+        assert_fails!(root.rename(path, b"x", EPOCH, close, &free()).await, VfsError::Invalid(_));
         assert_fails!(root.rename_over(path, b"x", EPOCH, close, &free()).await, VfsError::Invalid(_));
         assert_fails!(root.set_stat(path, flotilla_vfs::SetStat::default(), &free()).await, VfsError::Invalid(_));
     }
     put(root, "f", b"x").await.unwrap();
-    assert_fails!(root.rename(b"f", b"../f", close, &free()).await, VfsError::Invalid(_));
+    assert_fails!(root.rename(b"f", b"../f", EPOCH, close, &free()).await, VfsError::Invalid(_));
     assert_fails!(root.rename_over(b"f", b"..", EPOCH, close, &free()).await, VfsError::Invalid(_));
     assert_fails!(root.hard_link(b"f", b"../f", close, &free()).await, VfsError::Invalid(_));
     assert_eq!(names_in(fixture.folder.path()), [".flotilla", "home", "outside"]);

@@ -122,12 +122,12 @@ async fn what_was_acknowledged_survives() {
     lock.sync(&free()).await.unwrap();
     assert_eq!(disk.cut().await.content("x/lock").await.unwrap(), b"pid");
 
-    root.rename(b"a", b"moved", NONE, &free()).await.unwrap();
+    root.rename(b"a", b"moved", EPOCH, NONE, &free()).await.unwrap();
     put(root, "moved/b/g", b"behind a move").await.unwrap();
     let after = disk.cut().await;
     assert_eq!(after.content("moved/b/g").await.unwrap(), b"behind a move");
 
-    root.rename(b"new", b"moved/renamed", CLOSE, &free()).await.unwrap();
+    root.rename(b"new", b"moved/renamed", EPOCH, CLOSE, &free()).await.unwrap();
     let after = disk.cut().await;
     assert_eq!((after.content("moved/renamed").await.unwrap(), after.content("new").await), (b"new".to_vec(), None));
     remove(root, "moved/renamed").await.unwrap();

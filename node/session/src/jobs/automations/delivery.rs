@@ -45,14 +45,22 @@ impl Stop {
 impl From<FileError> for Stop {
     fn from(error: FileError) -> Stop {
         use FileError::{Exists, NotFound, QuotaExceeded, SessionOver, Storage, Unavailable, UploadFailed};
-        use VfsError::{BeingWritten, Fenced, Io, Made, NoSpace, Stopped, StorageRefused, Taken};
+        use VfsError::{BeingWritten, Fenced, Io, Made, NoSpace, Stale, Stopped, StorageRefused, Taken};
         match error {
             // The next attempt looks at the names again.
             NotFound | Exists | QuotaExceeded(_) | Unavailable(_) | SessionOver(_) | UploadFailed(_) => {
                 Stop::Passing(error.to_string())
             }
             Storage(
-                BeingWritten | NoSpace | Io(_) | StorageRefused(_) | Stopped(_) | Fenced | Made(_) | Taken { .. },
+                BeingWritten
+                | NoSpace
+                | Stale
+                | Io(_)
+                | StorageRefused(_)
+                | Stopped(_)
+                | Fenced
+                | Made(_)
+                | Taken { .. },
             ) => Stop::Passing(error.to_string()),
             _ => Stop::failed(error.to_string()),
         }

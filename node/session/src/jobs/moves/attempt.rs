@@ -52,7 +52,7 @@ impl MoveError {
         match error {
             VfsError::Made(after) | VfsError::Taken { after, .. } => MoveError::at(place, after),
             VfsError::Io(_) | VfsError::StorageRefused(_) | VfsError::Stopped(_) => MoveError::Transient(why),
-            VfsError::Fenced | VfsError::NoSpace | VfsError::NotFound => MoveError::Transient(why),
+            VfsError::Fenced | VfsError::NoSpace | VfsError::NotFound | VfsError::Stale => MoveError::Transient(why),
             _ => MoveError::Permanent(why),
         }
     }

@@ -5,11 +5,10 @@
 use std::time::Duration;
 
 use flotilla_model::{FileVerb, User};
-use flotilla_vfs::{VfsError, Writers};
+use flotilla_vfs::{VfsError, Writers, split_side_name};
 use sha2::{Digest, Sha256};
 
 use super::tree::Tree;
-use crate::files::path::split_side_name;
 use crate::session::mount::{Claim, Mount};
 use crate::{FileError, FileKind, FileStat, OpenFlags, Session, VPath};
 

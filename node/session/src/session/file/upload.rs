@@ -10,6 +10,7 @@ mod note;
 mod publish_guard;
 mod replacement;
 mod review;
+mod storage_fault;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use flotilla_model::command::NoteStep;
 use flotilla_model::{UploadTag, UploadTarget};
-use flotilla_vfs::{File, FileStat, InodeName, SetStat, StagedUpload, VfsResult};
+use flotilla_vfs::{File, FileStat, InodeName, SetStat, StagedUpload};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
@@ -81,6 +82,10 @@ pub(crate) struct Upload {
     phase: RwLock<Phase>,
     /// The size that the staging file has reached, in bytes.
     size: AtomicU64,
+    /// The number of leading bytes that are known to be synced. They are kept if the storage fails.
+    synced_length: AtomicU64,
+    /// Held shared by each write and sync of the staging file, until its outcome is recorded in `state`.
+    storage_calls: RwLock<()>,
     /// Whether the upload began with the content of a stored file.
     pub(super) is_version: AtomicBool,
     /// Whether quota is reserved ahead for the size that the client announced at OPEN.
@@ -122,6 +127,8 @@ impl Upload {
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
             size: AtomicU64::new(size),
+            synced_length: AtomicU64::new(size),
+            storage_calls: RwLock::new(()),
             is_version: AtomicBool::new(false),
             is_reserved_ahead: AtomicBool::new(announced > 0),
             appending: AsyncMutex::new(()),
@@ -193,7 +200,7 @@ impl Upload {
         };
         match self.state.note(written) {
             Err(failure) if !matches!(failure, FileError::UploadFailed(_) | FileError::SessionOver(_)) => {
-                self.fail(mount, &failure.to_string()).await;
+                self.end_failed(mount, &failure.to_string()).await;
                 Err(failure)
             }
             other => other,
@@ -223,11 +230,7 @@ impl Upload {
             Phase::Discarded => self.state.check(),
             Phase::Staged => {
                 self.charge_to(mount, work, end).await?;
-                self.staged
-                    .writable(&change)
-                    .write(offset, data, &work.guard)
-                    .await
-                    .map_err(|error| mount.failure(error))?;
+                self.note_outcome(mount, self.staged.writable(&change).write(offset, data, &work.guard)).await?;
                 self.size.fetch_max(end, Ordering::AcqRel);
                 self.written().add(offset, end);
                 Ok(())
@@ -380,15 +383,11 @@ impl Upload {
         self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))
     }
 
-    fn note_lost(&self, mount: &Mount, synced: VfsResult<()>) -> Result<(), FileError> {
-        self.state.note(synced.map_err(|error| mount.failure(error)))
-    }
-
     /// Syncs the file at the client's request. The lock keeps a concurrent CLOSE from succeeding if the sync reports
     /// lost data.
     pub async fn sync(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let _phase = self.phase.read().await;
-        self.note_lost(mount, self.staged.sync(&work.guard).await)
+        self.note_sync(mount, self.staged.sync(&work.guard)).await
     }
 
     /// Adds a handle to an upload that was found by its path, and truncates the upload if `truncation` is set.

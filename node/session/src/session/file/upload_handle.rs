@@ -203,7 +203,7 @@ impl OpenFile for UploadHandle {
 
     async fn reject(&self, reason: &str) {
         let _job = self.mount.session.connection().job();
-        self.upload.fail(&self.mount, reason).await;
+        self.upload.end_failed(&self.mount, reason).await;
         self.abandon().await;
     }
 

@@ -1,6 +1,7 @@
 //! The failure state of a file that is being written.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flotilla_model::FileStatus;
 
@@ -11,6 +12,7 @@ use crate::files::FileError;
 #[derive(Default)]
 pub(super) struct UploadState {
     failure: OnceLock<(String, FileStatus)>,
+    is_storage_at_fault: AtomicBool,
 }
 
 impl UploadState {
@@ -25,9 +27,22 @@ impl UploadState {
         match &outcome {
             Ok(_) | Err(FileError::SessionOver(_)) => {}
             Err(FileError::QuotaExceeded(text)) => _ = self.failure.set((text.clone(), FileStatus::QuotaExceeded)),
-            Err(failure) => self.fail(failure),
+            Err(failure) => self.fail_with(failure),
         }
         outcome
+    }
+
+    /// Like [`Self::fail`], and also records whether the storage is at fault.
+    pub fn fail_with(&self, failure: &FileError) {
+        self.failure.get_or_init(|| {
+            self.is_storage_at_fault.store(failure.is_storage_fault(), Ordering::Release);
+            (failure.to_string(), FileStatus::Failed)
+        });
+    }
+
+    /// Returns whether the first failure was the storage's.
+    pub fn is_storage_at_fault(&self) -> bool {
+        self.is_storage_at_fault.load(Ordering::Acquire)
     }
 
     /// Returns the status of a transfer that ended with `outcome`.

@@ -4,15 +4,12 @@
 
 use std::sync::Arc;
 
-use flotilla_vfs::{FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult, Writers};
+use flotilla_vfs::{FileStat, Guard, GuardRef, InodeName, Stopped, VfsError, VfsResult, Writers, side_name};
 
 use super::{Change, Mount};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::verb::RenameGuard;
-
-/// The number of bytes of a file's name that its side name retains. The whole must fit into 255 bytes.
-const MAX_RETAINED_BYTES: usize = 230;
 
 /// One version of a file. End the claim with [`Self::remove`] or [`Self::put_back`]. Both work after a cut.
 pub(crate) struct Claim<'a> {
@@ -49,7 +46,7 @@ impl<'a> Claim<'a> {
         }
         mount.session.check()?;
         let claim = Claim { mount, change, seen, original, path: side_path(original, mark) };
-        let taken = match claim.rename(original, &claim.path, claim.guard()).await {
+        let taken = match claim.set_aside().await {
             Ok(()) => claim.check_unwritten(Writers::Sessions).await,
             Err(error) => Err(mount.failure(error)),
         };
@@ -128,9 +125,16 @@ impl<'a> Claim<'a> {
         }
     }
 
+    async fn set_aside(&self) -> VfsResult<()> {
+        let guard = RenameGuard::guard(self.mount, self.change, self.guard());
+        let durability = self.mount.config().durability;
+        self.change.root().rename_to_unused(self.original.as_bytes(), self.path.as_bytes(), durability, &guard).await
+    }
+
     async fn rename(&self, from: &VPath, to: &VPath, guard: GuardRef) -> VfsResult<()> {
         let guard = RenameGuard::guard(self.mount, self.change, guard);
-        self.change.root().rename(from.as_bytes(), to.as_bytes(), self.mount.config().durability, &guard).await
+        let epoch = self.mount.session.epoch();
+        self.change.root().rename(from.as_bytes(), to.as_bytes(), epoch, self.mount.config().durability, &guard).await
     }
 
     fn guard(&self) -> GuardRef {
@@ -138,12 +142,9 @@ impl<'a> Claim<'a> {
     }
 }
 
-/// Returns `.aside-MARK-NAME` in the same folder. A long name loses its start, so that its extension stays.
+/// Returns `.aside-MARK-NAME` in the same folder.
 pub(crate) fn side_path(path: &VPath, mark: u64) -> VPath {
-    let name = path.name();
-    let cut = name.len().saturating_sub(MAX_RETAINED_BYTES);
-    let cut = str::from_utf8(name).map_or(cut, |text| text.ceil_char_boundary(cut));
-    path.parent().join(&[format!(".aside-{mark:016x}-").as_bytes(), &name[cut..]].concat())
+    path.parent().join(&side_name(path.name(), mark))
 }
 
 /// A guard that lets only the file `seen` be renamed or removed.

@@ -44,7 +44,8 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
         ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights).await
     } else {
         let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights));
-        root.rename(from.as_bytes(), to.as_bytes(), durability, &guard).await.map_err(|error| mount.failure(error))
+        let renamed = root.rename(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard).await;
+        renamed.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {
         return Err(mount.explain(&work, &from, failure).await);

@@ -58,7 +58,8 @@ async fn take(
         }
     };
     let guard = mount.session.lease_guard();
-    let size = staged.fstat(&guard).await.map_or(0, |found| found.size);
+    let found = staged.fstat(&guard).await;
+    let size = found.as_ref().map_or(*length, |found| found.size);
     let room = UploadQuota::new(change.account.charge(), Some(size.min(*length)));
     let upload = mount.add_upload(Upload::new(staged, room, 0));
     upload.replaces.store(replaces, Ordering::Release);
@@ -66,7 +67,11 @@ async fn take(
     let _shrinks = (size != *length).then(|| change.account.begin_shrink());
     let mut measuring = change.account.begin_capture();
     measuring.measure_now();
-    let cut = if size < *length { Err(VfsError::NotFound) } else { upload.staged().cut(*length, &guard).await };
+    let cut = match found {
+        Err(error) => Err(error),
+        Ok(_) if size < *length => Err(VfsError::NotFound),
+        Ok(_) => upload.staged().cut(*length, &guard).await,
+    };
     if cut.is_ok() && size > *length {
         measuring.credit_tail(upload.staged().inode(), size - length);
     }

@@ -45,6 +45,23 @@ impl Source {
     }
 
     pub async fn find(&self) -> Result<Found, Stop> {
+        let found = self.look().await;
+        if !matches!(found, Err(Stop::Final(..))) || self.mount.read_only || self.mount.root.has_objects() {
+            return found;
+        }
+
+        // An earlier runner may have died in a rename. Its fence brings the file back (protocol rule 8.9).
+        self.fence().await?;
+        self.look().await
+    }
+
+    async fn fence(&self) -> Result<(), FileError> {
+        let work = self.mount.begin().await?;
+        let change = self.mount.begin_change(&work).await?;
+        change.account.fence_now(&work.guard).await.map_err(|error| self.mount.failure(error))
+    }
+
+    async fn look(&self) -> Result<Found, Stop> {
         let named = look_up(&self.mount, &self.path).await?;
         let is_version =
             |file: &FileStat| (file.kind, file.inode, file.size) == (FileKind::File, self.inode(), self.version.size);

@@ -23,7 +23,7 @@ enum UnstageReason {
     /// The upload has failed, and the client gets an error.
     Failed,
     Interrupted,
-    /// The upload was interrupted, and its data is kept so that the client can resume it.
+    /// The upload was interrupted or its storage has failed. Its data is kept so that the client can resume it.
     Kept,
 }
 
@@ -33,10 +33,30 @@ impl Upload {
         match &step {
             Ok(()) => {}
             Err(FileError::SessionOver(_)) => self.abandon(mount).await,
-            Err(failure) => _ = self.fail(mount, &failure.to_string()).await,
+            Err(failure) => {
+                if failure.is_storage_fault() {
+                    self.state.fail_with(failure);
+                }
+                self.end_failed(mount, &failure.to_string()).await;
+            }
         }
         step
     }
+
+    /// Like [`Self::fail`], but keeps the synced part for resuming if the storage was at fault.
+    pub async fn end_failed(&self, mount: &Mount, text: &str) {
+        self.room.charge.fail();
+        let mut phase = self.phase.write().await;
+        if matches!(*phase, Phase::Staged) {
+            *phase = self.unstage_failed(mount, text).await;
+        }
+    }
+
+    async fn unstage_failed(&self, mount: &Mount, text: &str) -> Phase {
+        let is_kept = self.state.is_storage_at_fault() && self.may_be_kept(mount).await;
+        self.unstage(mount, text, if is_kept { UnstageReason::Kept } else { UnstageReason::Failed }).await
+    }
+
     /// Fails the upload. Removes the staged file and releases its quota at once, since others may be waiting for it.
     ///
     /// Returns `false` if the upload was already published or discarded.
@@ -100,8 +120,9 @@ impl Upload {
         self.state.check()?;
         let is_published = matches!(*phase, Phase::Published(_));
         // A noted upload can still be kept during this sync, which may take long.
-        if is_published || *self.note.lock().await == NoteState::Confirmed {
-            self.note_lost(mount, self.staged.flush(durability, &work.guard).await)?;
+        let is_noted = *self.note.lock().await == NoteState::Confirmed;
+        if is_published || is_noted {
+            self.note_outcome(mount, self.staged.flush(durability, &work.guard)).await?;
         }
         if is_published {
             return mount.before_answer(work).await;
@@ -137,12 +158,15 @@ impl Upload {
         mount.note_taken(&VPath::from_storage(self.target().1));
         let published = match published {
             Err(error) if !self.staged.is_published() => {
-                if matches!(error, VfsError::IsDirectory) {
-                    // A folder may have been captured and put back, which disturbs a scan.
-                    drop(change.account.begin_rename());
-                }
+                // What was at the name may have been taken and put back, which disturbs a scan.
+                drop(change.account.begin_rename());
+
                 let failure = mount.failure(error);
-                *phase = self.unstage(mount, &failure.to_string(), UnstageReason::Failed).await;
+                self.state.fail_with(&failure);
+                if is_noted && failure.is_storage_fault() {
+                    self.note_again(mount).await;
+                }
+                *phase = self.unstage_failed(mount, &failure.to_string()).await;
                 return Err(failure);
             }
             published => published,

@@ -108,13 +108,22 @@ impl Upload {
     ///
     /// That byte is left out because a client that saw the full size would not resume, and the upload would never be
     /// published.
-    fn length_to_keep(&self) -> u64 {
+    pub(super) fn length_to_keep(&self) -> u64 {
+        // The storage may have lost any byte that was not synced before its fault.
+        if self.state.is_storage_at_fault() {
+            return self.synced_length.load(Ordering::Acquire);
+        }
         let whole = self.written().prefix_len;
         if self.room.resumed() == Some(whole) { whole } else { whole.saturating_sub(1) }
     }
 
     async fn is_name_free(&self, mount: &Mount) -> bool {
         matches!(self.staged.in_the_way(&mount.session.lease_guard()).await, Ok(None))
+    }
+
+    /// Returns whether another file is known to have the name. A failing storage cannot say.
+    async fn is_name_taken(&self, mount: &Mount) -> bool {
+        matches!(self.staged.in_the_way(&mount.session.lease_guard()).await, Ok(Some(_)))
     }
 
     /// Records in the Raft log that the upload can no longer be resumed. Call it before the staging file is published,
@@ -138,15 +147,20 @@ impl Upload {
         let is_wanted = !mount.config().keep.is_zero() && self.length_to_keep() > 0;
         is_noted
             && is_wanted
-            && self.state.check().is_ok()
+            && (self.state.check().is_ok() || self.state.is_storage_at_fault())
             && !self.room.has_borrowed()
-            && (self.replaces.load(Ordering::Acquire) || self.is_name_free(mount).await)
+            && (self.replaces.load(Ordering::Acquire) || !self.is_name_taken(mount).await)
     }
 
     pub(super) async fn keep(&self, mount: &Mount) -> Result<(), FileError> {
         *self.note.lock().await = NoteState::Never;
         let length = self.length_to_keep();
-        self.make_part(mount, length).await?;
+        match self.make_part(mount, length).await {
+            Err(failure) if failure.is_storage_fault() && self.synced_length.load(Ordering::Acquire) > 0 => {
+                return self.keep_in_staging(mount).await;
+            }
+            made => made?,
+        }
         if !mount.note_length(self.staged.name(), length, true).await? {
             // The user has stored another file at the name meanwhile.
             return mount.delete_part(self.staged.name()).await;

@@ -114,7 +114,8 @@ impl Rename<'_> {
         let arriving = RenameGuard::guard(target.mount, &target.change, self.rights.guard());
         let to = RenameTarget {
             path: target.path.as_bytes().to_vec(),
-            replaces_in: self.replaces.then(|| target.mount.session.epoch()),
+            replaces: self.replaces,
+            epoch: target.mount.session.epoch(),
             guard: Arc::clone(&arriving),
         };
         let leaving = RenameGuard::guard(source.mount, &source.change, Arc::clone(&source.change.guard));

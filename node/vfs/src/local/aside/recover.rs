@@ -1,0 +1,156 @@
+//! Brings back files that were set aside by a change that failed, or whose node died.
+
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rustix::fs::{Mode, OFlags};
+
+use super::new_side_name;
+use super::record::{Goal, Record};
+use crate::local::Shared;
+use crate::local::exchange::keep_aside;
+use crate::local::fence::{clear, each_name};
+use crate::local::place::{EntryRef, unlink_if_present};
+use crate::local::resolve::split;
+use crate::local::system::{guarded, identity, vfs_error};
+use crate::{GuardRef, NoGuard, VfsError, VfsResult};
+
+/// Further stranded files wait for the end of the node's lease.
+const MAX_STRANDED: usize = 4096;
+
+/// The private names that a failing storage has kept this process from emptying, each with its folder.
+#[derive(Default)]
+pub(in crate::local) struct Stranded(Mutex<Vec<(Arc<OwnedFd>, Vec<u8>)>>);
+
+impl Stranded {
+    pub(super) fn add(&self, folder: Arc<OwnedFd>, name: Vec<u8>) {
+        let mut all = self.0.lock();
+        if all.len() < MAX_STRANDED {
+            all.push((folder, name));
+        }
+    }
+
+    /// Tries once more to recover each file, in the background.
+    pub fn retry(shared: &Arc<Shared>) {
+        let all = std::mem::take(&mut *shared.stranded.0.lock());
+        if all.is_empty() {
+            return;
+        }
+
+        let shared = Arc::clone(shared);
+        tokio::task::spawn_blocking(move || {
+            for (folder, name) in all {
+                if recover(&shared, (&folder, &name), &NoGuard::shared()).is_err() {
+                    shared.stranded.add(folder, name);
+                }
+            }
+        });
+    }
+}
+
+/// Recovers all files that an ended epoch has set aside in `folder`. Several nodes may do so at once.
+pub(in crate::local) fn recover_all(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
+    each_name(shared, &folder, guard, |name| match name.split(|byte| *byte == b'.').next() {
+        // This is the share's own name for a file that was unlinked while it was open.
+        None | Some(b"") => clear(shared, &folder, name, guard),
+        Some(file) => recover(shared, (&folder, file), guard),
+    })
+}
+
+fn recover(shared: &Shared, (folder, name): EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
+    // A frozen node may still move the file to its target. It cannot once the file has another name.
+    let seized = [name, b".seized"].concat();
+    shared.fs_kind.revalidate(guard, folder, name)?;
+    match shared.fs_kind.rename_to_unused(guard, (folder, name), (folder, &seized)) {
+        Ok(()) | Err(VfsError::NotFound) => {}
+        Err(error) => return Err(error),
+    }
+
+    if let Some(file) = shared.fs_kind.lstat(guard, folder, &seized)? {
+        let held = (folder, &seized[..]);
+        match Record::load(shared.fs_kind, folder, name, guard)? {
+            Some(record) if is_reached(shared, &record.goal, file.stx_ino, guard)? => unlink_if_present(guard, held)?,
+            Some(record) => restore_to_path(shared, held, &record.origin, guard)?,
+            None => keep(shared, held, "a rename was interrupted, and its record is lost", guard)?,
+        }
+    }
+    Record::remove(folder, name, guard)
+}
+
+fn is_reached(shared: &Shared, goal: &Goal, own_inode: u64, guard: &GuardRef) -> VfsResult<bool> {
+    let (path, name) = split(&goal.path);
+    let Some(folder) = open_folder(shared, path, guard)? else { return Ok(false) };
+
+    let found = shared.fs_kind.lstat(guard, &folder, name)?;
+    if found.is_none_or(|found| found.stx_ino != goal.replacement.unwrap_or(own_inode)) {
+        return Ok(false);
+    }
+
+    guarded(guard, || rustix::fs::fsync(&folder))?;
+    Ok(true)
+}
+
+fn restore_to_path(shared: &Shared, held: EntryRef<'_>, origin: &[u8], guard: &GuardRef) -> VfsResult<()> {
+    let (path, name) = split(origin);
+    let Some(folder) = open_folder(shared, path, guard)? else { return keep_homeless(shared, held, origin, guard) };
+
+    restore(shared, held, (&folder, name), guard)?;
+    guarded(guard, || rustix::fs::fsync(&folder))
+}
+
+/// Moves a file from its private name to `origin`. If another file has taken that name, both stay in the folder.
+pub(super) fn restore(shared: &Shared, held: EntryRef<'_>, origin: EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
+    let restored = match shared.move_private(guard, held, origin) {
+        Err(VfsError::Exists) => restore_beside(shared, held, origin, guard),
+        other => other,
+    };
+
+    match restored {
+        Ok(()) => unlink_if_present(guard, held),
+        Err(VfsError::NotFound | VfsError::Denied) => keep_homeless(shared, held, origin.1, guard),
+        Err(error) => Err(error),
+    }
+}
+
+fn restore_beside(shared: &Shared, held: EntryRef<'_>, origin: EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
+    let own = shared.fs_kind.lstat(guard, held.0, held.1)?.ok_or(VfsError::NotFound)?;
+    let other = shared.fs_kind.lstat(guard, origin.0, origin.1)?;
+    // An earlier attempt has linked the file already.
+    if other.is_some_and(|other| identity(&other) == identity(&own)) {
+        return Ok(());
+    }
+
+    let beside = new_side_name(origin.1);
+    shared.fs_kind.rename_to_unused(guard, held, (origin.0, &beside))?;
+    tracing::warn!(storage = shared.name, file = %String::from_utf8_lossy(&beside), "file stays under its side name");
+    Ok(())
+}
+
+fn keep_homeless(shared: &Shared, held: EntryRef<'_>, origin: &[u8], guard: &GuardRef) -> VfsResult<()> {
+    let origin = String::from_utf8_lossy(origin);
+    keep(shared, held, &format!("a rename of {origin} was interrupted, and its folder is gone or closed"), guard)
+}
+
+/// Keeps the file for an operator, unless another node has recovered it meanwhile.
+fn keep(shared: &Shared, held: EntryRef<'_>, why: &str, guard: &GuardRef) -> VfsResult<()> {
+    if shared.fs_kind.lstat(guard, held.0, held.1)?.is_none() {
+        return Ok(());
+    }
+    keep_aside(shared, held, why, guard)
+}
+
+/// Opens a folder of the storage without following symlinks, which could lead into another user's files.
+fn open_folder(shared: &Shared, path: &[u8], guard: &GuardRef) -> VfsResult<Option<Arc<OwnedFd>>> {
+    let flags = OFlags::RDONLY | OFlags::DIRECTORY;
+    let mut folder = Arc::clone(&shared.folder);
+
+    for name in path.split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
+        match shared.fs_kind.open(guard, &folder, name, flags, Mode::empty())?.map_err(vfs_error) {
+            Ok(below) => folder = Arc::new(below),
+            Err(error @ (VfsError::Io(_) | VfsError::NoSpace)) => return Err(error),
+            Err(_) => return Ok(None),
+        }
+    }
+    Ok(Some(folder))
+}

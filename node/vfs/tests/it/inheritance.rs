@@ -1,0 +1,115 @@
+//! Tests that new files get the group and the default ACL of their folder. The judge is a file that is simply created
+//! there.
+
+use std::fs::Permissions;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use flotilla_vfs::{Durability, LocalOptions, Owner};
+use rustix::fs::{Mode, XattrFlags};
+
+use crate::fixtures::*;
+
+const FOLDER: &str = "FLOTILLA_TEST_INHERITING_FOLDER";
+const SERVICE: u32 = 822;
+const OFFICE: u32 = 1500;
+
+fn give_group(folder: &Path) {
+    chown(folder, None, Some(OFFICE)).unwrap();
+    std::fs::set_permissions(folder, Permissions::from_mode(0o2770)).unwrap();
+}
+
+/// Sets the default ACL `u::rwx,u:OFFICE:rwx,g::-,m::rwx,o::-`.
+fn give_acl(folder: &Path) {
+    let entries: [(u16, u16, u32); 5] = [(1, 7, !0), (2, 7, OFFICE), (4, 0, !0), (0x10, 7, !0), (0x20, 0, !0)];
+    let mut acl = 2u32.to_le_bytes().to_vec();
+    for (tag, rights, id) in entries {
+        acl.extend([&tag.to_le_bytes()[..], &rights.to_le_bytes(), &id.to_le_bytes()].concat());
+    }
+    rustix::fs::setxattr(folder, "system.posix_acl_default", &acl, XattrFlags::empty()).unwrap();
+}
+
+/// Returns the group, the mode and the ACL.
+fn access(path: &Path) -> (u32, u32, Vec<u8>) {
+    let found = path.metadata().unwrap();
+    let mut acl = [0; 256];
+    let length = rustix::fs::getxattr(path, "system.posix_acl_access", &mut acl).unwrap_or(0);
+    (found.gid(), found.mode(), acl[..length].to_vec())
+}
+
+/// Runs itself again as a user who is no member of the folder's group, and so cannot `chown` to it.
+#[tokio::test]
+async fn a_service_without_rights_gives_new_files_what_their_folder_gives() {
+    if let Ok(top) = std::env::var(FOLDER) {
+        return compare_new_files(top.as_ref()).await;
+    }
+    if !rustix::process::geteuid().is_root() {
+        return lacks("a folder of another group needs root");
+    }
+
+    for top_gives in [false, true] {
+        let top = tempfile::tempdir().unwrap();
+        for name in ["", "plain", "group", "acl"] {
+            std::fs::create_dir_all(top.path().join(name)).unwrap();
+            chown(top.path().join(name), Some(SERVICE), Some(SERVICE)).unwrap();
+        }
+        give_group(&top.path().join("group"));
+        give_acl(&top.path().join("acl"));
+        if top_gives {
+            give_group(top.path());
+            give_acl(top.path());
+        }
+
+        let mut service = Command::new("/proc/self/exe");
+        service.arg("a_service_without_rights").env(FOLDER, top.path()).uid(SERVICE).gid(SERVICE);
+        assert!(service.status().unwrap().success());
+        assert_eq!(access(&top.path().join("group/upload")).0, OFFICE);
+    }
+}
+
+async fn compare_new_files(top: &Path) {
+    rustix::process::umask(Mode::from_raw_mode(0o022));
+    let storage = storage_at(top, LocalOptions::default()).await;
+
+    for name in ["plain", "group", "acl"] {
+        let folder = top.join(name);
+        let root = storage.open_root(name, ACCOUNT).await.unwrap();
+        let upload = root.stage(b"upload", 0o666, EPOCH, &free()).await.unwrap();
+        assert!(names_in(&folder).is_empty());
+
+        upload.publish(Durability::Close, &free()).await.unwrap();
+        open(&*root, "exclusive", EXCLUSIVE).await.unwrap();
+        root.make_dir(b"made", 0o777, Durability::None, &free()).await.unwrap();
+        std::fs::write(folder.join("file"), "").unwrap();
+        std::fs::create_dir(folder.join("folder")).unwrap();
+
+        for (ours, judge) in [("upload", "file"), ("exclusive", "file"), ("made", "folder")] {
+            assert_eq!(access(&folder.join(ours)), access(&folder.join(judge)), "{name}/{ours}");
+        }
+    }
+
+    let wider = storage_at(top, LocalOptions { umask: Some(0o002), ..LocalOptions::default() }).await;
+    let root = wider.open_root("group", ACCOUNT).await.unwrap();
+    root.make_dir(b"below", 0o777, Durability::None, &free()).await.unwrap();
+    put(&*root, "below/upload", b"x").await.unwrap();
+    assert_eq!(access(&top.join("group/below/upload")).0, OFFICE, "a new folder passes the group on");
+}
+
+#[tokio::test]
+async fn a_configured_gid_and_umask_win_over_the_folder() {
+    if !rustix::process::geteuid().is_root() {
+        return lacks("files are given away by root only");
+    }
+    let fixture = Fixture::with(LocalOptions { umask: Some(0o027), ..LocalOptions::default() }).await;
+    give_group(&fixture.inside(""));
+    give_acl(&fixture.inside(""));
+    let root = fixture.storage.open_root_as("home", ACCOUNT, Owner { uid: None, gid: Some(4343) }).await.unwrap();
+
+    let upload = root.stage(b"f", 0o666, EPOCH, &free()).await.unwrap();
+    upload.publish(Durability::Close, &free()).await.unwrap();
+
+    let (gid, mode, acl) = access(&fixture.inside("f"));
+    assert_eq!((gid, mode, acl.is_empty()), (4343, 0o100_640, false));
+}
