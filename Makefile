@@ -53,9 +53,10 @@ test: test-needs test-programs ## every crate's quick tests, and the main job wi
 	@$(NEXTEST) --status-level pass --filterset 'not ($(SLOW))'; passed=$$?; .ci/flaky; exit $$passed
 
 # The model checks are CPU-bound, so they run at low priority while the other tests wait.
-test-slow: test-needs test-programs ## the other Rust tests: the models, and clusters with kills, partitions and databases
+test-slow: test-needs test-programs ## the other Rust tests: the models, the storage on simulated shares, and clusters with kills, partitions and databases
 	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '$(SLOW)' & \
 	  $(NEXTEST) --profile others --filterset '$(SLOW)'; others=$$?; \
+	  $(NEXTEST) --profile shares || others=1; \
 	  wait $$!; models=$$?; .ci/flaky; [ $$models = 0 ] && exit $$others
 
 TESTS ?= kind(test) & package(/^flotilla-(jepsen|raft|ssh|api|session)$$/)

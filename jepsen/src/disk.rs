@@ -8,6 +8,7 @@
 
 mod durable;
 pub mod mount;
+mod protocol;
 pub mod share;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,11 @@ pub enum Error {
     Full,
     /// The disk failed.
     Failed,
+    /// Another client of a share has removed the file.
+    Stale,
+    Busy,
+    Denied,
+    Forbidden,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +69,8 @@ pub struct Node {
     pub mode: u32,
     pub owner: (u32, u32),
     pub changed: SystemTime,
+    /// Only an explicit change sets this time.
+    pub accessed: Option<SystemTime>,
 }
 
 /// The metadata of an inode.
@@ -71,6 +79,7 @@ pub struct Stat {
     pub mode: u32,
     pub owner: (u32, u32),
     pub changed: SystemTime,
+    pub accessed: SystemTime,
     pub size: u64,
     /// The link count, which is 0 for a file that is only held open.
     pub links: u32,
@@ -95,8 +104,13 @@ impl Disk {
     /// Creates a disk with an empty root folder.
     pub fn new() -> Disk {
         let disk = Disk::default();
-        let root =
-            Node { body: Body::Folder(BTreeMap::new()), mode: 0o040_700, owner: (0, 0), changed: SystemTime::now() };
+        let root = Node {
+            body: Body::Folder(BTreeMap::new()),
+            mode: 0o040_700,
+            owner: (0, 0),
+            changed: SystemTime::now(),
+            accessed: None,
+        };
         {
             let mut inner = disk.lock();
             inner.nodes.insert(ROOT, root);
@@ -162,10 +176,10 @@ impl Disk {
 
     pub fn stat(&self, ino: Ino) -> DiskResult<Stat> {
         let inner = self.lock();
-        let Node { body, mode, owner, changed } = inner.node(ino)?;
+        let Node { body, mode, owner, changed, accessed } = inner.node(ino)?;
         let size = if let Body::File { bytes, .. } = body { bytes.len() as u64 } else { 0 };
         let links = inner.links.get(&ino).copied().unwrap_or(0);
-        Ok(Stat { mode: *mode, owner: *owner, changed: *changed, size, links })
+        Ok(Stat { mode: *mode, owner: *owner, changed: *changed, accessed: accessed.unwrap_or(*changed), size, links })
     }
 
     pub fn lookup(&self, folder: Ino, name: &OsStr) -> DiskResult<Ino> {
@@ -185,7 +199,7 @@ impl Disk {
         if matches!(body, Body::Folder(_)) {
             inner.durable.insert(ino, BTreeMap::new());
         }
-        inner.nodes.insert(ino, Node { body, mode, owner, changed: SystemTime::now() });
+        inner.nodes.insert(ino, Node { body, mode, owner, changed: SystemTime::now(), accessed: None });
         inner.change(Change::Put { folder, name: name.to_owned(), ino })?;
         Ok(ino)
     }
@@ -253,6 +267,14 @@ impl Disk {
             bytes.resize(size, 0);
             dirty.extend(before.min(size) / PAGE..=before.max(size) / PAGE);
         }
+        Ok(())
+    }
+
+    pub fn set_times(&self, ino: Ino, accessed: Option<SystemTime>, changed: Option<SystemTime>) -> DiskResult<()> {
+        let mut inner = self.lock();
+        let node = inner.node_mut(ino)?;
+        node.accessed = accessed.or(node.accessed);
+        node.changed = changed.unwrap_or(node.changed);
         Ok(())
     }
 

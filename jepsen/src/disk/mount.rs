@@ -11,14 +11,18 @@ use std::time::SystemTime;
 use fuser::{
     AccessFlags, BackgroundSession, BsdFileFlags, Config, Errno, FileAttr, FileHandle, FileType, Filesystem,
     FopenFlags, Generation, INodeNo, LockOwner, MountOption, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, SessionACL, TimeOrNow,
+    WriteFlags,
 };
+use parking_lot::Mutex;
 
+use super::protocol::{OpenNames, Protocol};
 use super::share::{Client, ShareLink};
 use super::{Body, Disk, Error, Ino, Stat, empty_file};
 
 /// The number of FUSE threads. With several, one slow sync does not block all other files.
 const THREADS: usize = 4;
+const MAX_NAME: usize = 255;
 
 /// Mounts the disk until the returned session is dropped.
 pub fn mount(disk: Arc<Disk>, at: &Path) -> io::Result<BackgroundSession> {
@@ -34,13 +38,18 @@ pub(super) fn mount_as(
     let mut config = Config::default();
     config.mount_options = vec![MountOption::FSName("flotilla-jepsen".into()), MountOption::DefaultPermissions];
     config.n_threads = Some(THREADS);
-    fuser::spawn_mount(FuseDisk { disk, client, line }, at, &config)
+    if client.admits_all_users {
+        config.acl = SessionACL::All;
+    }
+    let open = Mutex::new(OpenNames::new(client.protocol));
+    fuser::spawn_mount(FuseDisk { disk, client, line, open }, at, &config)
 }
 
 struct FuseDisk {
     disk: Arc<Disk>,
     client: Client,
     line: Arc<ShareLink>,
+    open: Mutex<OpenNames>,
 }
 
 impl From<Error> for Errno {
@@ -54,6 +63,10 @@ impl From<Error> for Errno {
             Error::Invalid => Errno::EINVAL,
             Error::Full => Errno::ENOSPC,
             Error::Failed => Errno::EIO,
+            Error::Stale => Errno::ESTALE,
+            Error::Busy => Errno::EBUSY,
+            Error::Denied => Errno::EACCES,
+            Error::Forbidden => Errno::EPERM,
         }
     }
 }
@@ -74,6 +87,30 @@ impl FuseDisk {
         &self.disk
     }
 
+    /// Like [`Self::disk`], for a request on the file or folder `ino`.
+    fn disk_with(&self, ino: Ino) -> Result<&Disk, Error> {
+        self.client.protocol.check_not_stale(self.disk(), ino)?;
+        Ok(&self.disk)
+    }
+
+    fn disk_to_change(&self, ino: Ino) -> Result<&Disk, Error> {
+        self.line.begin_change()?;
+        self.disk_with(ino)
+    }
+
+    fn move_name(&self, from: (Ino, &OsStr), to: (Ino, &OsStr), keep: bool, swap: bool) -> Result<(), Error> {
+        let disk = self.disk_with(to.0)?;
+        let mut open = self.open.lock();
+        if !keep && !swap {
+            open.prepare_replacement(disk, to)?;
+        }
+
+        self.line.begin_change()?;
+        disk.rename(from, to, keep, swap)?;
+        open.note_rename(from, to, false);
+        Ok(())
+    }
+
     /// Returns the FUSE flags for an opened file. The kernel may cache file contents only if this mount also caches
     /// attributes.
     fn opened(&self) -> FopenFlags {
@@ -81,12 +118,12 @@ impl FuseDisk {
     }
 
     fn attributes(&self, ino: Ino) -> Result<FileAttr, Error> {
-        let stat = self.disk().stat(ino)?;
+        let stat = self.disk_with(ino)?.stat(ino)?;
         Ok(FileAttr {
             ino: INodeNo(ino),
             size: stat.size,
             blocks: stat.size.div_ceil(512),
-            atime: stat.changed,
+            atime: stat.accessed,
             mtime: stat.changed,
             ctime: stat.changed,
             crtime: stat.changed,
@@ -138,6 +175,13 @@ fn nothing() -> FileAttr {
     }
 }
 
+fn time_of(time: TimeOrNow) -> SystemTime {
+    match time {
+        TimeOrNow::SpecificTime(time) => time,
+        TimeOrNow::Now => SystemTime::now(),
+    }
+}
+
 fn answer(done: Result<(), Error>, reply: ReplyEmpty) {
     match done {
         Ok(()) => reply.ok(),
@@ -146,8 +190,16 @@ fn answer(done: Result<(), Error>, reply: ReplyEmpty) {
 }
 
 impl Filesystem for FuseDisk {
-    fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        self.entry(self.disk().lookup(parent.0, name), reply);
+    fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        if name.len() > MAX_NAME {
+            return reply.error(Errno::ENAMETOOLONG);
+        }
+
+        let found = self.disk().lookup(parent.0, name);
+        if let Ok(ino) = found {
+            self.open.lock().note_lookup(request.pid(), (parent.0, name), ino);
+        }
+        self.entry(found, reply);
     }
 
     fn forget(&self, _: &Request, ino: INodeNo, times: u64) {
@@ -169,8 +221,8 @@ impl Filesystem for FuseDisk {
         uid: Option<u32>,
         gid: Option<u32>,
         size: Option<u64>,
-        _: Option<TimeOrNow>,
-        _: Option<TimeOrNow>,
+        accessed: Option<TimeOrNow>,
+        changed: Option<TimeOrNow>,
         _: Option<SystemTime>,
         _: Option<FileHandle>,
         _: Option<SystemTime>,
@@ -179,7 +231,12 @@ impl Filesystem for FuseDisk {
         _: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        match self.disk().set(ino.0, mode, (uid, gid), size).and_then(|()| self.attributes(ino.0)) {
+        self.line.await_delegation(ino.0, true);
+        let done = self.disk_to_change(ino.0).and_then(|disk| {
+            disk.set(ino.0, mode, (uid, gid), size)?;
+            disk.set_times(ino.0, accessed.map(time_of), changed.map(time_of))
+        });
+        match done.and_then(|()| self.attributes(ino.0)) {
             Ok(attributes) => reply.attr(&self.client.believes, &attributes),
             Err(error) => reply.error(error.into()),
         }
@@ -214,7 +271,7 @@ impl Filesystem for FuseDisk {
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(self.disk().remove(parent.0, name, false), reply);
+        answer(self.disk_to_change(parent.0).and_then(|disk| self.open.lock().unlink(disk, (parent.0, name))), reply);
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -238,25 +295,30 @@ impl Filesystem for FuseDisk {
     ) {
         let (keep, swap) =
             (flags.contains(RenameFlags::RENAME_NOREPLACE), flags.contains(RenameFlags::RENAME_EXCHANGE));
-        if self.client.plain && (keep || swap) {
+        if self.client.plain && (keep || swap) || self.client.protocol == Protocol::Smb && swap {
             return reply.error(Errno::EINVAL);
         }
-        match self.disk().rename((parent.0, name), (new_parent.0, new_name), keep, swap) {
+        match self.move_name((parent.0, name), (new_parent.0, new_name), keep, swap) {
             Ok(()) if self.line.loses_answer() => reply.error(Errno::ENOENT),
             done => answer(done, reply),
         }
     }
 
-    fn link(&self, _: &Request, ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        match self.disk().link(ino.0, parent.0, name) {
+    fn link(&self, request: &Request, ino: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
+        let linked = self.disk_to_change(parent.0).and_then(|disk| {
+            self.client.protocol.check_link(disk, ino.0, request.uid())?;
+            disk.link(ino.0, parent.0, name)
+        });
+        match linked {
             Ok(()) if self.line.loses_answer() => reply.error(Errno::EEXIST),
             done => self.entry(done.map(|()| ino.0), reply),
         }
     }
 
-    fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
         self.line.pass();
-        reply.opened(FileHandle(0), self.opened());
+        let handle = self.open.lock().open(request.pid());
+        reply.opened(FileHandle(handle), self.opened());
     }
 
     fn read(
@@ -270,7 +332,8 @@ impl Filesystem for FuseDisk {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
-        match self.disk().read(ino.0, offset, size as usize) {
+        self.line.await_delegation(ino.0, false);
+        match self.disk_with(ino.0).and_then(|disk| disk.read(ino.0, offset, size as usize)) {
             Ok(bytes) => reply.data(&bytes),
             Err(error) => reply.error(error.into()),
         }
@@ -288,7 +351,7 @@ impl Filesystem for FuseDisk {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        match self.disk().write(ino.0, offset, data) {
+        match self.disk_to_change(ino.0).and_then(|disk| disk.write(ino.0, offset, data)) {
             Ok(()) => reply.written(data.len() as u32),
             Err(error) => reply.error(error.into()),
         }
@@ -296,6 +359,20 @@ impl Filesystem for FuseDisk {
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
         self.line.pass();
+        reply.ok();
+    }
+
+    fn release(
+        &self,
+        _: &Request,
+        _: INodeNo,
+        handle: FileHandle,
+        _: OpenFlags,
+        _: Option<LockOwner>,
+        _: bool,
+        reply: ReplyEmpty,
+    ) {
+        self.open.lock().close(&self.disk, handle.0);
         reply.ok();
     }
 
@@ -344,11 +421,16 @@ impl Filesystem for FuseDisk {
         reply: ReplyCreate,
     ) {
         let owner = (request.uid(), request.gid());
-        let made = self.disk().make(parent.0, name, empty_file(), 0o100_000 | (mode & !umask), owner);
+        let made = self
+            .disk_to_change(parent.0)
+            .and_then(|disk| disk.make(parent.0, name, empty_file(), 0o100_000 | (mode & !umask), owner));
         match made.and_then(|ino| self.attributes(ino)) {
             Ok(attributes) => {
                 self.disk().looked_up(attributes.ino.0);
-                reply.created(&self.client.believes, &attributes, Generation(0), FileHandle(0), self.opened());
+                let mut open = self.open.lock();
+                open.note_lookup(request.pid(), (parent.0, name), attributes.ino.0);
+                let handle = FileHandle(open.open(request.pid()));
+                reply.created(&self.client.believes, &attributes, Generation(0), handle, self.opened());
             }
             Err(error) => reply.error(error.into()),
         }

@@ -3,6 +3,7 @@
 //! Each client has its own mount and cache, and a link that can hang or lose replies.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -12,8 +13,9 @@ use std::time::{Duration, Instant};
 use fuser::BackgroundSession;
 use parking_lot::{Condvar, Mutex};
 
-use super::Disk;
 use super::mount::mount_as;
+pub use super::protocol::Protocol;
+use super::{Disk, DiskResult, Error, Ino};
 
 /// The behaviour of a client's mount.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,6 +26,24 @@ pub struct Client {
     pub plain: bool,
     /// Reports every link count as 1, as sshfs does.
     pub hides_links: bool,
+    pub protocol: Protocol,
+    /// Lets other users than the one who mounts use the share.
+    pub admits_all_users: bool,
+}
+
+impl Client {
+    /// Returns a mount of this protocol without caches.
+    pub fn like(protocol: Protocol) -> Client {
+        Client { protocol, plain: protocol == Protocol::Nfs, ..Client::default() }
+    }
+}
+
+/// The delegation of a lost machine.
+#[derive(Default)]
+struct Delegation {
+    file: Option<Ino>,
+    /// Whether a change of the file waits for the delegation's end.
+    is_recalled: bool,
 }
 
 /// The simulated network connection between one mount and the shared disk. It can hang or lose replies.
@@ -35,6 +55,10 @@ pub(super) struct ShareLink {
     asked: AtomicU64,
     /// The number of upcoming renames and hard links that will lose their reply.
     lost: AtomicU32,
+    /// The numbers of the upcoming changes that fail, counted from 0.
+    failing: Mutex<Range<u32>>,
+    delegation: Mutex<Delegation>,
+    delegation_ended: Condvar,
 }
 
 impl ShareLink {
@@ -44,6 +68,23 @@ impl ShareLink {
         let mut frozen = self.frozen.lock();
         while let Some(left) = frozen.and_then(|until| until.checked_duration_since(Instant::now())) {
             self.thawed.wait_for(&mut frozen, left);
+        }
+    }
+
+    /// Counts a request that changes the disk, and fails it if a test has asked for that.
+    pub fn begin_change(&self) -> DiskResult<()> {
+        let mut failing = self.failing.lock();
+        let fails = failing.contains(&0);
+        *failing = failing.start.saturating_sub(1)..failing.end.saturating_sub(1);
+        if fails { Err(Error::Failed) } else { Ok(()) }
+    }
+
+    /// Holds back a change of a delegated file. Reads of that file on this mount then wait behind the change.
+    pub fn await_delegation(&self, ino: Ino, is_change: bool) {
+        let mut delegation = self.delegation.lock();
+        while delegation.file == Some(ino) && (is_change || delegation.is_recalled) {
+            delegation.is_recalled = true;
+            self.delegation_ended.wait(&mut delegation);
         }
     }
 
@@ -103,11 +144,27 @@ impl ShareMount {
     pub fn lose_answers(&self, times: u32) -> u32 {
         self.line.lost.swap(times, Ordering::AcqRel)
     }
+
+    /// Makes these upcoming changes fail, counted from 0, as on a `soft` mount. Returns what was left of the last range.
+    pub fn fail_changes(&self, numbers: Range<u32>) -> Range<u32> {
+        std::mem::replace(&mut self.line.failing.lock(), numbers)
+    }
+
+    /// Gives a lost machine an NFS 4 delegation on a file, or ends that delegation.
+    pub fn delegate(&self, file: Option<Ino>) {
+        *self.line.delegation.lock() = Delegation { file, is_recalled: false };
+        self.line.delegation_ended.notify_all();
+    }
+
+    pub fn waits_for_delegation(&self) -> bool {
+        self.line.delegation.lock().is_recalled
+    }
 }
 
 impl Drop for ShareMount {
     fn drop(&mut self) {
         self.thaw();
+        self.delegate(None);
         // Force the unmount, so that it does not wait for remaining users.
         let done = Command::new("umount").args(["--force", "--lazy"]).arg(&self.path).status();
         if !done.is_ok_and(|status| status.success()) {

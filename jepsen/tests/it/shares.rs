@@ -1,10 +1,12 @@
 //! Tests network shares whose clients cache names and sizes, hang, and lose replies.
 //!
 //! By default the share is the FUSE file system in `jepsen/src/disk/share.rs`. `FLOTILLA_SHARE_CLIENTS` can name three
-//! real mounts of one folder instead, separated by colons (`jepsen/scripts/nfs.sh`).
+//! real mounts of one folder instead, separated by colons (`jepsen/shares/test_rust.py`).
 
 mod cluster;
+mod faults;
 mod frozen;
+mod outages;
 mod remembered;
 
 use std::path::{Path, PathBuf};
