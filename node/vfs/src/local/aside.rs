@@ -18,6 +18,7 @@ use super::root::OpenRoot;
 use super::system::{guarded, lease_only};
 pub(super) use record::Goal;
 use record::Record;
+use recover::Leftover;
 pub(super) use recover::{Stranded, recover_all};
 
 /// What follows the epoch in the name of the folder.
@@ -28,6 +29,7 @@ pub(super) const SUFFIX: &str = ".aside";
 pub(super) struct Aside<'a> {
     shared: &'a Shared,
     origin: EntryRef<'a>,
+    origin_path: Vec<u8>,
     /// The folder of the file and its record. Without room for a record, the file waits in its own folder.
     recorded_in: Option<Arc<OwnedFd>>,
     name: Vec<u8>,
@@ -76,7 +78,14 @@ impl OpenRoot {
             Err(error) => return Err(error),
         };
 
-        Ok(Aside { shared: &self.shared, origin, recorded_in, name, lease: lease_only(guard) })
+        Ok(Aside {
+            shared: &self.shared,
+            origin,
+            origin_path: record.origin,
+            recorded_in,
+            name,
+            lease: lease_only(guard),
+        })
     }
 
     /// Stores a record durably. Returns its folder, and the private name for its file.
@@ -129,17 +138,35 @@ impl Aside<'_> {
 
     /// Removes the private name after the goal was reached, if the file still has that name.
     pub fn finish(self) {
-        let unlinked = unlink_if_present(&self.lease, self.place());
-        self.end(unlinked);
+        let _ = self.try_finish();
+    }
+
+    /// Like [`Self::finish`], and fails if the private name may remain.
+    pub fn try_finish(self) -> VfsResult<()> {
+        if let Err(error) = unlink_if_present(&self.lease, self.place()) {
+            self.leave(Leftover::SpareName, &error);
+            return Err(error);
+        }
+
+        if let Some(folder) = &self.recorded_in
+            && let Err(error) = Record::remove(folder, &self.name, &self.lease)
+        {
+            self.leave(Leftover::SpareName, &error);
+        }
+        Ok(())
     }
 
     /// Gives the file its name again.
     pub fn put_back(self) {
         let restored = match self.shared.fs_kind.lstat(&self.lease, self.place().0, &self.name) {
-            Ok(Some(_)) => recover::restore(self.shared, self.place(), self.origin, &self.lease),
+            Ok(Some(_)) => recover::restore(self.shared, self.place(), self.origin.0, &self.origin_path, &self.lease),
             other => other.map(drop),
         };
-        self.end(restored);
+
+        match restored {
+            Ok(()) => self.finish(),
+            Err(error) => self.leave(Leftover::File, &error),
+        }
     }
 
     /// Undoes a call that has reported a failure, because it may have had its effect anyway.
@@ -151,22 +178,16 @@ impl Aside<'_> {
         Ok(self)
     }
 
-    /// Removes the record if `step` has emptied the private name. Otherwise leaves both for a later recovery.
-    fn end(self, step: VfsResult<()>) {
-        let ended = match &self.recorded_in {
-            Some(folder) => step.and_then(|()| Record::remove(folder, &self.name, &self.lease)),
-            None => step,
-        };
-        let Err(error) = ended else { return };
-
-        let file = String::from_utf8_lossy(self.origin.1);
+    /// Leaves the private name and its record for a later recovery.
+    fn leave(self, leftover: Leftover, error: &VfsError) {
+        let file = String::from_utf8_lossy(&self.origin_path);
         tracing::warn!(storage = self.shared.name, %file, %error, "a rename is left unfinished");
 
         // After the end of the lease, the fence recovers the file.
         if let Some(folder) = self.recorded_in
             && !matches!(error, VfsError::Stopped(_))
         {
-            self.shared.stranded.add(folder, self.name);
+            self.shared.stranded.add(folder, self.name, leftover);
         }
     }
 }

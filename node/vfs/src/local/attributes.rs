@@ -5,15 +5,14 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{Gid, Statx, Uid, XattrFlags};
 use rustix::io::Errno;
 
-use crate::{FileKind, GuardRef, Stopped, VfsResult};
+use crate::{FileKind, GuardRef, VfsResult};
 
-use super::inherit::NewMode;
+use super::fs_kind::FsKind;
+use super::inherit::{NFS4_ACL, NewMode, read_acl};
 use super::set_stat::mode_of;
-use super::system::{MODE_BITS, attempt, descriptor_path, guarded, kind, stat_of, vfs_error};
+use super::system::{MODE_BITS, attempt, guarded, kind, stat_of, vfs_error};
 
 const ACL: &str = "system.posix_acl_access";
-/// The buffer size for an ACL. It holds a thousand entries on any file system.
-const ACL_MAX: usize = 64 * 1024;
 
 /// Restores the mode bits that the process's umask removed from a new file.
 /// Returns the file's metadata from before the change.
@@ -32,9 +31,12 @@ pub(super) struct ExplicitAttributes {
     pub owner: bool,
 }
 
-/// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Owner and ACL are best
-/// effort. Returns whether the upload changed.
+/// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Returns whether the
+/// upload changed.
+///
+/// A group or an ACL from the folder may be impossible to replace. It then gets only the rights that everybody had.
 pub(super) fn copy_attributes(
+    fs_kind: FsKind,
     old: &OwnedFd,
     new: &OwnedFd,
     chosen: ExplicitAttributes,
@@ -45,49 +47,62 @@ pub(super) fn copy_attributes(
     if kind(&was) != FileKind::File {
         return Ok(false);
     }
-    let has_owner = !chosen.owner && copy_owner(&was, &is, new, guard)?;
-    let own_mode = if chosen.mode { u32::from(is.stx_mode) } else { u32::from(was.stx_mode) } & MODE_BITS;
-    let has_acl = copy_acl(old, new, guard)?;
-    let has_mode = has_acl || u32::from(is.stx_mode) & MODE_BITS != own_mode;
-    if has_mode {
-        guarded(guard, || rustix::fs::fchmod(new, mode_of(own_mode)))?;
+
+    let owner = if chosen.owner { Copied::Same } else { copy_owner(&was, &is, new, guard)? };
+    let mut acl = copy_acl(ACL, old, new, guard)?;
+    if fs_kind == FsKind::Nfs && acl == Copied::Same {
+        acl = copy_acl(NFS4_ACL, old, new, guard)?;
     }
-    Ok(has_owner || has_mode)
+
+    let mut mode = u32::from(if chosen.mode { is.stx_mode } else { was.stx_mode }) & MODE_BITS;
+    let is_foreign_group = is.stx_gid != was.stx_gid && is.stx_gid != rustix::process::getegid().as_raw();
+    if acl == Copied::Refused || (owner == Copied::Refused && is_foreign_group) {
+        let of_others = mode & 0o007;
+        mode &= 0o707 | (of_others << 3);
+    }
+
+    let has_mode = acl == Copied::Changed || u32::from(is.stx_mode) & MODE_BITS != mode;
+    if has_mode {
+        guarded(guard, || rustix::fs::fchmod(new, mode_of(mode)))?;
+    }
+    Ok(owner == Copied::Changed || has_mode)
 }
 
-fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Copied {
+    Same,
+    Changed,
+    Refused,
+}
+
+fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsResult<Copied> {
     if (was.stx_uid, was.stx_gid) == (is.stx_uid, is.stx_gid) {
-        return Ok(false);
+        return Ok(Copied::Same);
     }
     let (uid, gid) = (Uid::from_raw(was.stx_uid), Gid::from_raw(was.stx_gid));
     match attempt(guard, || rustix::fs::fchown(new, Some(uid), Some(gid)))? {
-        Ok(()) => Ok(true),
-        Err(Errno::PERM | Errno::INVAL | Errno::OPNOTSUPP) => Ok(false),
+        Ok(()) => Ok(Copied::Changed),
+        Err(Errno::PERM | Errno::INVAL | Errno::OPNOTSUPP) => Ok(Copied::Refused),
         Err(errno) => Err(vfs_error(errno)),
     }
 }
 
-/// Copies the ACL, and returns whether one was copied.
-fn copy_acl(old: &OwnedFd, new: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
-    let Some(acl) = read_acl(old, guard)? else { return Ok(false) };
-    match attempt(guard, || rustix::fs::fsetxattr(new, ACL, &acl, XattrFlags::empty()))? {
-        Ok(()) => Ok(true),
+/// Gives the upload the old file's ACL of one kind, or none if that file has none.
+fn copy_acl(name: &str, old: &OwnedFd, new: &OwnedFd, guard: &GuardRef) -> VfsResult<Copied> {
+    let wanted = read_acl(old, name, guard)?;
+    if wanted == read_acl(new, name, guard)? {
+        return Ok(Copied::Same);
+    }
+
+    let copy = || match &wanted {
+        Some(acl) => rustix::fs::fsetxattr(new, name, acl, XattrFlags::empty()),
+        None => rustix::fs::fremovexattr(new, name),
+    };
+    match attempt(guard, copy)? {
+        Ok(()) => Ok(Copied::Changed),
         Err(errno) => {
             tracing::warn!(error = %errno, "the ACL of a replaced file could not be copied");
-            Ok(false)
+            Ok(Copied::Refused)
         }
-    }
-}
-
-fn read_acl(old: &OwnedFd, guard: &GuardRef) -> Result<Option<Vec<u8>>, Stopped> {
-    let path = descriptor_path(old);
-    let mut acl = vec![0; ACL_MAX];
-    match attempt(guard, || rustix::fs::getxattr(&path, ACL, &mut acl[..]))? {
-        Ok(length) => {
-            acl.truncate(length);
-            Ok(Some(acl))
-        }
-        // No ACL, or a file system without them.
-        Err(_) => Ok(None),
     }
 }

@@ -12,9 +12,9 @@ use super::fs_kind::FsKind;
 use super::system::{MODE_BITS, UMASK, attempt, descriptor_path, vfs_error};
 
 const DEFAULT_ACL: &str = "system.posix_acl_default";
-const NFS4_ACL: &str = "system.nfs4_acl";
-/// The kernel's bound on an extended attribute.
-const MAX_ACL_BYTES: usize = 64 * 1024;
+pub(super) const NFS4_ACL: &str = "system.nfs4_acl";
+/// The buffers that are tried for an ACL. The kernel zeroes each, and the last is its bound on an extended attribute.
+const ACL_BYTES: [usize; 2] = [1024, 64 * 1024];
 /// `ACE4_FILE_INHERIT_ACE` and `ACE4_DIRECTORY_INHERIT_ACE` (RFC 8881, 6.2.1.4).
 const INHERIT_FLAGS: u32 = 0x1 | 0x2;
 
@@ -58,30 +58,36 @@ fn has_setgid(folder: &Statx) -> bool {
 }
 
 pub(super) fn has_default_acl(fs_kind: FsKind, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
-    if fs_kind == FsKind::Nfs {
-        let mut acl = vec![0; MAX_ACL_BYTES];
-        if let Some(length) = read_attribute(folder, NFS4_ACL, &mut acl, guard)? {
-            // An ACL that cannot be read may restrict.
-            return Ok(has_inherited_entry(&acl[..length]).unwrap_or(true));
-        }
+    if fs_kind == FsKind::Nfs
+        && let Some(acl) = read_acl(folder, NFS4_ACL, guard)?
+    {
+        // An ACL that cannot be read may restrict.
+        return Ok(has_inherited_entry(&acl).unwrap_or(true));
     }
 
-    Ok(read_attribute(folder, DEFAULT_ACL, &mut [], guard)?.is_some())
+    Ok(read_acl(folder, DEFAULT_ACL, guard)?.is_some())
 }
 
-/// Reads an extended attribute, if the folder has it, and returns its length. An empty `value` only asks whether it has.
-fn read_attribute(folder: &OwnedFd, name: &str, value: &mut [u8], guard: &GuardRef) -> VfsResult<Option<usize>> {
-    let read = || match rustix::fs::fgetxattr(folder, name, &mut *value) {
-        // The folder is open with `O_PATH`.
-        Err(Errno::BADF) => rustix::fs::getxattr(descriptor_path(folder), name, &mut *value),
-        other => other,
-    };
+/// Returns the ACL in the extended attribute `name`, if the file has one.
+pub(super) fn read_acl(file: &OwnedFd, name: &str, guard: &GuardRef) -> VfsResult<Option<Vec<u8>>> {
+    for size in ACL_BYTES {
+        let mut acl = vec![0; size];
+        let read = || match rustix::fs::fgetxattr(file, name, &mut acl[..]) {
+            // The file is open with `O_PATH`.
+            Err(Errno::BADF) => rustix::fs::getxattr(descriptor_path(file), name, &mut acl[..]),
+            other => other,
+        };
 
-    match attempt(guard, read)? {
-        Ok(length) => Ok(Some(length)),
-        Err(Errno::NODATA | Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::ACCESS | Errno::PERM) => Ok(None),
-        Err(errno) => Err(vfs_error(errno)),
+        match attempt(guard, read)? {
+            Ok(length) => return Ok(Some(acl[..length].to_vec())),
+            Err(Errno::RANGE) => {}
+            Err(Errno::NODATA | Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL | Errno::ACCESS | Errno::PERM) => {
+                return Ok(None);
+            }
+            Err(errno) => return Err(vfs_error(errno)),
+        }
     }
+    Err(vfs_error(Errno::RANGE))
 }
 
 /// Reads an NFS 4 ACL in XDR: a count, and for each entry its type, flags, rights and padded name.

@@ -123,7 +123,11 @@ impl StagedFile {
             }
             Err(VfsError::Exists) => Ok(PublishOutcome::Retry),
             Err(VfsError::NotFound) => Err(self.why_missing(guard)),
-            Err(VfsError::Unsupported(_)) => self.rename_over(target, guard),
+            Err(VfsError::Unsupported(_)) => match self.rename_over(target, guard)? {
+                // The name was free, so its folder is gone.
+                PublishOutcome::Retry => Err(VfsError::NotFound),
+                outcome => Ok(outcome),
+            },
             Err(error) => Err(error),
         }
     }
@@ -142,7 +146,7 @@ impl StagedFile {
     /// changed.
     fn inherit_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
         let old = open_path_at(self.staging.fs_kind, target.place(), guard);
-        match old.and_then(|old| copy_attributes(&old, file, self.chosen(), guard)) {
+        match old.and_then(|old| copy_attributes(self.staging.fs_kind, &old, file, self.chosen(), guard)) {
             // On NFS, even the opened file vanishes when another node replaces it.
             Err(VfsError::NotFound) => Ok(false),
             copied => copied,
@@ -206,8 +210,7 @@ impl StagedFile {
         let outcome = match target.root.replace_file(staged, target.place(), &self.staging, guard) {
             Ok(Replaced::Captured(name)) => PublishOutcome::Done(Some(name)),
             Ok(Replaced::NotCaptured) => PublishOutcome::NotCaptured,
-            Ok(Replaced::Vanished) => return self.again_unless_fenced(guard),
-            Err(VfsError::NotFound) => return Err(self.why_missing(guard)),
+            Ok(Replaced::Vanished) | Err(VfsError::NotFound) => return self.again_unless_fenced(guard),
             Err(error) => return Err(error),
         };
 

@@ -2,11 +2,10 @@
 
 use rustix::fs::{RenameFlags, Statx};
 
-use crate::{Durability, FileKind, GuardRef, NameUse, VfsResult};
+use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 
-use super::aside::Goal;
+use super::aside::{Aside, Goal};
 use super::make_dir::access;
-use super::place::EntryRef;
 use super::resolve::ResolvedPath;
 use super::root::OpenRoot;
 use super::system::{guarded, identity, kind, lstat_cached, stat_of};
@@ -32,7 +31,14 @@ impl Rename<'_> {
 
         let shared = &self.target_root.shared;
         shared.require_free(self.guard, self.to.place())?;
-        self.through_private_name(|held| shared.move_private(self.guard, held, self.to.place()))
+
+        let source = self.set_source_aside()?;
+        let moved = shared.move_private(self.guard, source.place(), self.to.place());
+        if moved.is_ok() && !shared.capability.no_replace {
+            // The file was linked. While its private name remains, a fence could bring it back.
+            return source.try_finish().map_err(VfsError::made);
+        }
+        source.settle(moved)
     }
 
     /// Returns whether the source must be set aside first. A share may lack `RENAME_NOREPLACE`. It also cannot tell a
@@ -42,13 +48,9 @@ impl Rename<'_> {
         kind(&self.source) != FileKind::Directory && (shared.fs_kind.is_remote() || !shared.capability.no_replace)
     }
 
-    /// Sets the source aside, and lets `place` move it to the target. Puts it back if that fails.
-    pub fn through_private_name<T>(&self, place: impl FnOnce(EntryRef<'_>) -> VfsResult<T>) -> VfsResult<T> {
+    pub fn set_source_aside(&self) -> VfsResult<Aside<'_>> {
         let goal = Goal { path: self.target_root.path_in_storage(self.to.place(), self.guard)?, replacement: None };
-        let aside = self.source_root.set_aside(self.from.place(), goal, self.epoch, self.guard)?;
-
-        let placed = place(aside.place());
-        aside.settle(placed)
+        self.source_root.set_aside(self.from.place(), goal, self.epoch, self.guard)
     }
 
     pub fn directly_to_free_name(&self) -> VfsResult<()> {

@@ -46,7 +46,9 @@ impl Rename<'_> {
             // As in rename(2), both names stay.
             None
         } else {
-            self.through_private_name(|held| self.replace(held, old))?
+            let source = self.set_source_aside()?;
+            let replaced = self.replace(source.place(), old);
+            source.settle(replaced)?
         };
 
         let settled = self.target_root.sync_rename(self.from, self.to, durability, self.guard);

@@ -55,6 +55,12 @@ async fn a_service_without_rights_gives_new_files_what_their_folder_gives() {
             std::fs::create_dir_all(top.path().join(name)).unwrap();
             chown(top.path().join(name), Some(SERVICE), Some(SERVICE)).unwrap();
         }
+        for name in ["group/private", "acl/private"] {
+            let private = top.path().join(name);
+            std::fs::write(&private, "old").unwrap();
+            chown(&private, None, Some(OFFICE + 1)).unwrap();
+            std::fs::set_permissions(&private, Permissions::from_mode(0o640)).unwrap();
+        }
         give_group(&top.path().join("group"));
         give_acl(&top.path().join("acl"));
         if top_gives {
@@ -77,7 +83,7 @@ async fn compare_new_files(top: &Path) {
         let folder = top.join(name);
         let root = storage.open_root(name, ACCOUNT).await.unwrap();
         let upload = root.stage(b"upload", 0o666, EPOCH, &free()).await.unwrap();
-        assert!(names_in(&folder).is_empty());
+        assert!(names_in(&folder).iter().all(|name| name == "private"));
 
         upload.publish(Durability::Close, &free()).await.unwrap();
         open(&*root, "exclusive", EXCLUSIVE).await.unwrap();
@@ -88,6 +94,11 @@ async fn compare_new_files(top: &Path) {
         for (ours, judge) in [("upload", "file"), ("exclusive", "file"), ("made", "folder")] {
             assert_eq!(access(&folder.join(ours)), access(&folder.join(judge)), "{name}/{ours}");
         }
+    }
+
+    for (name, gid, mode) in [("group", OFFICE, 0o100_600), ("acl", SERVICE, 0o100_640)] {
+        put(&*storage.open_root(name, ACCOUNT).await.unwrap(), "private", b"new").await.unwrap();
+        assert_eq!(access(&top.join(name).join("private")), (gid, mode, vec![]), "a replacement opens no file");
     }
 
     let wider = storage_at(top, LocalOptions { umask: Some(0o002), ..LocalOptions::default() }).await;

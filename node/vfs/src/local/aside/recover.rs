@@ -19,15 +19,30 @@ use crate::{GuardRef, NoGuard, VfsError, VfsResult};
 /// Further stranded files wait for the end of the node's lease.
 const MAX_STRANDED: usize = 4096;
 
-/// The private names that a failing storage has kept this process from emptying, each with its folder.
+/// What a private name holds.
+#[derive(Clone, Copy)]
+pub(super) enum Leftover {
+    /// A file that may have no other name.
+    File,
+    /// A file that has got another name, or was replaced. It must not come back.
+    SpareName,
+}
+
+struct StrandedName {
+    folder: Arc<OwnedFd>,
+    name: Vec<u8>,
+    leftover: Leftover,
+}
+
+/// The private names that a failing storage has kept this process from emptying.
 #[derive(Default)]
-pub(in crate::local) struct Stranded(Mutex<Vec<(Arc<OwnedFd>, Vec<u8>)>>);
+pub(in crate::local) struct Stranded(Mutex<Vec<StrandedName>>);
 
 impl Stranded {
-    pub(super) fn add(&self, folder: Arc<OwnedFd>, name: Vec<u8>) {
+    pub(super) fn add(&self, folder: Arc<OwnedFd>, name: Vec<u8>, leftover: Leftover) {
         let mut all = self.0.lock();
         if all.len() < MAX_STRANDED {
-            all.push((folder, name));
+            all.push(StrandedName { folder, name, leftover });
         }
     }
 
@@ -40,9 +55,14 @@ impl Stranded {
 
         let shared = Arc::clone(shared);
         tokio::task::spawn_blocking(move || {
-            for (folder, name) in all {
-                if recover(&shared, (&folder, &name), &NoGuard::shared()).is_err() {
-                    shared.stranded.add(folder, name);
+            let guard = &NoGuard::shared();
+            for StrandedName { folder, name, leftover } in all {
+                let unlinked = match leftover {
+                    Leftover::File => Ok(()),
+                    Leftover::SpareName => unlink_if_present(guard, (&folder, &name)),
+                };
+                if unlinked.and_then(|()| recover(&shared, (&folder, &name), guard)).is_err() {
+                    shared.stranded.add(folder, name, leftover);
                 }
             }
         });
@@ -92,24 +112,33 @@ fn is_reached(shared: &Shared, goal: &Goal, own_inode: u64, guard: &GuardRef) ->
 }
 
 fn restore_to_path(shared: &Shared, held: EntryRef<'_>, origin: &[u8], guard: &GuardRef) -> VfsResult<()> {
-    let (path, name) = split(origin);
-    let Some(folder) = open_folder(shared, path, guard)? else { return keep_homeless(shared, held, origin, guard) };
+    let Some(folder) = open_folder(shared, split(origin).0, guard)? else {
+        return keep_homeless(shared, held, origin, guard);
+    };
 
-    restore(shared, held, (&folder, name), guard)?;
-    guarded(guard, || rustix::fs::fsync(&folder))
+    restore(shared, held, &folder, origin, guard)?;
+    guarded(guard, || rustix::fs::fsync(&folder))?;
+    unlink_if_present(guard, held)
 }
 
-/// Moves a file from its private name to `origin`. If another file has taken that name, both stay in the folder.
-pub(super) fn restore(shared: &Shared, held: EntryRef<'_>, origin: EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
+/// Gives a file its former `path` in `folder`. If another file has taken that name, both stay in the folder. The private
+/// name may remain as a second link.
+pub(super) fn restore(
+    shared: &Shared,
+    held: EntryRef<'_>,
+    folder: &OwnedFd,
+    path: &[u8],
+    guard: &GuardRef,
+) -> VfsResult<()> {
+    let origin = (folder, split(path).1);
     let restored = match shared.move_private(guard, held, origin) {
         Err(VfsError::Exists) => restore_beside(shared, held, origin, guard),
         other => other,
     };
 
     match restored {
-        Ok(()) => unlink_if_present(guard, held),
-        Err(VfsError::NotFound | VfsError::Denied) => keep_homeless(shared, held, origin.1, guard),
-        Err(error) => Err(error),
+        Err(VfsError::NotFound | VfsError::Denied) => keep_homeless(shared, held, path, guard),
+        other => other,
     }
 }
 
