@@ -18,9 +18,9 @@ const FINAL: &str = "this data folder stays refused";
 /// Returns the message that refuses the data folder of `node` for good. `proof` must be one that no intact node gives.
 pub(super) fn final_refusal(node: NodeId, proof: &str) -> String {
     format!(
-        "{proof}; {FINAL}: use the node's newest data folder if it still exists, or else remove the node \
-         (flotilla cluster remove {node}), and join it afresh with an empty data folder (flotilla cluster token, \
-         flotilla join)"
+        "{proof}; {FINAL}: if node {node} runs elsewhere, only stop this copy; otherwise use the node's newest data \
+         folder if it still exists, or else remove the node (flotilla cluster remove {node}), and join it afresh with \
+         an empty data folder (flotilla cluster token, flotilla join)"
     )
 }
 
