@@ -114,6 +114,8 @@ class Deployment:
 
         self.kind = kind
         self.await_ready()
+        # Emulated code is slow at its first use, so a new process may not answer the command line in time.
+        soon(lambda: self.cli("user", "list"))
 
     def make_cluster(self, kind, nodes):
         each(nodes, Node.install)
