@@ -4,14 +4,13 @@ import re
 
 import pytest
 from actors import log_in
-from processes import CommandFailed, soon
+from processes import soon
 
 
 def named_options(bed):
-    try:
-        status = bed.cli("cluster", "status")
-    except CommandFailed as unhealthy:
-        status = str(unhealthy)
+    # The warnings go to standard error.
+    status = bed.single.run("flotilla cluster status 2>&1")
+    print(status)
     assert bed.single.name in status
     return set(re.findall(r"\b(lookupcache=none|hard|actimeo=0|cache=strict|serverino)\b", status))
 
