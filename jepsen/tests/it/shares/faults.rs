@@ -183,7 +183,6 @@ async fn the_health_check_does_not_wait_for_a_lost_machines_delegation_on_the_ma
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_that_was_taken_from_its_new_name_does_not_come_back_when_the_share_works_again() {
-    let mut arrivals = 0;
     for first in 0..8 {
         let home = Home::on(Protocol::Nfs).await;
         std::fs::write(home.path("order"), "x").unwrap();
@@ -191,12 +190,14 @@ async fn a_file_that_was_taken_from_its_new_name_does_not_come_back_when_the_sha
         home.share.lines[0].fail_changes(first..u32::MAX);
         let renamed = home.root.rename(b"order", b"taken", 1, CLOSE, &NoGuard::shared()).await;
         let has_arrived = std::fs::rename(home.path("taken"), home.path("done")).is_ok();
+        let source = home.root.stat(b"order", false, &NoGuard::shared()).await;
         home.share.lines[0].fail_changes(0..0);
+
+        assert_eq!(renamed.is_ok(), has_arrived);
+        assert_eq!(matches!(source, Err(VfsError::NotFound)), has_arrived, "a file that will come back is not missing");
 
         let name = if has_arrived { "done" } else { "order" };
         let has_one_link = || home.path(name).metadata().is_ok_and(|file| file.nlink() == 1);
         home.check_until("the file has one name", has_one_link).await;
-        arrivals += u32::from(has_arrived && renamed.is_err());
     }
-    assert!(arrivals > 0, "a rename whose last step fails gets no OK");
 }

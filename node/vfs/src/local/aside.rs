@@ -5,6 +5,7 @@
 
 mod record;
 mod recover;
+mod stranded;
 
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -18,8 +19,9 @@ use super::root::OpenRoot;
 use super::system::{guarded, lease_only};
 pub(super) use record::Goal;
 use record::Record;
-use recover::Leftover;
-pub(super) use recover::{Stranded, recover_all};
+pub(super) use recover::recover_all;
+pub(super) use stranded::Stranded;
+use stranded::{Leftover, StrandedName};
 
 /// What follows the epoch in the name of the folder.
 pub(super) const SUFFIX: &str = ".aside";
@@ -138,22 +140,14 @@ impl Aside<'_> {
 
     /// Removes the private name after the goal was reached, if the file still has that name.
     pub fn finish(self) {
-        let _ = self.try_finish();
-    }
-
-    /// Like [`Self::finish`], and fails if the private name may remain.
-    pub fn try_finish(self) -> VfsResult<()> {
-        if let Err(error) = unlink_if_present(&self.lease, self.place()) {
-            self.leave(Leftover::SpareName, &error);
-            return Err(error);
+        let mut removed = unlink_if_present(&self.lease, self.place());
+        if let Some(folder) = &self.recorded_in {
+            removed = removed.and_then(|()| Record::remove(folder, &self.name, &self.lease));
         }
 
-        if let Some(folder) = &self.recorded_in
-            && let Err(error) = Record::remove(folder, &self.name, &self.lease)
-        {
+        if let Err(error) = removed {
             self.leave(Leftover::SpareName, &error);
         }
-        Ok(())
     }
 
     /// Gives the file its name again.
@@ -187,7 +181,7 @@ impl Aside<'_> {
         if let Some(folder) = self.recorded_in
             && !matches!(error, VfsError::Stopped(_))
         {
-            self.shared.stranded.add(folder, self.name, leftover);
+            self.shared.stranded.add(StrandedName { folder, name: self.name, origin: self.origin_path, leftover });
         }
     }
 }

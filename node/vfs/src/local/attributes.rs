@@ -49,14 +49,21 @@ pub(super) fn copy_attributes(
     }
 
     let owner = if chosen.owner { Copied::Same } else { copy_owner(&was, &is, new, guard)? };
-    let mut acl = copy_acl(ACL, old, new, guard)?;
+    let is_foreign_group = is.stx_gid != was.stx_gid && is.stx_gid != rustix::process::getegid().as_raw();
+    let has_wrong_group = owner == Copied::Refused && is_foreign_group;
+
+    let mut posix_acl = read_acl(old, ACL, guard)?;
+    if has_wrong_group && let Some(acl) = &mut posix_acl {
+        narrow_owning_group(acl, (was.stx_mode & 0o007) as u8);
+    }
+    let mut acl = set_acl(new, ACL, posix_acl.as_deref(), guard)?;
     if fs_kind == FsKind::Nfs && acl == Copied::Same {
-        acl = copy_acl(NFS4_ACL, old, new, guard)?;
+        acl = set_acl(new, NFS4_ACL, read_acl(old, NFS4_ACL, guard)?.as_deref(), guard)?;
     }
 
+    // Under a POSIX ACL, the mode's group bits are the mask of all named entries.
     let mut mode = u32::from(if chosen.mode { is.stx_mode } else { was.stx_mode }) & MODE_BITS;
-    let is_foreign_group = is.stx_gid != was.stx_gid && is.stx_gid != rustix::process::getegid().as_raw();
-    if acl == Copied::Refused || (owner == Copied::Refused && is_foreign_group) {
+    if acl == Copied::Refused || (has_wrong_group && posix_acl.is_none()) {
         let of_others = mode & 0o007;
         mode &= 0o707 | (of_others << 3);
     }
@@ -80,21 +87,38 @@ fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsRe
         return Ok(Copied::Same);
     }
     let (uid, gid) = (Uid::from_raw(was.stx_uid), Gid::from_raw(was.stx_gid));
-    match attempt(guard, || rustix::fs::fchown(new, Some(uid), Some(gid)))? {
+    let mut changed = attempt(guard, || rustix::fs::fchown(new, Some(uid), Some(gid)))?;
+    if changed == Err(Errno::PERM) && was.stx_gid != is.stx_gid {
+        // A member of the group may set the group alone.
+        changed = attempt(guard, || rustix::fs::fchown(new, None, Some(gid)))?;
+    }
+
+    match changed {
         Ok(()) => Ok(Copied::Changed),
         Err(Errno::PERM | Errno::INVAL | Errno::OPNOTSUPP) => Ok(Copied::Refused),
         Err(errno) => Err(vfs_error(errno)),
     }
 }
 
-/// Gives the upload the old file's ACL of one kind, or none if that file has none.
-fn copy_acl(name: &str, old: &OwnedFd, new: &OwnedFd, guard: &GuardRef) -> VfsResult<Copied> {
-    let wanted = read_acl(old, name, guard)?;
-    if wanted == read_acl(new, name, guard)? {
+/// Leaves the owning group at most `rights`. After a version number, each entry has a tag, rights and an id
+/// (`linux/posix_acl_xattr.h`).
+fn narrow_owning_group(acl: &mut [u8], rights: u8) {
+    const GROUP_OBJ: u8 = 4;
+
+    for entry in acl.get_mut(4..).unwrap_or_default().chunks_exact_mut(8) {
+        if let [GROUP_OBJ, 0, own, ..] = entry {
+            *own &= rights;
+        }
+    }
+}
+
+/// Gives the upload this ACL, or none.
+fn set_acl(new: &OwnedFd, name: &str, wanted: Option<&[u8]>, guard: &GuardRef) -> VfsResult<Copied> {
+    if wanted == read_acl(new, name, guard)?.as_deref() {
         return Ok(Copied::Same);
     }
 
-    let copy = || match &wanted {
+    let copy = || match wanted {
         Some(acl) => rustix::fs::fsetxattr(new, name, acl, XattrFlags::empty()),
         None => rustix::fs::fremovexattr(new, name),
     };

@@ -39,12 +39,14 @@ impl Shared {
     /// renames. That replaces a file which takes the name between the two steps.
     pub(super) fn move_private(&self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
         match self.place_new(guard, from, to) {
-            Err(error) if !self.capability.no_replace && forbids_link(&error) => {
-                self.require_free(guard, to)?;
-                self.fs_kind.rename_plainly(guard, from, to)
-            }
+            Err(error) if !self.capability.no_replace && forbids_link(&error) => self.check_and_rename(guard, from, to),
             placed => placed,
         }
+    }
+
+    pub(super) fn check_and_rename(&self, guard: &GuardRef, from: EntryRef<'_>, to: EntryRef<'_>) -> VfsResult<()> {
+        self.require_free(guard, to)?;
+        self.fs_kind.rename_plainly(guard, from, to)
     }
 
     pub(super) fn require_free(&self, guard: &GuardRef, (folder, name): EntryRef<'_>) -> VfsResult<()> {

@@ -2,7 +2,7 @@
 
 use rustix::fs::{RenameFlags, Statx};
 
-use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
+use crate::{Durability, FileKind, GuardRef, NameUse, VfsResult};
 
 use super::aside::{Aside, Goal};
 use super::make_dir::access;
@@ -34,10 +34,6 @@ impl Rename<'_> {
 
         let source = self.set_source_aside()?;
         let moved = shared.move_private(self.guard, source.place(), self.to.place());
-        if moved.is_ok() && !shared.capability.no_replace {
-            // The file was linked. While its private name remains, a fence could bring it back.
-            return source.try_finish().map_err(VfsError::made);
-        }
         source.settle(moved)
     }
 

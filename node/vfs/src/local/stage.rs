@@ -16,7 +16,7 @@ use super::resolve::{Access, ResolvedPath, UPLOAD_HOPS};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::staging::StagingFolder;
-use super::system::{guarded, identity, inode_name, kind, stat_of};
+use super::system::{MODE_BITS, guarded, identity, inode_name, kind, stat_of};
 use super::temporary_names::new_upload_name;
 
 /// The destination of an upload. It holds the folder open, so the upload follows if the folder is moved.
@@ -64,10 +64,12 @@ impl Target {
         guard: &GuardRef,
     ) -> VfsResult<(OwnedFd, Statx)> {
         let staged = (&staging.folder, name.as_bytes());
-        let created = if self.gives_group || mode.is_under_acl || staging.gives_attributes {
+        let created = if !self.gives_group && !mode.is_under_acl && !staging.gives_attributes {
+            create_at(staged, mode, guard)
+        } else if self.was_free {
             self.create_in_folder(staged, mode, guard)
         } else {
-            create_at(staged, mode, guard)
+            self.create_replacement(staged, mode, guard)
         };
 
         let prepared = created.and_then(|file| {
@@ -79,6 +81,25 @@ impl Target {
             let _ = rustix::fs::unlinkat(&staging.folder, name, AtFlags::empty());
             if matches!(error, VfsError::NotFound) { staging.missing_error(guard) } else { error }
         })
+    }
+
+    /// Like [`Self::create_in_folder`], but nobody can open the file there, because the old one may be private.
+    fn create_replacement(&self, staged: EntryRef<'_>, mode: NewMode, guard: &GuardRef) -> VfsResult<OwnedFd> {
+        // The upload keeps this mode if the old file is gone by its end.
+        let bits = if mode.is_under_acl { self.inherited_bits(mode, guard)? } else { mode.bits };
+
+        let file = self.create_in_folder(staged, NewMode { bits: 0o600, ..mode }, guard)?;
+        fix_mode(&file, NewMode { bits, is_under_acl: false }, guard)?;
+        Ok(file)
+    }
+
+    /// Returns what the folder's default ACL leaves of `mode`, by trying it.
+    fn inherited_bits(&self, mode: NewMode, guard: &GuardRef) -> VfsResult<u32> {
+        let name = new_upload_name();
+        let found = stat_of(guard, create_at((&self.folder, name.as_bytes()), mode, guard)?);
+
+        let _ = rustix::fs::unlinkat(&self.folder, &name, AtFlags::empty());
+        Ok(u32::from(found?.stx_mode) & MODE_BITS)
     }
 
     /// Creates the file in its destination folder, and moves it to `staged`. It then has what any file gets there. The

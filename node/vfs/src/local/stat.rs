@@ -13,6 +13,11 @@ impl OpenRoot {
         if path.is_empty() {
             return Ok(file_stat(&fstat_fresh(guard, &self.folder)?));
         }
+        if self.shared.stranded.has_file_for(&self.path, path) {
+            // "Not found" would make a job give the file up, and a mirror delete its copy.
+            self.resolve(path, Access::Names, guard)?;
+            return Err(VfsError::Io(std::io::Error::other("a rename of the file is unfinished")));
+        }
         if !follow {
             return Ok(file_stat(&self.resolve(path, Access::Names, guard)?.stat(guard)?));
         }

@@ -11,6 +11,7 @@ use flotilla_vfs::{Durability, LocalOptions, Owner};
 use rustix::fs::{Mode, XattrFlags};
 
 use crate::fixtures::*;
+use crate::guards::Interrupt;
 
 const FOLDER: &str = "FLOTILLA_TEST_INHERITING_FOLDER";
 const SERVICE: u32 = 822;
@@ -21,14 +22,18 @@ fn give_group(folder: &Path) {
     std::fs::set_permissions(folder, Permissions::from_mode(0o2770)).unwrap();
 }
 
-/// Sets the default ACL `u::rwx,u:OFFICE:rwx,g::-,m::rwx,o::-`.
-fn give_acl(folder: &Path) {
-    let entries: [(u16, u16, u32); 5] = [(1, 7, !0), (2, 7, OFFICE), (4, 0, !0), (0x10, 7, !0), (0x20, 0, !0)];
+/// Returns the ACL `u::rwx,u:OFFICE:rwx,g::GROUP,m::rwx,o::-`.
+fn acl_with(group: u16) -> Vec<u8> {
+    let entries: [(u16, u16, u32); 5] = [(1, 7, !0), (2, 7, OFFICE), (4, group, !0), (0x10, 7, !0), (0x20, 0, !0)];
     let mut acl = 2u32.to_le_bytes().to_vec();
     for (tag, rights, id) in entries {
         acl.extend([&tag.to_le_bytes()[..], &rights.to_le_bytes(), &id.to_le_bytes()].concat());
     }
-    rustix::fs::setxattr(folder, "system.posix_acl_default", &acl, XattrFlags::empty()).unwrap();
+    acl
+}
+
+fn give_acl(folder: &Path) {
+    rustix::fs::setxattr(folder, "system.posix_acl_default", &acl_with(0), XattrFlags::empty()).unwrap();
 }
 
 /// Returns the group, the mode and the ACL.
@@ -55,12 +60,14 @@ async fn a_service_without_rights_gives_new_files_what_their_folder_gives() {
             std::fs::create_dir_all(top.path().join(name)).unwrap();
             chown(top.path().join(name), Some(SERVICE), Some(SERVICE)).unwrap();
         }
-        for name in ["group/private", "acl/private"] {
+        for name in ["group/private", "group/private-with-acl", "acl/private"] {
             let private = top.path().join(name);
             std::fs::write(&private, "old").unwrap();
             chown(&private, None, Some(OFFICE + 1)).unwrap();
             std::fs::set_permissions(&private, Permissions::from_mode(0o640)).unwrap();
         }
+        let with_acl = top.path().join("group/private-with-acl");
+        rustix::fs::setxattr(with_acl, "system.posix_acl_access", &acl_with(6), XattrFlags::empty()).unwrap();
         give_group(&top.path().join("group"));
         give_acl(&top.path().join("acl"));
         if top_gives {
@@ -83,7 +90,7 @@ async fn compare_new_files(top: &Path) {
         let folder = top.join(name);
         let root = storage.open_root(name, ACCOUNT).await.unwrap();
         let upload = root.stage(b"upload", 0o666, EPOCH, &free()).await.unwrap();
-        assert!(names_in(&folder).iter().all(|name| name == "private"));
+        assert!(names_in(&folder).iter().all(|name| name.starts_with("private")));
 
         upload.publish(Durability::Close, &free()).await.unwrap();
         open(&*root, "exclusive", EXCLUSIVE).await.unwrap();
@@ -100,6 +107,8 @@ async fn compare_new_files(top: &Path) {
         put(&*storage.open_root(name, ACCOUNT).await.unwrap(), "private", b"new").await.unwrap();
         assert_eq!(access(&top.join(name).join("private")), (gid, mode, vec![]), "a replacement opens no file");
     }
+    put(&*storage.open_root("group", ACCOUNT).await.unwrap(), "private-with-acl", b"new").await.unwrap();
+    assert_eq!(access(&top.join("group/private-with-acl")).2, acl_with(0), "named entries keep their rights");
 
     let wider = storage_at(top, LocalOptions { umask: Some(0o002), ..LocalOptions::default() }).await;
     let root = wider.open_root("group", ACCOUNT).await.unwrap();
@@ -123,4 +132,30 @@ async fn a_configured_gid_and_umask_win_over_the_folder() {
 
     let (gid, mode, acl) = access(&fixture.inside("f"));
     assert_eq!((gid, mode, acl.is_empty()), (4343, 0o100_640, false));
+}
+
+#[tokio::test]
+async fn a_replacement_is_private_while_it_is_in_its_folder() {
+    let fixture = Fixture::new().await;
+    give_acl(&fixture.inside(""));
+
+    for call in 0..40 {
+        std::fs::write(fixture.inside("f"), "old").unwrap();
+        let inherited = access(&fixture.inside("f"));
+        let folder = fixture.inside("");
+        let (sender, opened) = std::sync::mpsc::channel();
+        let guard = Interrupt::meanwhile(call, move || {
+            for name in names_in(&folder).into_iter().filter(|name| access(&folder.join(name)).1 & 0o077 != 0) {
+                sender.send(std::fs::File::open(folder.join(name)).unwrap()).unwrap();
+            }
+        });
+
+        let upload = fixture.root.stage(b"f", 0o666, EPOCH, &(guard as _)).await.unwrap();
+        assert!(opened.try_iter().all(|file| file.metadata().unwrap().ino() != upload.inode().inode), "call {call}");
+
+        // Once the old file is gone, the upload is a new file of its folder.
+        std::fs::remove_file(fixture.inside("f")).unwrap();
+        upload.publish(Durability::None, &free()).await.unwrap();
+        assert_eq!(access(&fixture.inside("f")), inherited);
+    }
 }

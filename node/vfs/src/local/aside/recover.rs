@@ -3,7 +3,6 @@
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
 
 use super::new_side_name;
@@ -14,60 +13,7 @@ use crate::local::fence::{clear, each_name};
 use crate::local::place::{EntryRef, unlink_if_present};
 use crate::local::resolve::split;
 use crate::local::system::{guarded, identity, vfs_error};
-use crate::{GuardRef, NoGuard, VfsError, VfsResult};
-
-/// Further stranded files wait for the end of the node's lease.
-const MAX_STRANDED: usize = 4096;
-
-/// What a private name holds.
-#[derive(Clone, Copy)]
-pub(super) enum Leftover {
-    /// A file that may have no other name.
-    File,
-    /// A file that has got another name, or was replaced. It must not come back.
-    SpareName,
-}
-
-struct StrandedName {
-    folder: Arc<OwnedFd>,
-    name: Vec<u8>,
-    leftover: Leftover,
-}
-
-/// The private names that a failing storage has kept this process from emptying.
-#[derive(Default)]
-pub(in crate::local) struct Stranded(Mutex<Vec<StrandedName>>);
-
-impl Stranded {
-    pub(super) fn add(&self, folder: Arc<OwnedFd>, name: Vec<u8>, leftover: Leftover) {
-        let mut all = self.0.lock();
-        if all.len() < MAX_STRANDED {
-            all.push(StrandedName { folder, name, leftover });
-        }
-    }
-
-    /// Tries once more to recover each file, in the background.
-    pub fn retry(shared: &Arc<Shared>) {
-        let all = std::mem::take(&mut *shared.stranded.0.lock());
-        if all.is_empty() {
-            return;
-        }
-
-        let shared = Arc::clone(shared);
-        tokio::task::spawn_blocking(move || {
-            let guard = &NoGuard::shared();
-            for StrandedName { folder, name, leftover } in all {
-                let unlinked = match leftover {
-                    Leftover::File => Ok(()),
-                    Leftover::SpareName => unlink_if_present(guard, (&folder, &name)),
-                };
-                if unlinked.and_then(|()| recover(&shared, (&folder, &name), guard)).is_err() {
-                    shared.stranded.add(folder, name, leftover);
-                }
-            }
-        });
-    }
-}
+use crate::{GuardRef, VfsError, VfsResult};
 
 /// Recovers all files that an ended epoch has set aside in `folder`. Several nodes may do so at once.
 pub(in crate::local) fn recover_all(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
@@ -78,7 +24,7 @@ pub(in crate::local) fn recover_all(shared: &Shared, folder: OwnedFd, guard: &Gu
     })
 }
 
-fn recover(shared: &Shared, (folder, name): EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
+pub(super) fn recover(shared: &Shared, (folder, name): EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
     // A frozen node may still move the file to its target. It cannot once the file has another name.
     let seized = [name, b".seized"].concat();
     shared.fs_kind.revalidate(guard, folder, name)?;
@@ -131,7 +77,12 @@ pub(super) fn restore(
     guard: &GuardRef,
 ) -> VfsResult<()> {
     let origin = (folder, split(path).1);
-    let restored = match shared.move_private(guard, held, origin) {
+    let moved = match shared.move_private(guard, held, origin) {
+        // A full share may forbid every link.
+        Err(VfsError::NoSpace) => shared.check_and_rename(guard, held, origin),
+        other => other,
+    };
+    let restored = match moved {
         Err(VfsError::Exists) => restore_beside(shared, held, origin, guard),
         other => other,
     };
