@@ -44,7 +44,7 @@ pub enum VfsError {
     Undecryptable(&'static str),
     #[error("not supported by this storage: {0}")]
     Unsupported(&'static str),
-    /// The file or link was created and still exists, but a later step failed.
+    /// The file or link was created or renamed and still exists, but a later step failed.
     #[error("made, and then: {0}")]
     Made(Box<VfsError>),
     /// A file was removed or replaced, but a later step failed. The caller must still measure `caught`, or the file's
@@ -74,6 +74,11 @@ impl VfsError {
     /// Converts the error of a call on an open file. "Not found" would tell a client that the name is free.
     pub(crate) fn on_open_file(self) -> Self {
         if matches!(self, VfsError::NotFound) { VfsError::Stale } else { self }
+    }
+
+    /// Returns whether the operation had changed its names before it failed.
+    pub fn follows_change(&self) -> bool {
+        matches!(self, VfsError::Made(_) | VfsError::Taken { .. })
     }
 
     /// Returns whether the storage is at fault, so that the same request may succeed later.

@@ -2,7 +2,7 @@
 
 use rustix::fs::{RenameFlags, Statx};
 
-use crate::{Durability, FileKind, GuardRef, NameUse, VfsResult};
+use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::aside::{Aside, Goal};
 use super::make_dir::access;
@@ -81,7 +81,7 @@ impl OpenRoot {
         let source = self.authorize_move(from, to, guard)?;
 
         Rename { source_root: self, from, source, target_root: self, to, epoch, guard }.to_free_name()?;
-        self.sync_rename(from, to, durability, guard)
+        self.sync_rename(from, to, durability, guard).map_err(VfsError::made)
     }
 
     pub(super) fn rename_to_unused(

@@ -54,7 +54,7 @@ impl Rename<'_> {
         let settled = self.target_root.sync_rename(self.from, self.to, durability, self.guard);
         match replaced {
             Some(captured) => captured.after_sync(settled, durability).map(Some),
-            None => settled.map(|()| None),
+            None => settled.map(|()| None).map_err(VfsError::made),
         }
     }
 

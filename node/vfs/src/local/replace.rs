@@ -97,7 +97,7 @@ impl OpenRoot {
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<()> {
-        if self.shared.replaces_open_files {
+        if self.shared.replaces_open_files && !self.is_open_here(to, guard)? {
             return self.shared.fs_kind.rename_plainly(guard, from, to);
         }
 

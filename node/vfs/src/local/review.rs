@@ -3,13 +3,14 @@
 
 use std::os::fd::OwnedFd;
 
-use rustix::fs::AtFlags;
+use rustix::fs::{AtFlags, Mode, OFlags};
+use rustix::io::Errno;
 
 use super::Shared;
 use super::fence::each_name;
 use super::internal_dir::{INTERNAL_DIR, enter_or_make};
 use super::staged::StagedFile;
-use super::system::{guarded, identity};
+use super::system::{guarded, identity, vfs_error};
 use super::temporary_names::is_temporary;
 use crate::{FileKind, GuardRef, NameUse, ReviewOutcome, VfsResult};
 
@@ -55,6 +56,18 @@ impl StagedFile {
             }
             if name == target.name && self.staging.fs_kind.lstat(guard, &target.folder, name)?.is_some() {
                 target.root.authorize(&target.folder, name, NameUse::Replace(FileKind::File), guard)?;
+                match self.staging.fs_kind.open(
+                    guard,
+                    &folder,
+                    name,
+                    OFlags::RDONLY | OFlags::NONBLOCK,
+                    Mode::empty(),
+                )? {
+                    Ok(rewritten) => _ = self.inherit_attributes(&rewritten, &target, guard)?,
+                    // A symlink has no mode of its own.
+                    Err(Errno::LOOP) => {}
+                    Err(errno) => return Err(vfs_error(errno)),
+                }
             }
             has_added = true;
             target.root.overwrite((&folder, name), (&target.folder, name), self.staging.epoch, guard)

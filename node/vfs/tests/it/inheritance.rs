@@ -159,3 +159,20 @@ async fn a_replacement_is_private_while_it_is_in_its_folder() {
         assert_eq!(access(&fixture.inside("f")), inherited);
     }
 }
+
+#[tokio::test]
+async fn a_replacement_that_a_hook_rewrites_keeps_the_old_files_mode() {
+    let fixture = Fixture::new().await;
+    put(&*fixture.root, "f", b"old").await.unwrap();
+    std::fs::set_permissions(fixture.inside("f"), Permissions::from_mode(0o600)).unwrap();
+    let upload = stage(&*fixture.root, "f", b"new").await.unwrap();
+
+    let reviewed = String::from_utf8(upload.begin_review(&free()).await.unwrap()).unwrap();
+    let reviewed = fixture.folder.path().join(reviewed);
+    std::fs::remove_file(&reviewed).unwrap();
+    std::fs::write(&reviewed, "rewritten").unwrap();
+    upload.end_review(true, &free()).await.unwrap();
+
+    assert_eq!(get(&*fixture.root, "f").await.unwrap(), b"rewritten");
+    assert_eq!(access(&fixture.inside("f")).1, 0o100_600);
+}

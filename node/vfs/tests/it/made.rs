@@ -63,6 +63,27 @@ async fn whatever_ends_a_remove_or_a_posix_rename_after_the_file_was_taken_from_
     require_all([removed, replaced]);
 }
 
+#[tokio::test]
+async fn whatever_ends_a_rename_to_a_free_name_after_the_move_says_so() {
+    let fixture = Fixture::new().await;
+    let mut seen = [Vec::new(), Vec::new()];
+
+    for allowed in 0..CHECKS {
+        for is_posix in [false, true] {
+            put(&*fixture.root, "f", b"x").await.unwrap();
+            let to = format!("{is_posix}-{allowed}");
+            let guard = StopAfter::new(allowed) as _;
+
+            let outcome = match is_posix {
+                false => fixture.root.rename(b"f", to.as_bytes(), EPOCH, Durability::Close, &guard).await,
+                true => fixture.root.rename_over(b"f", to.as_bytes(), EPOCH, Durability::Close, &guard).await.map(drop),
+            };
+            seen[usize::from(is_posix)].push(require_told(&fixture, &to, outcome));
+        }
+    }
+    require_all(seen);
+}
+
 fn require_all(operations: [Vec<&'static str>; 2]) {
     for seen in operations {
         for what in ["not made", "made", "done"] {

@@ -6,7 +6,7 @@ use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::{FileKind, GuardRef, VfsError};
 
 use super::move_objects::ObjectRename;
-use super::rename::authorize_upload;
+use super::rename::{authorize_upload, report_if_moved};
 use super::rename_guard::RenameGuard;
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -67,6 +67,7 @@ async fn replace(
     let (guard, measuring) = (RenameGuard::guard(mount, change, rights), change.account.begin_capture());
     let renamed = root.rename_over(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
     drop(guard);
+    report_if_moved(&renamed, (mount, from), (mount, to)).await;
     if matches!(renamed, Ok(_) | Err(VfsError::Taken { .. })) {
         replace_own(mount, replaced).await;
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::{FileVerb, Permission};
-use flotilla_vfs::VfsError;
+use flotilla_vfs::{VfsError, VfsResult};
 
 use super::move_objects::ObjectRename;
 use super::rename_guard::RenameGuard;
@@ -45,6 +45,8 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     } else {
         let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights));
         let renamed = root.rename(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard).await;
+        drop(guard);
+        report_if_moved(&renamed, (&mount, &from), (&mount, &to)).await;
         renamed.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {
@@ -53,6 +55,14 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     mount.end_notes_at(&work, &to).await?;
     mount.before_answer(&work).await?;
     mount.report_command(FileVerb::Rename, &from, Some(&to)).await
+}
+
+/// Reports a rename that has failed only after its move, because the file at the new name may be owed a job.
+pub(super) async fn report_if_moved<T>(renamed: &VfsResult<T>, from: (&Mount, &VPath), to: (&Mount, &VPath)) {
+    if renamed.as_ref().is_err_and(VfsError::follows_change) {
+        // The client gets the rename's own error.
+        let _ = from.0.report_rename_to(from.1, to.0, to.1).await;
+    }
 }
 
 async fn exists(mount: &Mount, rights: &Arc<RightsGuard>, path: &VPath) -> Result<bool, FileError> {

@@ -13,6 +13,7 @@ use crate::ledger::Charge;
 use crate::rules::rights::RightsGuard;
 use crate::session::mount::Claim;
 use crate::session::verb::RenameGuard;
+use crate::session::verb::rename::report_if_moved;
 
 struct Rename<'a> {
     source: &'a Side<'a>,
@@ -119,6 +120,9 @@ impl Rename<'_> {
             guard: Arc::clone(&arriving),
         };
         let leaving = RenameGuard::guard(source.mount, &source.change, Arc::clone(&source.change.guard));
-        roots.0.rename_into((from.as_bytes(), file.inode), roots.1, to, &leaving).await
+        let renamed = roots.0.rename_into((from.as_bytes(), file.inode), roots.1, to, &leaving).await;
+
+        report_if_moved(&renamed, (source.mount, source.path), (target.mount, target.path)).await;
+        renamed
     }
 }
