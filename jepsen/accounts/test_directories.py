@@ -165,6 +165,8 @@ def test_a_hook_for_keys_gives_the_password_of_the_second_step(nodes, name):
 
 
 def test_spellings_are_one_user_if_the_hook_accepts_both(nodes, name, aside):
+    # Without two letters in a row, upper case and title case are the same.
+    name += "xy"
     spellings, together = [name, name.upper(), name.title()], threading.Barrier(3)
 
     def as_typed(asked):

@@ -54,6 +54,11 @@ async fn lent_room_goes_to_no_other_upload_also_when_the_borrower_shrinks_or_fai
 async fn neither_the_lent_file_nor_its_borrower_gets_another_name() {
     let (town, one, two) = with_a_large_file().await;
     let borrower = begin(one.session(), "/f", &[2; LARGE]).await;
+
+    // A refusal may probe the borrower's client, and would end a session that does not answer.
+    let client = Arc::downgrade(one.session().connection());
+    one.session().connection().set_probe(Box::new(move || client.upgrade().iter().for_each(|it| it.note_answer())));
+
     for by in [one.session(), two.session()] {
         for refused in [by.rename(b"/f", b"/g").await, by.posix_rename(b"/f", b"/g").await] {
             assert!(refused.unwrap_err().to_string().contains("no room for both"));
