@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
-use super::{Disk, DiskResult, Error, Ino, ROOT};
+use super::{Body, Disk, DiskResult, Error, Ino, ROOT};
 
 /// The protocol that a mount imitates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -20,8 +20,16 @@ pub enum Protocol {
 
 impl Protocol {
     pub(super) fn check_not_stale(self, disk: &Disk, ino: Ino) -> DiskResult<()> {
-        let is_stale = self == Protocol::Nfs && ino != ROOT && disk.stat(ino)?.links == 0;
-        if is_stale { Err(Error::Stale) } else { Ok(()) }
+        if self == Protocol::Posix || ino == ROOT || disk.stat(ino)?.links > 0 {
+            return Ok(());
+        }
+
+        match (self, disk.get(ino)?.body) {
+            (Protocol::Nfs, _) => Err(Error::Stale),
+            // SMB names a folder by its path in each request.
+            (_, Body::Folder(_)) => Err(Error::Missing),
+            _ => Ok(()),
+        }
     }
 
     /// Imitates `fs.protected_hardlinks` on a server that squashes root.
