@@ -88,6 +88,12 @@ async fn a_full_disk_under_the_files_fails_uploads_clearly_and_is_over_when_room
     assert!(sftp.raw.close(&handle).await.is_err(), "broken promise P5");
     assert_eq!(sftp.download("/good").await.unwrap(), good, "broken promise P5: what was there is whole");
     assert_eq!(lab.stored("roomy").unwrap(), (4 * MIB, 1), "broken promise P5: nothing else became visible");
+
+    // The synced part is kept and counted, if the upload had run for a second.
+    if let Ok(kept) = sftp.raw.stat("/open").await {
+        assert_eq!(kept.attrs.size, Some(32767));
+        sftp.raw.remove("/open").await.unwrap();
+    }
     counted(&lab, "roomy", 4 * MIB, 1).await;
 
     drop(filling);
