@@ -383,7 +383,8 @@ def test_a_broken_directory_lets_nobody_in_and_bans_nobody(nodes, name):
     with paramiko.Transport(line) as guesser:
         guesser.connect()
         for password in ["guess", "breaks the hook"]:
-            pytest.raises(paramiko.SSHException, guesser.auth_password, name, password)
+            # paramiko's fallback to another method would race with the node's disconnect.
+            pytest.raises(paramiko.SSHException, guesser.auth_password, name, password, fallback=False)
             assert nodes.hooks.asked["auth", name][-1]["password"] == password
     soon(lambda: source in str(nodes.get("logins/held")), 20)
 

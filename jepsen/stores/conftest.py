@@ -16,7 +16,7 @@ REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).parents[2]
 
 
 def pytest_terminal_summary(terminalreporter):
-    """Records the tests that passed only on their second run, for .ci/flaky."""
+    """Records the tests that passed only on their second run, for .ci/flaky. Shows the first failure of the others."""
     stats = terminalreporter.stats
     failed = {report.nodeid for report in stats.get("failed", []) + stats.get("error", [])}
     for report in stats.get("rerun", []):
@@ -24,6 +24,9 @@ def pytest_terminal_summary(terminalreporter):
             REPORTS.mkdir(parents=True, exist_ok=True)
             (REPORTS / f"{terminalreporter.config.rootpath.name} {report.nodeid.replace('/', '-')}.flaky").write_text(report.longreprtext)
             terminalreporter.line(f"FLAKY {report.nodeid}")
+        else:
+            terminalreporter.section(f"the first run of {report.nodeid}", sep="_")
+            terminalreporter.line(report.longreprtext)
 
 
 @pytest.fixture(autouse=True)
