@@ -74,6 +74,10 @@ async fn uploads_replace_and_yield_what_they_replaced(storage: &dyn Storage) {
         let old = root.stat(b"f", false, &free()).await.unwrap().inode;
         let staged = stage(&*root, "f", b"new").await.unwrap();
         assert_eq!(root.stat(b"f", false, &free()).await.unwrap().size, 8);
+        // A share closes files in the background, and gives no credit for one that is still open.
+        if !is_on_share().await {
+            assert_eq!(get(&*root, "f").await.unwrap(), b"old file");
+        }
         let caught = staged.publish(durability, &free()).await.unwrap().unwrap();
         assert_eq!(get(&*root, "f").await.unwrap(), b"new");
         match caught.measure_and_unlink(&free()).await.unwrap() {
@@ -266,7 +270,11 @@ async fn posix_renames_replace_and_credit(storage: &dyn Storage) {
         let caught = root.rename_over(b"a", b"b", EPOCH, durability, &free()).await.unwrap();
         assert_eq!(list(&*root, "").await.unwrap(), ["b"]);
         assert_eq!(get(&*root, "b").await.unwrap(), b"aaa");
-        match settle(caught).await.unwrap() {
+        let claim = settle(caught).await.unwrap();
+        if !is_on_share().await {
+            assert_eq!(claim.is_some(), storage.capability().hard_links);
+        }
+        match claim {
             Some(claim) => assert_eq!((claim.bytes, claim.files, claim.inode), (2, 1, old)),
             None => assert!(!storage.capability().hard_links),
         }

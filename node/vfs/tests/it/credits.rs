@@ -57,6 +57,9 @@ async fn the_folder_is_synced_before_a_credit_is_measured() {
     }
     // With `close`, the removal has made that sync already.
     assert_eq!(calls[1], calls[0] + 1);
+    if !is_on_share().await {
+        assert_eq!(calls[0], 2, "a stat and an unlink");
+    }
 }
 
 #[tokio::test]

@@ -131,8 +131,12 @@ impl Outcome {
         (self.ledger.charged - credited, self.ledger.files - files)
     }
 
-    /// Two nodes can capture one file by a link. Apply then credits it once (protocol rule 6.2).
-    fn assert_nothing_is_counted_short(mut self) {
+    /// On a share, two nodes can claim one file. Apply then credits it once (protocol rule 6.2).
+    async fn assert_nothing_is_counted_short(mut self) {
+        if !is_on_share().await {
+            self.assert_each_claim_is_of_another_file();
+        }
+
         let mut credited = HashSet::new();
         self.ledger.claims.retain(|claim| credited.insert((claim.inode, claim.handle)));
 
@@ -151,7 +155,7 @@ async fn uploads_and_removes_of_one_name_on_two_nodes_are_counted_exactly() {
     for removes in [false, true] {
         let outcome = race(DisabledFeatures::default(), Mix { removes, renames: false }).await;
         if is_on_share().await {
-            outcome.assert_nothing_is_counted_short();
+            outcome.assert_nothing_is_counted_short().await;
             continue;
         }
         outcome.assert_each_claim_is_of_another_file();
@@ -166,12 +170,12 @@ async fn uploads_and_removes_of_one_name_on_two_nodes_are_counted_exactly() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn with_posix_renames_in_between_nothing_is_counted_short() {
     let outcome = race(DisabledFeatures::default(), Mix { removes: true, renames: true }).await;
-    outcome.assert_nothing_is_counted_short();
+    outcome.assert_nothing_is_counted_short().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn without_rename_flags_nothing_is_counted_short() {
     let without = DisabledFeatures { exchange: true, no_replace: true, hard_links: false };
     let outcome = race(without, Mix { removes: true, renames: true }).await;
-    outcome.assert_nothing_is_counted_short();
+    outcome.assert_nothing_is_counted_short().await;
 }
