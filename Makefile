@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -94,6 +94,12 @@ test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, a
 	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
 	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
+UPLOAD_TESTS = jepsen/uploads/conftest.py $(wildcard jepsen/uploads/test_*.py)
+test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and kills, compared with OpenSSH and vsftpd (under two minutes)
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint $(UPLOAD_TESTS)
+	.ci/lint-python $(TARGET)/tmp/python-lint $(filter-out $(UPLOAD_TESTS),$(wildcard jepsen/uploads/*.py))
+	jepsen/uploads/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
+
 test-accounts: test-needs test-programs ## groups, folders, directories, second factors, rules, bans and their import, with real clients and servers
 	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/accounts
 	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
@@ -166,6 +172,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
 	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
+	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads ARGS=
 	$(SIM) soak $(LONG) $(NEW_SEED)
 	$(TARGET)/debug/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(LONG) --seed $(NEW_SEED) -o $(OUT) $(ARGS)
 

@@ -1,0 +1,346 @@
+"""Sends a node's recorded requests to the reference, which gives every expected byte and answer.
+
+The mirror only decides when the reference gets a request. An upload's requests are held until its publication, and
+an edit's are sent at once. Where more than one order is allowed, `choose` picks one.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import PurePath
+
+from reference import Reference, read_tree
+from steps import Answer, Case, Event, Step, Tree, is_ftp, user_of
+from upload import Upload
+
+QUESTIONS = ["read", "fstat", "stat", "lstat", "list", "get"]
+RENAMES = ["rename", "posix-rename"]
+
+
+class Mirror:
+    def __init__(self, case: Case, reference: Reference, scratch: Reference, choose: Callable[[int], int]) -> None:
+        self.case, self.reference, self.scratch, self.choose = case, reference, scratch, choose
+        self.uploads: dict[str, Upload] = {}
+        # Each open download, with all that its file has held since the OPEN.
+        self.downloads: dict[str, list[Answer]] = {}
+        self.stored: Tree = {}
+        # The last size that each session got for each name, and those sizes that another session has outdated.
+        self.sizes: dict[tuple[str, str], int] = {}
+        self.outdated: set[tuple[str, str]] = set()
+        # Those sizes that were an unfinished upload's, until the session acts on them.
+        self.promised: dict[tuple[str, str], int] = {}
+        reference.reset()
+
+    def may(self) -> bool:
+        return self.choose(2) == 1
+
+    def at(self, name: str) -> list[Upload]:
+        return [one for one in dict.fromkeys(self.uploads.values()) if name and one.name == name]
+
+    def below(self, folder: str) -> list[Upload]:
+        return [one for one in dict.fromkeys(self.uploads.values()) if one.name.startswith(folder + "/")]
+
+    def held_by(self, session: str, name: str) -> list[Upload]:
+        return [one for one in self.at(name) if one.session == session and one.state == "open" and one.held]
+
+    def own_draft(self, session: str, name: str) -> Upload | None:
+        return next((one for one in self.held_by(session, name) if not one.may_become_edit), None)
+
+    def unfinished(self, session: str, name: str) -> list[Upload]:
+        return [one for one in self.at(name) if one.user == user_of(session) and one.held]
+
+    def name_of(self, step: Step) -> str:
+        if step.verb == "symlink":
+            return step.target
+        if step.verb in ["open", "stat", "get", "chmod", "truncate"]:
+            return self.reference.resolve(step.name)
+        return self.uploads[step.handle].name if step.handle in self.uploads else step.name
+
+    def is_stored(self, name: str) -> bool:
+        return isinstance(self.stored.get(name), bytes)
+
+    def apply(self, event: Event) -> Answer:
+        """Returns the reference's answer. A request that the node has refused changes no file."""
+        step = event.step
+        name = self.name_of(step)
+        if step.flags == "read" or step.handle in self.downloads:
+            return self.download(event)
+
+        for path in [name, step.target] if step.name else []:
+            for overlay in self.held_by(step.session, path):
+                if overlay.may_become_edit and not self.may():
+                    self.publish(overlay)
+        actor = self.own_draft(step.session, name) if step.verb in [*RENAMES, "truncate"] else None
+        is_edit = step.handle in self.uploads and not self.uploads[step.handle].held
+
+        if step.cut_sessions() or step.verb == "calm":
+            answer = self.cut(event)
+        elif step.verb == "open":
+            answer = self.open(event, name)
+        elif step.handle:
+            answer = self.on_handle(event, self.uploads[step.handle])
+        else:
+            answer = self.on_path(event, name)
+
+        changed = self.note_changes(event, name)
+        self.note_sizes(event, name, answer, changed)
+        for upload in self.uploads.values():
+            if upload.name in changed and upload is not self.uploads.get(step.handle, actor):
+                upload.is_overtaken = True
+                upload.is_replaced |= not is_edit
+        return answer
+
+    def download(self, event: Event) -> Answer:
+        step, answer = event.step, self.reference.send(event.step)
+        if step.verb == "open":
+            self.downloads[step.handle] = [self.reference.send(replace(step, verb="read"))]
+            return answer if event.answer.ok else self.downloads[step.handle][0]
+        return event.answer if step.verb == "read" and event.answer in self.downloads[step.handle] else answer
+
+    def note_changes(self, event: Event, name: str) -> set[str]:
+        """Reads the reference's files again, and returns the names that the event has touched."""
+        for handle, versions in self.downloads.items():
+            versions.append(self.reference.send(Step("A", "read", handle)))
+
+        step = event.step
+        before, self.stored = self.stored, read_tree(self.reference.root)
+        changed = {path for path in before | self.stored if before.get(path) != self.stored.get(path)}
+        if event.answer.ok and step.verb in ["close", "fsync", "remove", "truncate", *RENAMES]:
+            changed |= {name, step.target}
+        return changed
+
+    def note_sizes(self, event: Event, name: str, expected: Answer, changed: set[str]) -> None:
+        step, own = event.step, (event.step.session, name)
+        if step.verb in ["stat", "lstat"] or (event.answer.ok and step.verb not in QUESTIONS):
+            self.promised.pop(own, None)
+            self.promised.pop((step.session, step.target), None)
+
+        if step.verb in ["stat", "lstat"]:
+            self.sizes[own] = event.answer.value if isinstance(event.answer.value, int) else 0
+            self.outdated.discard(own)
+            if event.answer.ok and event.answer != expected:
+                self.promised[own] = self.sizes[own]
+            elif step.verb == "lstat" and self.unfinished(*own):
+                self.outdated.add(own)
+        elif step.verb not in QUESTIONS:
+            self.outdated |= {key for key in self.sizes if key[0] != step.session and key[1] in {name, *changed}}
+
+    def open(self, event: Event, name: str) -> Answer:
+        step = replace(event.step, name=name)
+        draft = self.own_draft(step.session, name)
+        if not event.answer.ok:
+            return self.trial(draft or self.last_cut(step.session, name), event.step)
+
+        if draft and not ("symlink" in self.stored.values() and self.may()):
+            answer = self.trial(draft, step)
+            self.uploads[step.handle] = draft
+            draft.held.append(step)
+            draft.record(step)
+            return answer
+
+        upload = Upload(step, name, self.is_stored(name), handles={step.handle})
+        if not upload.has("trunc") and not upload.has("excl"):
+            upload.promised_size = self.promised.get((step.session, name))
+            self.choose_beginning(upload)
+        self.uploads[step.handle] = upload
+
+        is_edit = upload.has("excl") or (upload.replaces and not upload.has("trunc") and not upload.continues)
+        if is_edit and not self.case.has_versions:
+            if upload.is_overlay:
+                upload.held, upload.opened_early = [step], True
+            return self.reference.send(event.step)
+
+        if upload.has("excl") and self.may():
+            upload.held = [replace(step, flags=step.flags.replace(",excl", ""))]
+            return self.reference.send(event.step)
+
+        answer = self.trial(upload, event.step, make_folder=self.case.storage == "s3")
+        upload.held = [step]
+        return answer
+
+    def last_cut(self, session: str, name: str) -> Upload | None:
+        latest = self.unfinished(session, name)[-1:]
+        return next((one for one in latest if one.kept_sizes and not one.is_overtaken), None)
+
+    def choose_beginning(self, upload: Upload) -> None:
+        """Lets an upload go on from an unfinished one, which may have lost its tail."""
+        earlier = upload.earlier = self.unfinished(upload.session, upload.name)
+        options: list[tuple[Upload | None, bytes]] = []
+        for one in reversed(earlier):
+            for size in one.kept_sizes:
+                # An append has no offset, so only a client that knows of the loss can make up for it.
+                if not upload.has("append") or size in [len(one.content), self.sizes.get((upload.session, one.name))]:
+                    options.append((one, one.content[:size]))
+            if one.replaces and one.state == "cut" and (one.is_whole or one.continues):
+                options.append((one, b""))
+
+        if not options or not any(one.guards_name for one in earlier) or upload.is_overlay:
+            options.append((None, b""))
+        upload.continues, upload.beginning = options[self.choose(len(options))]
+
+    def on_handle(self, event: Event, upload: Upload) -> Answer:
+        step = event.step
+        upload.record(step)
+
+        if not event.answer.ok:
+            if step.verb in ["write", "close"] or (step.verb in ["ftruncate", "fsync"] and self.may()):
+                self.abandon(upload, event)
+                upload.state = "failed"
+            return Answer()
+        if not upload.name:
+            return event.answer
+        if upload.state == "failed" and upload.held and step.verb == "close":
+            return Answer(False, reason="the upload has failed")
+
+        if upload.held and self.is_published_by(step, upload):
+            self.publish(upload)
+        if step.verb == "close" and not upload.handles:
+            upload.state = "closed"
+
+        if not upload.held:
+            return self.reference.send(step)
+        if step.verb in QUESTIONS:
+            return event.answer if upload.is_overtaken else self.trial(upload, step)
+        upload.held.append(step)
+        return Answer()
+
+    def is_published_by(self, step: Step, upload: Upload) -> bool:
+        if step.verb == "close" or (step.verb == "fsync" and not self.case.has_versions):
+            return True
+
+        # An overlay turns out to be an edit.
+        is_edit = upload.may_become_edit and not (upload.is_overlay and upload.is_sequential)
+        is_edit |= upload.opened_early and self.stored.get(upload.opening.name) is None
+        return is_edit and step.verb in ["write", "ftruncate"] and not self.may()
+
+    def publish(self, upload: Upload) -> None:
+        if upload.opened_early and not self.may():
+            for step in upload.held[1:]:
+                self.reference.send(step)
+        else:
+            if self.reference.has_other_links(upload.name) and not self.may():
+                self.reference.detach(upload.name)
+            if self.stored.get(upload.name) == "symlink":
+                self.reference.send(Step("A", "remove", name=upload.name))
+            self.replay(upload, self.reference)
+
+        upload.held = []
+        if upload.is_whole or upload.continues:
+            self.forget_cuts(upload.session, upload.name)
+
+    def forget_cuts(self, session: str, name: str) -> None:
+        for one in self.unfinished(session, name):
+            if one.state != "open" and not one.handles:
+                one.held = []
+
+    def replay(self, upload: Upload, server: Reference, make_folder: bool = True) -> None:
+        """Sends the held requests, as if the upload began now and at its present name."""
+        if make_folder:
+            server.send(Step("A", "mkdir", name=str(PurePath(upload.name).parent)))
+
+        # A cut upload counts once, and empties the file only if it had asked for that.
+        if upload.continues and upload.continues.held:
+            flags = "write,creat,trunc" if upload.continues.began_whole else "write,creat"
+            server.send(Step("A", "open", "cut", upload.name, flags=flags))
+            server.send(Step("A", "write", "cut", letter=upload.beginning, size=1))
+
+        for step in upload.held:
+            flags = step.flags + ",creat" if "trunc" in step.flags else step.flags
+            server.send(replace(step, name=upload.name, flags=flags))
+
+    def trial(self, draft: Upload | None, step: Step, make_folder: bool = True) -> Answer:
+        """Returns the answer on a copy of the files, in which the draft has its name."""
+        self.scratch.reset(self.reference)
+        if draft:
+            self.replay(draft, self.scratch, make_folder)
+            if is_ftp(draft.session):
+                self.scratch.release(draft.opening.handle)
+        return self.scratch.send(step)
+
+    def on_path(self, event: Event, name: str) -> Answer:
+        step = event.step
+        draft, covered = self.own_draft(step.session, name), self.own_draft(step.session, step.target)
+
+        if step.verb in QUESTIONS:
+            if draft and draft.is_overtaken:
+                return event.answer
+            return self.trial(draft, step) if draft else self.reference.send(step)
+
+        inner = None
+        for upload in self.below(name) if step.verb == "rmdir" else []:
+            inner = inner or self.own_draft(step.session, upload.name)
+
+        if not event.answer.ok:
+            return self.trial(covered or draft or inner, step)
+
+        if self.case.storage == "s3" and "/" in (step.target or name) and "d" in event.stored:
+            self.reference.send(Step("A", "mkdir", name="d"))
+
+        answer = self.trial(draft or covered or inner, step)
+        if covered:
+            covered.name = ""
+        if draft:
+            self.change_draft(draft, step)
+            return answer
+
+        self.reference.send(step)
+        if step.verb == "remove":
+            if self.unfinished(step.session, name):
+                answer = Answer()
+            self.forget_cuts(step.session, name)
+        if step.verb in RENAMES:
+            self.follow_rename(name, step.target)
+        return answer
+
+    def change_draft(self, draft: Upload, step: Step) -> None:
+        if step.verb == "truncate":
+            resize = replace(step, verb="ftruncate", handle=min(draft.handles))
+            draft.held.append(resize)
+            draft.record(resize)
+        elif step.verb == "remove":
+            self.reference.send(step)
+            draft.name = ""
+        elif step.verb in RENAMES:
+            if not draft.is_overtaken or self.may():
+                self.reference.send(step)
+            draft.name = step.target
+            draft.opened_early = False
+            # The draft replaces whatever the target holds.
+            if not draft.replaces and not draft.continues:
+                draft.held.insert(0, Step("A", "remove"))
+
+    def follow_rename(self, name: str, target: str) -> None:
+        for upload in self.at(name):
+            if upload.handles and not upload.held:
+                upload.name = target
+        for upload in self.below(name):
+            upload.is_overtaken = upload.is_replaced = True
+            if not upload.held or not self.may():
+                upload.name = target + upload.name.removeprefix(name)
+
+    def cut(self, event: Event) -> Answer:
+        for upload in self.uploads.values():
+            if upload.session not in event.step.cut_sessions() or not upload.handles:
+                continue
+
+            upload.handles.clear()
+            self.abandon(upload, event)
+            self.outdated |= {key for key in self.sizes if key[1] == upload.name}
+            if upload.state == "open":
+                upload.state = "cut"
+                content = self.trial(upload, Step("A", "get", name=upload.name)).value
+                upload.content = content if isinstance(content, bytes) else b""
+                sizes = {size for name, size in event.parts if name == PurePath(upload.name).name}
+                upload.kept_sizes = tuple(size for size in sorted(sizes) if 0 < size <= len(upload.content))
+
+        self.sizes = {key: size for key, size in self.sizes.items() if key[0] not in event.step.cut_sessions()}
+        self.outdated &= set(self.sizes)
+        self.promised = {key: size for key, size in self.promised.items() if key in self.sizes}
+        return Answer()
+
+    def abandon(self, upload: Upload, event: Event) -> None:
+        """Ends an edit over FTP. It leaves as many of its bytes as have arrived."""
+        if transfer := self.reference.transfers.get(upload.opening.handle):
+            before, after = (len(tree.get(upload.name, b"")) for tree in [self.stored, event.stored])
+            if not (upload.is_overtaken and self.may()):
+                transfer.unsent = transfer.unsent[: max(after - before, 0)]
+            self.reference.release(upload.opening.handle)

@@ -1,0 +1,59 @@
+"""Tests that the judge rejects wrong runs, and accepts the right run of the same steps. No node takes part."""
+
+from dataclasses import replace
+
+import pytest
+from steps import Answer, Case, Event, Step
+
+REFUSED = Answer(False)
+OLD_FILE = ["A open h0 a write,creat,trunc", "A write h0 0 4", ("A close h0", {"a": b"AAAA"})]
+REPLACEMENT = [*OLD_FILE, "B open h1 a write,creat,trunc", "B write h1 0 3"]
+APPENDS = ["A open h1 a write,creat,append", "B open h2 a write,creat,append", "A write h1 0 1", "B write h2 0 1"]
+
+# Each has the earlier steps, the last step, its right outcome and a wrong one.
+RUNS = {
+    "a lost append": ([*APPENDS, ("A close h1", {"a": b"A"})], "B close h2", {"a": b"AB"}, {"a": b"B"}),
+    "a lost folder": (
+        [("A mkdir d", {"d": "folder"}), "A open h1 d/a write,creat,trunc", ("C rmdir d", {})],
+        "A close h1",
+        {"d": "folder", "d/a": b""},
+        REFUSED,
+    ),
+    "a mixture by scp": ([*OLD_FILE, "B open h1 a write,creat"], "B write h1 0 2", Answer(), {"a": b"BBAA"}),
+    "a lost fsync": (["A open h1 a write,creat", "A write h1 0 1"], "A fsync h1", {"a": b"A"}, {}),
+    "a published cut": (REPLACEMENT, "B cut", Answer(), {"a": b"BBB"}),
+    "half a download": (REPLACEMENT, "C get a", Answer(value=b"AAAA"), Answer(value=b"BBB")),
+    "joined versions": ([*REPLACEMENT, "A open h2 a write,creat"], "A write h2 4 1", REFUSED, {"a": b"AAAAA"}),
+    "a refused resume": (
+        [*REPLACEMENT, "B cut", ("A stat a", Answer(value="no size"))],
+        "A open h2 a write,creat,append",
+        Answer(),
+        REFUSED,
+    ),
+    "a lost APPE": (
+        [*OLD_FILE, "F open h1 a write,creat,append", "F write h1 0 1"],
+        "F close h1",
+        {"a": b"AAAAF"},
+        Answer(),
+    ),
+}
+
+
+def events_of(lines):
+    """A line may come with its answer, or with the files after it. Each session writes its own letter."""
+    events, stored = [], {}
+    for line in lines:
+        text, outcome = line if isinstance(line, tuple) else (line, Answer())
+        if isinstance(outcome, dict):
+            stored, outcome = outcome, Answer()
+        events.append(Event(replace(Step.parse(text), letter=text[0].encode()), outcome, stored))
+    return events
+
+
+@pytest.mark.parametrize("name", RUNS)
+def test_only_the_wrong_outcome_is_a_violation(verdict, name):
+    earlier, last, right, wrong = RUNS[name]
+    case = Case("folder", 0, ())
+
+    assert verdict(case, events_of([*earlier, (last, right)])) is None
+    assert verdict(case, events_of([*earlier, (last, wrong)])) is not None

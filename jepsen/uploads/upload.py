@@ -1,0 +1,101 @@
+"""What the clients' side knows of one upload."""
+
+from dataclasses import dataclass, field
+from typing import Literal
+
+from steps import Step, user_of
+
+
+@dataclass(eq=False)
+class Upload:
+    opening: Step
+    # The present name, with symlinks resolved. It is empty once the upload's own session has removed it.
+    name: str
+    # Whether a file was stored at the name when the upload began.
+    replaces: bool
+    state: Literal["open", "closed", "cut", "failed"] = "open"
+    handles: set[str] = field(default_factory=set)
+    # The requests that the reference gets at publication. There are none while the upload is written in place.
+    held: list[Step] = field(default_factory=list)
+    # Whether the reference got the OPEN at once, although it is held too.
+    opened_early: bool = False
+    # Its user's unfinished uploads at the name, at the time of the OPEN.
+    earlier: list["Upload"] = field(default_factory=list)
+    # The unfinished upload that this one continues, and the bytes that it takes over.
+    continues: "Upload | None" = None
+    beginning: bytes = b""
+    # After a cut: the acknowledged bytes, and the lengths to which they may have shrunk.
+    content: bytes = b""
+    kept_sizes: tuple[int, ...] = ()
+    # Whether somebody else has changed the name or its file since the OPEN.
+    is_overtaken: bool = False
+    # Whether more than an edit in place has done so.
+    is_replaced: bool = False
+    # The length of an unfinished upload that the session was given before the OPEN.
+    promised_size: int | None = None
+    # The offset of the first write, the end of the last, and whether each began where the one before had ended.
+    start: int | None = None
+    end: int = 0
+    is_sequential: bool = True
+    # Whether a size or a further OPEN has cut off all bytes that the upload did not write.
+    has_truncated: bool = False
+
+    @property
+    def session(self) -> str:
+        return self.opening.session
+
+    @property
+    def user(self) -> str:
+        return user_of(self.session)
+
+    def has(self, flag: str) -> bool:
+        return flag in self.opening.flags
+
+    @property
+    def is_overlay(self) -> bool:
+        """Whether this may be a whole file that is sent without TRUNC, as by scp."""
+        return self.replaces and self.opening.flags == "write,creat" and not self.start and not self.beginning
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether the result owes nothing to an earlier file."""
+        return self.has("trunc") or self.has_truncated
+
+    @property
+    def began_whole(self) -> bool:
+        return self.is_whole or bool(self.continues and self.continues.began_whole)
+
+    @property
+    def may_become_edit(self) -> bool:
+        return self.opened_early and not self.is_whole
+
+    @property
+    def is_resumable(self) -> bool:
+        is_draft = self.has("trunc") or bool(self.continues or self.kept_sizes)
+        return self.state == "cut" and is_draft and not self.is_overtaken
+
+    @property
+    def guards_name(self) -> bool:
+        """Whether its user would join two versions by going on from the stored file."""
+        if not self.replaces or self.is_overtaken or not self.held:
+            return False
+        if self.is_overlay and not self.continues:
+            return self.state == "cut" and self.start == 0 and self.is_sequential
+        return self.has("trunc") or self.continues is not None
+
+    def record(self, step: Step) -> None:
+        if step.verb == "write":
+            if self.start is None:
+                self.start = self.end = step.offset
+            self.is_sequential &= step.offset == self.end
+            self.end = step.offset + step.size
+        elif step.verb == "ftruncate":
+            is_covered = self.is_sequential and not self.start and not self.has("append") and step.size <= self.end
+            self.has_truncated |= is_covered or step.size == 0
+            self.is_sequential &= step.size == self.end
+        elif step.verb == "open":
+            self.handles.add(step.handle)
+            self.has_truncated |= "trunc" in step.flags
+            self.is_sequential = False
+        elif step.verb == "close":
+            self.handles.remove(step.handle)

@@ -1,0 +1,106 @@
+"""The answers that may differ from the reference's. No waiver covers stored bytes or the content of a download."""
+
+from mirror import RENAMES, Mirror
+from steps import Event, Step, is_ftp
+from upload import Upload
+
+
+def waiver_for(event: Event, mirror: Mirror) -> str | None:
+    """Names the waiver that fits. The mirror has not got the event yet."""
+    step, answer = event.step, event.answer
+    if answer.ok:
+        return other_size(event, mirror)
+    if mirror.case.quota_bytes and "quota" in answer.reason.lower():
+        return "the quota is full"
+    if step.handle in mirror.uploads:
+        return refused_on_handle(step, mirror.uploads[step.handle], mirror)
+    return refused_on_path(step, mirror)
+
+
+def other_size(event: Event, mirror: Mirror) -> str | None:
+    step, size = event.step, event.answer.value
+    earlier = mirror.unfinished(step.session, mirror.name_of(step))
+
+    if step.verb in ["stat", "lstat"] and any(size in one.kept_sizes for one in earlier):
+        return "a cut upload shows its kept length"
+    if step.verb == "stat" and size == "no size" and earlier:
+        return "STAT has no size if nothing is kept"
+    return None
+
+
+def refused_on_path(step: Step, mirror: Mirror) -> str | None:
+    name = mirror.name_of(step)
+    draft, earlier = mirror.own_draft(step.session, name), mirror.unfinished(step.session, name)
+    is_download = step.verb == "get" or step.flags == "read"
+    is_cut = any(one.state == "cut" for one in earlier) or (step.session, name) in mirror.promised
+
+    if step.verb == "stat" and is_ftp(step.session) and earlier:
+        return "SIZE fails at an unfinished replacement"
+    if (is_download or step.verb == "truncate") and is_cut:
+        return "a cut upload stops its user's downloads and SETSTAT of a size"
+    if step.verb == "link" and (draft or not mirror.is_stored(name)):
+        return "only a stored file can be linked"
+    if draft and name != step.name:
+        return "no symlink leads to a draft"
+    if step.verb in RENAMES and mirror.case.has_versions and draft and draft.replaces and not draft.has("trunc"):
+        return "an open version cannot be renamed"
+    if step.verb == "read" and mirror.case.storage == "s3":
+        return "a download from S3 fails if its file changes" if len(set(mirror.downloads[step.handle])) > 1 else None
+
+    if "write" not in step.flags or "trunc" in step.flags:
+        return None
+    lengths = [size for one in earlier for size in one.kept_sizes] or [len(mirror.stored.get(name, ""))]
+    if step.offset and step.offset not in lengths:
+        return "REST needs the exact length"
+    return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
+    has_versions = mirror.case.has_versions
+    reach = {"write": step.offset, "ftruncate": step.size, "read": 0}.get(step.verb, upload.end)
+    is_new = bool(upload.held) and not upload.replaces and not upload.continues
+
+    if upload.state == "failed":
+        return "a failed upload stays failed"
+    if mirror.stored.get(upload.name) == "folder":
+        return "a folder has taken the name"
+    if has_versions and not (upload.held and upload.is_sequential and reach >= upload.end):
+        return "with versions, a file is written in order and closed once"
+    if upload.is_replaced and not upload.held:
+        return "an edit fails if its file was replaced or removed"
+    if upload.has("trunc") and not upload.has("excl"):
+        return None
+
+    can_merge = upload.is_whole or (is_new and upload.has("append") and mirror.is_stored(upload.name))
+    if upload.held and upload.is_overtaken and (has_versions or not can_merge):
+        return "a draft without TRUNC fails if the name has changed"
+    if step.verb == "close" and is_new and upload.start and not upload.has("append"):
+        return "a new file cannot begin with a gap"
+    return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def is_owed(step: Step, mirror: Mirror) -> bool:
+    """Whether a request of an upload without TRUNC must succeed, as far as unfinished uploads are concerned."""
+    name, upload = mirror.name_of(step), mirror.uploads.get(step.handle)
+    earlier = mirror.unfinished(step.session, name) + (upload.earlier if upload else [])
+    obstacles = [one for one in earlier if one is not upload and (one.replaces or one.continues or one.kept_sizes)]
+    is_outdated = (step.session, name) in mirror.outdated and any(one is not upload for one in mirror.at(name))
+    if not obstacles and not is_outdated:
+        return True
+
+    # curl ignores CLOSE, so that is too late for a refusal that the OPEN or the first offset has decided.
+    if upload and step.verb == "close":
+        has_grown = upload.end > (0 if upload.has("append") else len(upload.beginning))
+        must_cover = upload.is_overlay and not upload.continues
+        return upload.is_whole or (upload.is_sequential and has_grown and not must_cover)
+
+    if is_outdated or not all(one.is_resumable for one in obstacles):
+        return False
+    if upload:
+        return step.verb == "write" and step.offset == (upload.end or len(upload.beginning)) and upload.is_sequential
+
+    size = mirror.sizes.get((step.session, name))
+    if size is None:
+        return step.flags in ["write", "write,creat"]
+    # FTP clients send STOR after a SIZE that has failed.
+    return size > 0 or not is_ftp(step.session)
