@@ -65,9 +65,14 @@ class Mirror:
         if step.flags == "read" or step.handle in self.downloads:
             return self.download(event)
 
-        for path in [name, step.target] if step.name else []:
+        for path in [name, step.target]:
             for overlay in self.held_by(step.session, path):
-                if overlay.may_become_edit and not self.may():
+                if (
+                    overlay.may_become_edit
+                    and overlay.held[1:]
+                    and step.handle not in overlay.handles
+                    and not self.may()
+                ):
                     self.publish(overlay)
         actor = self.own_draft(step.session, name) if step.verb in [*RENAMES, "truncate"] else None
         is_edit = step.handle in self.uploads and not self.uploads[step.handle].held
@@ -143,8 +148,7 @@ class Mirror:
             self.choose_beginning(upload)
         self.uploads[step.handle] = upload
 
-        is_edit = upload.has("excl") or (upload.replaces and not upload.has("trunc") and not upload.continues)
-        if is_edit and not self.case.has_versions:
+        if upload.began_as_edit and not self.case.has_versions:
             if upload.is_overlay:
                 upload.held, upload.opened_early = [step], True
             return self.reference.send(event.step)
@@ -158,6 +162,9 @@ class Mirror:
         return answer
 
     def last_cut(self, session: str, name: str) -> Upload | None:
+        if self.case.quota_bytes:  # A part makes room for any other upload.
+            return None
+
         latest = self.unfinished(session, name)[-1:]
         return next((one for one in latest if one.kept_sizes and not one.is_overtaken), None)
 
@@ -191,6 +198,12 @@ class Mirror:
         if upload.state == "failed" and upload.held and step.verb == "close":
             return Answer(False, reason="the upload has failed")
 
+        # A version without changes need not bring a removed file back.
+        if step.verb == "close" and upload.held and upload.began_as_edit and not upload.has_changes and self.may():
+            if not upload.handles:
+                upload.held, upload.state = [], "closed"
+            return Answer()
+
         if upload.held and self.is_published_by(step, upload):
             self.publish(upload)
         if step.verb == "close" and not upload.handles:
@@ -204,6 +217,8 @@ class Mirror:
         return Answer()
 
     def is_published_by(self, step: Step, upload: Upload) -> bool:
+        if step.verb == "fsync" and upload.opened_early and not upload.has_changes:
+            return self.may()
         if step.verb == "close" or (step.verb == "fsync" and not self.case.has_versions):
             return True
 
@@ -224,6 +239,8 @@ class Mirror:
             self.replay(upload, self.reference)
 
         upload.held = []
+        if upload.continues:
+            upload.continues.is_completed = True
         if upload.is_whole or upload.continues:
             self.forget_cuts(upload.session, upload.name)
 
@@ -238,7 +255,7 @@ class Mirror:
             server.send(Step("A", "mkdir", name=str(PurePath(upload.name).parent)))
 
         # A cut upload counts once, and empties the file only if it had asked for that.
-        if upload.continues and upload.continues.held:
+        if upload.continues and not upload.continues.is_completed:
             flags = "write,creat,trunc" if upload.continues.began_whole else "write,creat"
             server.send(Step("A", "open", "cut", upload.name, flags=flags))
             server.send(Step("A", "write", "cut", letter=upload.beginning, size=1))
@@ -307,6 +324,8 @@ class Mirror:
             # The draft replaces whatever the target holds.
             if not draft.replaces and not draft.continues:
                 draft.held.insert(0, Step("A", "remove"))
+            if self.is_stored(step.target):
+                draft.replaces = draft.has_truncated = True
 
     def follow_rename(self, name: str, target: str) -> None:
         for upload in self.at(name):

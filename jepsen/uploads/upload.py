@@ -27,6 +27,8 @@ class Upload:
     # After a cut: the acknowledged bytes, and the lengths to which they may have shrunk.
     content: bytes = b""
     kept_sizes: tuple[int, ...] = ()
+    # Whether another upload has continued this one, and was published.
+    is_completed: bool = False
     # Whether somebody else has changed the name or its file since the OPEN.
     is_overtaken: bool = False
     # Whether more than an edit in place has done so.
@@ -37,7 +39,7 @@ class Upload:
     start: int | None = None
     end: int = 0
     is_sequential: bool = True
-    # Whether a size or a further OPEN has cut off all bytes that the upload did not write.
+    # Whether a size, a rename or a further OPEN has cut off all bytes that the upload did not write.
     has_truncated: bool = False
 
     @property
@@ -60,6 +62,16 @@ class Upload:
     def is_whole(self) -> bool:
         """Whether the result owes nothing to an earlier file."""
         return self.has("trunc") or self.has_truncated
+
+    @property
+    def began_as_edit(self) -> bool:
+        return self.has("excl") or (self.replaces and not self.has("trunc") and not self.continues)
+
+    @property
+    def has_changes(self) -> bool:
+        return any(
+            step.verb in ["write", "ftruncate"] or "trunc" in step.flags or "excl" in step.flags for step in self.held
+        )
 
     @property
     def began_whole(self) -> bool:

@@ -42,8 +42,10 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
         return "only a stored file can be linked"
     if draft and name != step.name:
         return "no symlink leads to a draft"
-    if step.verb in RENAMES and mirror.case.has_versions and draft and draft.replaces and not draft.has("trunc"):
+    if step.verb in RENAMES and mirror.case.has_versions and draft and draft.began_as_edit:
         return "an open version cannot be renamed"
+    if is_download and mirror.case.has_versions and draft:
+        return "with versions, a draft may be unreadable"
     if step.verb == "read" and mirror.case.storage == "s3":
         return "a download from S3 fails if its file changes" if len(set(mirror.downloads[step.handle])) > 1 else None
 
