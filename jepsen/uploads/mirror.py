@@ -67,12 +67,8 @@ class Mirror:
 
         for path in [name, step.target]:
             for overlay in self.held_by(step.session, path):
-                if (
-                    overlay.may_become_edit
-                    and overlay.held[1:]
-                    and step.handle not in overlay.handles
-                    and not self.may()
-                ):
+                is_touched = step.name or (overlay.has_changes and step.handle not in overlay.handles)
+                if overlay.may_become_edit and is_touched and not self.may():
                     self.publish(overlay)
         actor = self.own_draft(step.session, name) if step.verb in [*RENAMES, "truncate"] else None
         is_edit = step.handle in self.uploads and not self.uploads[step.handle].held
