@@ -11,6 +11,7 @@ mod changes {
     pub mod repeated_service_request;
     pub mod short_rsa_signature;
     pub mod text_encodings;
+    pub mod unknown_messages;
 }
 
 use std::error::Error;
@@ -20,7 +21,7 @@ use std::{env, fs};
 
 use serde_json::Value;
 
-const CHANGES: [&[Edit]; 7] = [
+const CHANGES: [&[Edit]; 8] = [
     changes::compression::EDITS,
     changes::declined_keys::EDITS,
     changes::global_requests::EDITS,
@@ -28,6 +29,7 @@ const CHANGES: [&[Edit]; 7] = [
     changes::repeated_service_request::EDITS,
     changes::short_rsa_signature::EDITS,
     changes::text_encodings::EDITS,
+    changes::unknown_messages::EDITS,
 ];
 
 /// The features of russh that are built.

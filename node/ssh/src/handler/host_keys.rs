@@ -15,8 +15,30 @@ use crate::host_keys::is_next;
 const ANNOUNCE: &str = "hostkeys-00@openssh.com";
 pub(super) const PROVE: &str = "hostkeys-prove-00@openssh.com";
 
+/// The beginnings of the names of clients that break on an announcement. OpenSSH's server spares the same ones.
+const SPARED_CLIENTS: &[&str] = &[
+    "Cisco-1.",
+    "TeraTerm SSH",
+    "TTSSH/1.5.",
+    "TTSSH/2.1",
+    "TTSSH/2.2",
+    "TTSSH/2.3",
+    "TTSSH/2.4",
+    "TTSSH/2.5",
+    "TTSSH/2.6",
+    "TTSSH/2.70",
+    "TTSSH/2.71",
+    "TTSSH/2.72",
+];
+
 impl Handler {
     pub(super) fn announce_host_keys(&self, session: &mut Session) -> Result<(), HandlerError> {
+        // The name follows the protocol's version, as in `SSH-2.0-Cisco-1.25`.
+        let client = session.remote_sshid().splitn(3, |byte| *byte == b'-').last().unwrap_or_default();
+        if SPARED_CLIENTS.iter().any(|name| client.starts_with(name.as_bytes())) {
+            return Ok(());
+        }
+
         let keys = self.russh.keys.iter().flat_map(|key| string(&key.public_key_bytes()));
         Ok(session.global_request(ANNOUNCE, &Vec::from_iter(keys))?)
     }
