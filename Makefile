@@ -200,7 +200,7 @@ sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed
 sim-program:
 	$(SIM_TEST) --no-run
 
-sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 300 fixed seeds
+sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 150 fixed seeds
 	$(SIM_TEST) -- gate
 
 sim-replay:      ## SEED=n: one run with its trace
