@@ -7,6 +7,7 @@ import pytest
 from automations import Automation, Receiver
 from ftp_cluster import FtpCluster, FtpUser
 from logins import get_token, new_admin
+from paramiko.sftp import CMD_EXTENDED
 from processes import soon
 from proxy import Proxy
 from servers import ok
@@ -38,6 +39,27 @@ def test_a_hook_can_refuse_the_copy_or_the_removal(user):
         client.write(name, b"order")
     assert outcomes(orders, 3) == {"/pre-upload": "failed", "/pre-delete": "failed", "/fine": "moved"}
     assert (user.files(), inbox.files()) == ({"pre-upload": 5, "pre-delete": 5}, {"fine": 5})
+
+
+@pytest.mark.parametrize("is_synced", [False, True])
+def test_a_file_that_is_renamed_while_open_arrives_once_and_whole(user, is_synced):
+    inbox = Share(user.cluster)
+    orders = Automation(user, f"--move-to folder:{inbox.name} --call erp")
+    (user.home / "a.tmp").write_bytes(b"stale")
+    client = user.client()
+
+    file = client.open("a.tmp", "w", 0)
+    file.write(b"new")
+    if is_synced:
+        client._request(CMD_EXTENDED, "fsync@openssh.com", file.handle)
+    client.rename("a.tmp", "a.csv")
+    client.write("later", b"x")
+    assert outcomes(orders, 1) == {"/later": "moved"}
+
+    file.write(b" order")
+    client.finish(file)
+    assert outcomes(orders, 2) == {"/later": "moved", "/a.csv": "moved"}
+    assert inbox.files() == {"later": 1, "a.csv": 9}
 
 
 def test_nothing_moves_into_a_read_only_mount(cluster):

@@ -223,6 +223,36 @@ def test_an_upload_resumes_on_another_node_only_with_its_tag_total_and_offset(cl
     assert sha256(DATA) in user.browser().get("/receipts.csv").text
 
 
+@pytest.mark.parametrize("old", [None, b"old"], ids=["new", "replacing"])
+def test_the_parts_of_the_portal_and_of_sftp_leave_each_other_alone(cluster, user, old):
+    def kept():
+        return len(cluster.get(f"uploads?username={user.name}"))
+
+    if old:
+        user.client().write("a", old)
+    with user.uploading("a", DATA, 2 * MIB):
+        soon(lambda: kept() == 1)
+    soon(lambda: int(plan(user.basic(), "a", len(DATA)).headers["upload-offset"]) > MIB)
+
+    client = user.client()
+    if old:
+        assert (client.stat("a").st_size, client.read("a")) == (3, old)
+    else:
+        pytest.raises(FileNotFoundError, client.stat, "a")
+
+    file = client.open("a", "w", 0)
+    file.write(b"kept?")
+    soon(lambda: kept() == 2)
+    user.leave()
+    assert int(plan(user.basic(), "a", len(DATA)).headers["upload-offset"]) > MIB
+
+    with user.uploading("a", DATA, MIB, tag="another"):
+        client = user.client()
+        soon(lambda: client.stat("a").st_size == 4)
+        client.write("a", b" and resumed", "a")
+    assert user.stored() == {"a": b"kept and resumed"}
+
+
 def test_limits_refuse_before_the_body_with_their_own_status(user_with, hook):
     patterns = [{"path": "/", "denied_patterns": ["*.exe"]}]
     filters, permissions = {"max_upload_file_size": 2000, "file_patterns": patterns}, {"/": ["*"], "/ro": ["list"]}

@@ -341,6 +341,7 @@ def test_a_tail_is_refused_if_the_kept_upload_has_changed_since_size(cluster, us
     def check(change):
         user = user_with(quota_size=len(NEW) if change is evicted else 0)
         kept, appends, restarts, lists = interrupt(user).size("f"), user.ftp(1), user.ftp(1), user.ftp()
+        lists.sendcmd("CLNT FileZilla")
         assert appends.size("f") == restarts.size("f") == int(dict(lists.mlsd())["f"]["size"]) == kept
         change(user, kept)
         before = stored(user)

@@ -22,6 +22,8 @@ class Mirror:
         self.uploads: dict[str, Upload] = {}
         # Each open download, with all that its file has held since the OPEN.
         self.downloads: dict[str, list[Answer]] = {}
+        # The sessions that have opened a file for reading.
+        self.readers: set[str] = set()
         self.stored: Tree = {}
         # The last size that each session got for each name, and those sizes that another session has outdated.
         self.sizes: dict[tuple[str, str], int] = {}
@@ -93,6 +95,7 @@ class Mirror:
     def download(self, event: Event) -> Answer:
         step, answer = event.step, self.reference.send(event.step)
         if step.verb == "open":
+            self.readers.add(step.session)
             self.downloads[step.handle] = [self.reference.send(replace(step, verb="read"))]
             return answer if event.answer.ok else self.downloads[step.handle][0]
         return event.answer if step.verb == "read" and event.answer in self.downloads[step.handle] else answer
@@ -221,7 +224,13 @@ class Mirror:
         # An overlay turns out to be an edit.
         is_edit = upload.may_become_edit and not (upload.is_overlay and upload.is_sequential)
         is_edit |= upload.opened_early and self.stored.get(upload.opening.name) is None
+        is_edit |= upload.may_become_edit and not upload.has_changes and self.is_open_twice(upload)
         return is_edit and step.verb in ["write", "ftruncate"] and not self.may()
+
+    def is_open_twice(self, upload: Upload) -> bool:
+        """Whether the session may have another handle on the file, under any name."""
+        others = [one for one in self.uploads.values() if one is not upload and one.handles]
+        return upload.session in self.readers or any(one.session == upload.session for one in others)
 
     def publish(self, upload: Upload) -> None:
         if upload.opened_early and not self.may():
@@ -313,12 +322,13 @@ class Mirror:
             self.reference.send(step)
             draft.name = ""
         elif step.verb in RENAMES:
+            # A stored target stays until the draft is published.
             if not draft.is_overtaken or self.may():
-                self.reference.send(step)
+                self.reference.send(replace(step, verb="remove", target="") if step.target in self.stored else step)
             draft.name = step.target
             draft.opened_early = False
             # The draft replaces whatever the target holds.
-            if not draft.replaces and not draft.continues:
+            if not draft.replaces and not draft.continues and step.target in self.stored:
                 draft.held.insert(0, Step("A", "remove"))
             if self.is_stored(step.target):
                 draft.replaces = draft.has_truncated = True

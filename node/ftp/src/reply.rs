@@ -87,7 +87,7 @@ impl From<FileError> for Reply {
         let code = match error {
             NotFound | Exists | NotAllowed(_) | Denied | RefusedByHook => 550,
             QuotaExceeded(_) | FileTooLarge { .. } => 552,
-            Invalid(_) => 553,
+            Invalid(_) | NotSymlink => 553,
             CannotResume => 554,
             Unsupported(_) => 502,
             TooManyHandles | UploadTaken => 450,

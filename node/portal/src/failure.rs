@@ -83,7 +83,7 @@ impl From<FileError> for Failure {
             NotAllowed(_) | Denied | RefusedByHook => StatusCode::FORBIDDEN,
             QuotaExceeded(_) => StatusCode::INSUFFICIENT_STORAGE,
             FileTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            Invalid(_) => StatusCode::BAD_REQUEST,
+            Invalid(_) | NotSymlink => StatusCode::BAD_REQUEST,
             Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
             TooManyHandles => StatusCode::TOO_MANY_REQUESTS,
             UploadFailed(_) => StatusCode::INTERNAL_SERVER_ERROR,

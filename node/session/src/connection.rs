@@ -170,6 +170,11 @@ impl Connection {
         self.client.get().map_or(self.protocol.unnamed_client(), String::as_str)
     }
 
+    /// Returns whether the client is known to resume uploads from the sizes in listings (protocol rule 11.8).
+    pub fn resumes_from_listings(&self) -> bool {
+        ["FileZilla", "WinSCP"].iter().any(|name| self.client().contains(name))
+    }
+
     /// Records that the client sent bytes. The socket calls this after each non-empty read, so it must stay cheap.
     pub fn note_received(&self) {
         self.received_at.store(self.now(), Ordering::Release);

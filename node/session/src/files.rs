@@ -37,6 +37,8 @@ pub enum FileError {
     Invalid(String),
     #[error("not supported: {0}")]
     Unsupported(&'static str),
+    #[error("is not a symbolic link")]
+    NotSymlink,
     #[error("too many open handles")]
     TooManyHandles,
     /// An earlier WRITE of this handle failed, so nothing was published.
@@ -111,8 +113,10 @@ pub enum StatView {
     NoSize,
     /// The stored file. A free name shows no part.
     Stored,
-    /// The stored file.
+    /// The stored file. A part at a free name shows only to a request for that name.
     Listing,
+    /// Like `Listing`, and a folder's listing shows the parts at free names too.
+    PartsListing,
     /// The kept length or 0, for a client that resumes from the sizes in listings.
     ResumeListing,
     /// The kept length. An interrupted upload that has kept nothing gives no size.
@@ -209,8 +213,13 @@ pub trait OpenFile: Send + Sync + 'static {
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError>;
     /// Charges any growth, and then writes `data`. After a failure, [`Self::close`] fails too.
     async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError>;
+    /// Returns whether the next write must run alone and in the client's order.
+    fn needs_ordered_writes(&self) -> bool {
+        false
+    }
     async fn stat(&self) -> Result<FileStat, FileError>;
     async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError>;
+    /// Syncs the file. An upload is published first, if its storage lets it go on in place.
     async fn sync(&self) -> Result<(), FileError>;
     /// Closes the file, and publishes it if it is an upload. `Ok` means that the file is stored (promise P5).
     ///

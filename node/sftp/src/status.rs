@@ -22,6 +22,7 @@ fn code_of(failure: &FileError) -> u32 {
         FileError::NotFound => code::NO_SUCH_FILE,
         FileError::NotAllowed(_) | FileError::RefusedByHook | FileError::Denied => code::PERMISSION_DENIED,
         FileError::Unsupported(_) => code::OP_UNSUPPORTED,
+        FileError::NotSymlink => code::BAD_MESSAGE,
         FileError::Storage(error) => code_of_storage(error),
         // Version 3 has no codes for these; CONNECTION_LOST and NO_CONNECTION must not be sent by a server.
         FileError::Exists

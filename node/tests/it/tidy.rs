@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 26] = [
+const ORDER: [&str; 27] = [
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",
     "flotilla-quota",
+    "flotilla-drafts",
     "flotilla-proto",
     "flotilla-cluster",
     "flotilla-raft",

@@ -353,6 +353,18 @@ pub trait File: Send + Sync + 'static {
     async fn read(&self, offset: u64, len: usize, guard: &GuardRef) -> VfsResult<Bytes>;
     /// Writes all of `data`. On failure a prefix may have been written.
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()>;
+    /// Writes `data` at the end. A file that others can write must keep their appends from overlapping.
+    async fn append(&self, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        self.write(self.stat(guard).await?.size, data, guard).await
+    }
+    /// Returns whether the file was removed or replaced. On a share the answer is as old as the last write.
+    async fn has_lost_its_name(&self, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(false)
+    }
+    /// Returns whether another handle on any node has the file open for writing in place.
+    async fn has_other_writer(&self) -> bool {
+        false
+    }
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat>;
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()>;
     async fn sync(&self, guard: &GuardRef) -> VfsResult<()>;
@@ -378,6 +390,15 @@ pub trait StagedUpload: File {
     fn name(&self) -> &str;
     /// Stats the entry that is currently at the upload's destination, if any.
     async fn stat_target(&self, guard: &GuardRef) -> VfsResult<Option<FileStat>>;
+    /// Returns whether the upload can replace `old`, and keep its owner and group.
+    async fn may_replace(&self, _old: &FileStat, _guard: &GuardRef) -> VfsResult<bool> {
+        Ok(true)
+    }
+    /// Locks the file at the destination against other new versions, until the result is dropped. Fails with
+    /// [`crate::VfsError::BeingWritten`] if another holds that lock. A store checks by conditional requests instead.
+    async fn lock_target(&self, _guard: &GuardRef) -> VfsResult<Option<Arc<dyn File>>> {
+        Ok(None)
+    }
     /// Changes the destination of an unfinished upload to `path`. Called when the uploading session renames the file.
     async fn retarget(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()>;
     /// Returns whether the directory of the upload's root has lost its path. [`Self::retarget`] then leads the upload

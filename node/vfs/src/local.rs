@@ -49,6 +49,7 @@ mod publish;
 mod real_path;
 mod remove;
 mod remove_dir;
+mod removed_folder;
 mod rename;
 mod rename_into;
 mod rename_over;

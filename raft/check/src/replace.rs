@@ -1,7 +1,7 @@
 //! A model of an upload over a stored file that is cut and resumed, while its user downloads that name (protocol rules
-//! 11.7 to 11.10 and 16.3).
+//! 11.4 to 11.10 and 16.3).
 //!
-//! The model implements the protocol's rules itself, without calling the real code. A file is a list of blocks. The
+//! OPEN calls the real table, and the model implements the other rules itself. A file is a list of blocks. The
 //! client may be cut at any step, and the node may notice that much later, or die. So an earlier attempt may still
 //! write or publish beside the retry. The retry's node may not have applied the notes yet.
 
@@ -83,7 +83,15 @@ impl Model for ReplaceModel {
 
     /// The old file is shorter than the new one, as long, or longer.
     fn init_states(&self) -> Vec<ModelState> {
-        (1..=4).map(|size| ModelState { stored: vec![Block::Old; size], ..ModelState::default() }).collect()
+        let mut states = Vec::new();
+        for client in [Client::Starting, Client::StartingOverlay] {
+            states.extend((1..=4).map(|size| ModelState {
+                stored: vec![Block::Old; size],
+                client,
+                ..ModelState::default()
+            }));
+        }
+        states
     }
 
     fn actions(&self, s: &ModelState, steps: &mut Vec<Step>) {
@@ -122,6 +130,10 @@ impl Model for ReplaceModel {
             }),
             Property::always("success means the new file", |_, s: &ModelState| {
                 s.is_unguarded || s.client != Client::Succeeded || s.stored == NEW
+            }),
+            Property::always("a whole upload is never refused", |model: &Self, s: &ModelState| {
+                let next = matches!(s.client, Client::Told(_)).then(|| model.client(&mut s.clone())).flatten();
+                model.uploader != Uploader::Scp || next != Some(Client::Failed)
             }),
             Property::always("a download that succeeds is whole", |_, s: &ModelState| s.reader != Reader::Wrong),
             Property::sometimes("the reader gets the old file beside a note", |model: &Self, s: &ModelState| {

@@ -12,9 +12,6 @@ use crate::reply::{Outcome, Reply, require};
 
 /// The size limit of the listing in a reply to STAT.
 const MAX_STATUS_BYTES: usize = 1 << 20;
-/// The clients that resume an upload from the size in a listing, by their names in CLNT. At an equal size they would
-/// take the old file for their finished upload (protocol rule 11.8).
-const RESUME_FROM_LISTINGS: [&str; 2] = ["FileZilla", "WinSCP"];
 
 struct Listing<'a> {
     session: &'a Session,
@@ -66,10 +63,9 @@ impl<'c> Client<'_, 'c> {
 
     /// Returns which sizes this client gets in a listing of that format.
     pub fn listing_view(&self, format: Format) -> StatView {
-        let client = self.control.connection.client();
         match format {
             Format::Names => StatView::NoSize,
-            _ if RESUME_FROM_LISTINGS.iter().any(|name| client.contains(name)) => StatView::ResumeListing,
+            _ if self.control.connection.resumes_from_listings() => StatView::ResumeListing,
             _ => StatView::Listing,
         }
     }

@@ -67,13 +67,16 @@ impl Session {
     /// Checks whether some other sessions are alive, and waits for the dead ones to end. The function `hold` selects
     /// those sessions from the replicated state.
     ///
-    /// This is needed because a client can reconnect before its old session is known to be dead.
-    pub(crate) async fn await_dead_sessions(&self, hold: impl Fn(&State) -> Vec<SessionId>) {
+    /// This is needed because a client can reconnect before its old session is known to be dead. Returns whether
+    /// all that remain are known to be alive.
+    pub(crate) async fn await_dead_sessions(&self, hold: impl Fn(&State) -> Vec<SessionId>) -> bool {
         let mut others = hold(&self.state());
         others.retain(|other| *other != self.id);
-        if !others.is_empty() {
-            let ending = slot::ending_sessions(&*self.services.cluster, others).await;
-            self.await_state(|state| hold(state).iter().all(|other| !ending.contains(other))).await;
+        if others.is_empty() {
+            return true;
         }
+
+        let ending = slot::ending_sessions(&*self.services.cluster, others).await;
+        self.await_state(|state| hold(state).iter().all(|other| !ending.contains(other))).await
     }
 }

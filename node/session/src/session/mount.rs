@@ -11,13 +11,14 @@ mod command_log;
 mod events;
 mod folder;
 mod kept;
+mod name_state;
 mod notes;
+mod open_stored;
 mod operation;
 mod points;
 mod quota;
 mod refusal;
 mod replaced_root;
-mod resume;
 mod route;
 mod series;
 mod shown;
@@ -36,10 +37,10 @@ pub(crate) use change::{Change, ReadOnly};
 pub(crate) use claim::{Claim, side_path};
 pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
+pub(crate) use name_state::Found;
 pub(crate) use notes::target_of;
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
-pub(crate) use resume::Resume;
 
 use crate::files::path::VPath;
 use crate::ledger::AccountHandle;
@@ -70,6 +71,7 @@ pub(crate) struct MountState {
     pub root: ReadOnly<dyn Root>,
     /// The session's unpublished uploads, which are looked up by parent inode and name.
     uploads: Mutex<Vec<Arc<Upload>>>,
+    pub open_stored: open_stored::OpenStoredFiles,
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
     pub checkpoint_timer: crate::session::file::CheckpointTimer,
@@ -88,6 +90,11 @@ impl Deref for Mount {
 impl Mount {
     pub fn config(&self) -> &CoreConfig {
         &self.session.services.config
+    }
+
+    /// Returns whether an edit changes the stored file. Otherwise it writes a new version (protocol rule 13.6).
+    pub fn edits_in_place(&self) -> bool {
+        !self.root.has_versions() && !self.reviews_uploads()
     }
 }
 
@@ -110,6 +117,7 @@ impl MountState {
             storage,
             root: ReadOnly::new(root),
             uploads: Mutex::default(),
+            open_stored: Default::default(),
             last_published: Mutex::default(),
             checkpoint_timer: Default::default(),
             series: Mutex::default(),

@@ -1,11 +1,13 @@
 //! Implements [`Files`] for a session, with one module per operation.
 
 mod attributes;
+mod first_change;
 mod hard_link;
 mod make_dir;
 mod move_objects;
 mod open;
 mod open_dir;
+mod open_overlay;
 mod open_read;
 mod open_upload;
 mod open_write;
@@ -17,6 +19,7 @@ mod remove;
 mod remove_dir;
 mod rename;
 mod rename_across;
+mod rename_draft;
 mod rename_folder;
 mod rename_guard;
 mod resume;
@@ -44,7 +47,8 @@ impl Files for Session {
         open::run(self, path, flags, attributes).await
     }
     async fn open_dir(&self, path: &[u8]) -> Result<Box<dyn OpenDir>, FileError> {
-        self.open_dir_as(path, StatView::Listing).await
+        let view = if self.connection.resumes_from_listings() { StatView::PartsListing } else { StatView::Listing };
+        self.open_dir_as(path, view).await
     }
     async fn stat(&self, path: &[u8]) -> Result<FileStat, FileError> {
         Ok(stat::run(self, path, true, StatView::NoSize).await?.stat)

@@ -212,7 +212,7 @@ async fn close_after_a_failed_sync_fails_through_every_handle_and_the_old_file_s
     file.write(0, b"damaged".to_vec().into()).await.unwrap();
     troubles.lose_pages.store(true, Ordering::Relaxed);
     assert!(matches!(file.sync().await, Err(FileError::Storage(_))));
-    file.sync().await.unwrap();
+    assert!(matches!(file.sync().await, Err(FileError::UploadFailed(_))));
     assert!(matches!(other.close().await, Err(FileError::UploadFailed(_))));
     assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
     assert_eq!(house.read("demo/f"), "old");
@@ -342,7 +342,7 @@ async fn an_open_upload_renamed_onto_its_own_name_goes_on() {
 }
 
 #[tokio::test]
-async fn removing_an_own_upload_makes_its_close_fail() {
+async fn a_removed_upload_keeps_its_handle_and_stores_nothing() {
     let house = House::build().await;
     house.create("demo", |_| {});
     let admitted = house.session("demo").await;
@@ -350,8 +350,11 @@ async fn removing_an_own_upload_makes_its_close_fail() {
     let file = session.open(b"/f", WRITE, SetStat::default()).await.unwrap();
     session.remove(b"/f").await.unwrap();
     assert!(matches!(session.stat(b"/f").await, Err(FileError::NotFound)));
-    assert!(matches!(file.close().await, Err(FileError::UploadFailed(_))));
+    file.write(0, b"scratch".to_vec().into()).await.unwrap();
+    assert_eq!(file.stat().await.unwrap().size, 7);
+    file.close().await.unwrap();
     assert!(!house.path("demo/f").exists());
+    assert_eq!(house.staged("demo"), 0);
 }
 
 #[tokio::test]

@@ -84,6 +84,7 @@ impl Upload {
         }
         // Sync first, to keep the time between the check and the rename short.
         self.inner.sync(guard).await?;
+        let _locked = self.inner.lock_target(guard).await?;
         if self.inner.stat_target(guard).await?.is_none_or(|found| found.inode != base.inode()) {
             return Err(CHANGED);
         }

@@ -1,22 +1,22 @@
-//! Appends to a file on a network share.
+//! Appends to a file that others may append to.
 //!
-//! There `O_APPEND` uses the client's cached size, so two nodes could overwrite each other (see `open(2)` on NFS). Each
-//! append therefore locks the content and refreshes the size. It does not use `flock`, which on NFS would conflict with
+//! On a share, the kernel uses its cached size, so two nodes could overwrite each other (see `open(2)` on NFS). Each
+//! append there locks the content and refreshes the size. It does not use `flock`, which on NFS would conflict with
 //! the marks of other writers.
 
+use std::io::{ErrorKind, IoSlice};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use nix::libc::{F_UNLCK, F_WRLCK};
 use parking_lot::Mutex;
-use rustix::io::Errno;
+use rustix::io::{Errno, ReadWriteFlags};
 
-use crate::{GuardRef, VfsResult};
+use crate::{GuardRef, VfsError, VfsResult};
 
 use super::descriptor::Descriptor;
-use super::file::write_all;
-use super::fs_kind::fstat_fresh;
-use super::system::attempt;
+use super::fs_kind::{FsKind, fstat_fresh};
+use super::system::{attempt, guarded};
 use super::writers::{FIRST_MARK, set_lock};
 
 /// The number of attempts to lock a file for an append. Flotilla nodes hold the lock for only one write. If another
@@ -34,10 +34,14 @@ pub(super) struct Appender {
 }
 
 impl Appender {
-    pub fn append(&self, file: &Descriptor, data: &[u8], guard: &GuardRef) -> VfsResult<()> {
+    pub fn append(&self, fs_kind: FsKind, file: &Descriptor, data: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        if !fs_kind.is_remote() {
+            return append_all(file, data, guard);
+        }
+
         let _turn = self.write_lock.lock();
         let is_locked = self.lock(file, guard)?;
-        let written = fstat_fresh(guard, &**file).and_then(|_| write_all(file, 0, data, guard));
+        let written = fstat_fresh(guard, &**file).and_then(|_| append_all(file, data, guard));
         if is_locked {
             // Unlock without checking the guard, because others are waiting. NFS flushes writes before it unlocks
             // (`nfs(5)`).
@@ -61,4 +65,14 @@ impl Appender {
         self.without_lock.store(true, Ordering::Relaxed);
         Ok(false)
     }
+}
+
+fn append_all(file: &Descriptor, mut data: &[u8], guard: &GuardRef) -> VfsResult<()> {
+    while !data.is_empty() {
+        match guarded(guard, || rustix::io::pwritev2(&**file, &[IoSlice::new(data)], 0, ReadWriteFlags::APPEND))? {
+            0 => return Err(VfsError::Io(ErrorKind::WriteZero.into())),
+            count => data = &data[count..],
+        }
+    }
+    Ok(())
 }

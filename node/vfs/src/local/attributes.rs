@@ -12,7 +12,7 @@ use super::inherit::{NFS4_ACL, NewMode, read_acl};
 use super::set_stat::mode_of;
 use super::system::{MODE_BITS, attempt, guarded, kind, stat_of, vfs_error};
 
-const ACL: &str = "system.posix_acl_access";
+pub(super) const ACL: &str = "system.posix_acl_access";
 
 /// Restores the mode bits that the process's umask removed from a new file.
 /// Returns the file's metadata from before the change.
@@ -76,13 +76,13 @@ pub(super) fn copy_attributes(
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Copied {
+pub(super) enum Copied {
     Same,
     Changed,
     Refused,
 }
 
-fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsResult<Copied> {
+pub(super) fn copy_owner(was: &Statx, is: &Statx, new: &OwnedFd, guard: &GuardRef) -> VfsResult<Copied> {
     if (was.stx_uid, was.stx_gid) == (is.stx_uid, is.stx_gid) {
         return Ok(Copied::Same);
     }
@@ -113,7 +113,7 @@ fn narrow_owning_group(acl: &mut [u8], rights: u8) {
 }
 
 /// Gives the upload this ACL, or none.
-fn set_acl(new: &OwnedFd, name: &str, wanted: Option<&[u8]>, guard: &GuardRef) -> VfsResult<Copied> {
+pub(super) fn set_acl(new: &OwnedFd, name: &str, wanted: Option<&[u8]>, guard: &GuardRef) -> VfsResult<Copied> {
     if wanted == read_acl(new, name, guard)?.as_deref() {
         return Ok(Copied::Same);
     }

@@ -19,6 +19,7 @@ use super::fs_kind::{FsKind, fstat_fresh};
 use super::place::EntryRef;
 use super::set_stat::set_file;
 use super::system::{file_stat, guarded, vfs_error};
+use super::writers::{has_lost_its_name, has_other_mark};
 
 /// The read-ahead to request from the kernel when a sequential reader misses the page cache.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
@@ -32,8 +33,9 @@ pub(super) struct LocalFile {
     descriptor: Arc<Descriptor>,
     inode: InodeName,
     reader: Reader,
-    /// The locking state for appends. Present only if the handle appends on a network share.
-    appender: Option<Arc<Appender>>,
+    /// Whether all writes append.
+    appends: bool,
+    appender: Arc<Appender>,
     /// The parent folder, until the file's first sync has synced it too. If the file was created with EXCL, its
     /// directory entry may not be durable before that.
     named_in: Mutex<Option<Arc<OwnedFd>>>,
@@ -47,12 +49,20 @@ impl LocalFile {
         if shared.fs_kind.is_remote() {
             shared.open_files.add(inode);
         }
-        Self { shared, descriptor, inode, reader: Reader::default(), appender: None, named_in }
+        Self {
+            shared,
+            descriptor,
+            inode,
+            reader: Reader::default(),
+            appends: false,
+            appender: Arc::default(),
+            named_in,
+        }
     }
 
     /// Sets whether all writes append.
     pub(super) fn appending(mut self, appends: bool) -> Self {
-        self.appender = (appends && self.shared.fs_kind.is_remote()).then(Arc::default);
+        self.appends = appends;
         self
     }
 }
@@ -80,12 +90,33 @@ impl File for LocalFile {
     }
 
     async fn write(&self, offset: u64, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        if self.appends {
+            return self.append(data, guard).await;
+        }
+
         let (fs_kind, file, guard) = (self.shared.fs_kind, self.descriptor.clone(), guard.clone());
-        let written = match self.appender.clone() {
-            Some(appender) => self.shared.io.run(move || appender.append(&file, &data, &guard)).await,
-            None => self.shared.io.run(move || write_in_place(fs_kind, &file, offset, &data, &guard)).await,
-        };
+        let written = self.shared.io.run(move || write_in_place(fs_kind, &file, offset, &data, &guard)).await;
         written.map_err(VfsError::on_open_file)
+    }
+
+    async fn append(&self, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let fs_kind = self.shared.fs_kind;
+        let appender = self.appender.clone();
+        let file = self.descriptor.clone();
+        let guard = guard.clone();
+        self.shared.io.run(move || appender.append(fs_kind, &file, &data, &guard)).await.map_err(VfsError::on_open_file)
+    }
+
+    async fn has_lost_its_name(&self, guard: &GuardRef) -> VfsResult<bool> {
+        let fs_kind = self.shared.fs_kind;
+        let file = self.descriptor.clone();
+        let guard = guard.clone();
+        self.shared.io.run(move || has_lost_its_name(fs_kind, &file, &guard)).await
+    }
+
+    async fn has_other_writer(&self) -> bool {
+        let file = self.descriptor.clone();
+        self.shared.io.run(move || has_other_mark(&file)).await
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {

@@ -11,7 +11,7 @@ use super::Shared;
 use super::fs_kind::FsKind;
 use super::system::{MODE_BITS, UMASK, attempt, descriptor_path, vfs_error};
 
-const DEFAULT_ACL: &str = "system.posix_acl_default";
+pub(super) const DEFAULT_ACL: &str = "system.posix_acl_default";
 pub(super) const NFS4_ACL: &str = "system.nfs4_acl";
 /// The buffers that are tried for an ACL. The kernel zeroes each, and the last is its bound on an extended attribute.
 const ACL_BYTES: [usize; 2] = [1024, 64 * 1024];

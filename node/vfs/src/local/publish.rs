@@ -20,6 +20,8 @@ use super::system::{attempt, identity, kind, lease_only, vfs_error};
 /// The maximum number of attempts to move an upload to its destination. A retry happens only if another session changes
 /// the destination between two system calls.
 const TRIES: usize = 64;
+/// The maximum number of attempts to publish into a folder that somebody removes again and again.
+const FOLDER_TRIES: usize = 8;
 
 /// The outcome of one attempt to publish.
 enum PublishOutcome {
@@ -40,12 +42,33 @@ impl StagedFile {
         if self.stage() != Stage::Staged {
             return Err(VfsError::Invalid("the upload is published"));
         }
-        let target = self.target();
+
+        for _ in 0..FOLDER_TRIES {
+            match self.publish_at(&file, &self.target(), durability, guard) {
+                Err(VfsError::NotFound) if self.stage() == Stage::Staged => {}
+                published => return published,
+            }
+
+            match self.target().with_folders_restored(guard) {
+                Err(VfsError::NotFound) => {}
+                restored => self.set_target(restored?),
+            }
+        }
+        Err(VfsError::NotFound)
+    }
+
+    fn publish_at(
+        &self,
+        file: &OwnedFd,
+        target: &Target,
+        durability: Durability,
+        guard: &GuardRef,
+    ) -> VfsResult<Option<LocalCapture>> {
         // Where no move can replace a file by mistake, a name that was free needs a look only if it is taken by now.
         let seems_free = target.was_free && (self.root.shared.capability.no_replace || self.root.shared.moves_by_link);
         for tried in 0..TRIES {
-            let found = if seems_free && tried == 0 { None } else { self.stat_target(&target, guard)? };
-            let captured = match self.try_name(&file, &target, found.as_ref().map(kind), durability, guard)? {
+            let found = if seems_free && tried == 0 { None } else { self.stat_target(target, guard)? };
+            let captured = match self.try_name(file, target, found.as_ref().map(kind), durability, guard)? {
                 PublishOutcome::Retry => continue,
                 PublishOutcome::Superseded | PublishOutcome::Done(None) => None,
                 PublishOutcome::Done(name) => Some(name),
@@ -53,7 +76,7 @@ impl StagedFile {
             };
             let settled = self.root.shared.sync_if_durable(&target.folder, durability, guard);
             return match captured {
-                Some(name) => self.capture(name, &target).after_sync(settled, durability).map(Some),
+                Some(name) => self.capture(name, target).after_sync(settled, durability).map(Some),
                 None => settled.map(|()| None),
             };
         }
@@ -73,7 +96,7 @@ impl StagedFile {
         }
         match self.take_free_name(&self.target(), guard) {
             Ok(PublishOutcome::Done(None)) => Some(Ok(())),
-            Ok(_) => None,
+            Ok(_) | Err(VfsError::NotFound) => None,
             Err(error) => Some(Err(error)),
         }
     }

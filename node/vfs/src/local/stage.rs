@@ -6,17 +6,18 @@ use std::sync::Arc;
 
 use rustix::fs::{AtFlags, Mode, OFlags, Statx};
 
-use crate::{FileKind, GuardRef, InodeName, VfsError, VfsResult};
+use crate::{FileKind, FileStat, GuardRef, InodeName, VfsError, VfsResult};
 
 use super::attributes::fix_mode;
 use super::inherit::{NewMode, may_give_group};
 use super::place::EntryRef;
 use super::real_path::join;
+use super::removed_folder::{SeenFolder, see_folders};
 use super::resolve::{Access, ResolvedPath, UPLOAD_HOPS};
 use super::root::OpenRoot;
 use super::staged::StagedFile;
 use super::staging::StagingFolder;
-use super::system::{MODE_BITS, guarded, identity, inode_name, kind, stat_of};
+use super::system::{MODE_BITS, attempt, guarded, identity, inode_name, kind, stat_of};
 use super::temporary_names::new_upload_name;
 
 /// The destination of an upload. It holds the folder open, so the upload follows if the folder is moved.
@@ -33,11 +34,25 @@ pub(super) struct Target {
     pub was_free: bool,
     /// Whether the folder may give new files its group.
     gives_group: bool,
+    /// The folders between the root and the file, innermost first.
+    pub folders: Arc<[SeenFolder]>,
 }
 
 impl Target {
     pub fn place(&self) -> (&OwnedFd, &[u8]) {
         (&self.folder, &self.name)
+    }
+
+    /// Returns whether `new` can replace `old` in the folder, and keep its owner and group.
+    pub fn may_replace(&self, old: &FileStat, new: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
+        let new = stat_of(guard, new)?;
+        let has_same_owner = new.stx_uid == old.uid && new.stx_gid == old.gid;
+        if !has_same_owner && !rustix::process::geteuid().is_root() {
+            return Ok(false);
+        }
+
+        let check = || rustix::fs::accessat(&self.folder, ".", rustix::fs::Access::WRITE_OK, AtFlags::EACCESS);
+        Ok(attempt(guard, check)? != Err(rustix::io::Errno::ACCESS))
     }
 
     pub fn stage(self, mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<StagedFile>> {
@@ -142,7 +157,9 @@ impl OpenRoot {
         let folder = stat_of(guard, &at.folder)?;
         let folder_inode = inode_name(&folder);
         let gives_group = may_give_group(at.fs_kind, &folder);
-        let path = join(self.path_below(&at.folder, guard)?, &at.name);
+        let folder_path = self.path_below(&at.folder, guard)?;
+        let folders = see_folders(at.fs_kind, &at.folder, &folder_path, guard)?.into();
+        let path = join(folder_path, &at.name);
         Ok(Target {
             root: Arc::clone(self),
             folder: at.folder,
@@ -151,6 +168,7 @@ impl OpenRoot {
             path,
             was_free,
             gives_group,
+            folders,
         })
     }
 }

@@ -16,6 +16,7 @@ use crate::{
     VfsResult,
 };
 
+use super::append::Appender;
 use super::attributes::ExplicitAttributes;
 use super::current_root::missing;
 use super::descriptor::Descriptor;
@@ -26,7 +27,7 @@ use super::set_stat::set_file;
 use super::stage::Target;
 use super::staging::StagingFolder;
 use super::system::{Identity, file_stat, guarded, vfs_error};
-use super::writers::mark_writer;
+use super::writers::{has_lost_its_name, mark_writer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -51,6 +52,7 @@ pub(super) struct StagedFile {
     pub own: Identity,
     state: Mutex<State>,
     reader: Reader,
+    appender: Appender,
     /// The number of finished changes, from 1.
     changes: AtomicU64,
     /// The number of changes that a successful sync has covered.
@@ -79,6 +81,7 @@ impl StagedFile {
             own,
             state: Mutex::new(state),
             reader: Reader::default(),
+            appender: Appender::default(),
             changes: AtomicU64::new(1),
             synced: AtomicU64::new(0),
             publish_lock: Mutex::new(()),
@@ -108,6 +111,10 @@ impl StagedFile {
 
     pub fn target(&self) -> Target {
         self.state.lock().target.clone()
+    }
+
+    pub fn set_target(&self, target: Target) {
+        self.state.lock().target = target;
     }
 
     pub fn chosen(&self) -> ExplicitAttributes {
@@ -188,7 +195,7 @@ impl StagedFile {
             return Err(VfsError::Invalid("the upload is published"));
         }
         let target = self.target().root.look_up(guard)?.ok_or_else(missing)?.target(path, guard)?;
-        self.state.lock().target = target;
+        self.set_target(target);
         Ok(())
     }
 
@@ -247,6 +254,23 @@ impl File for Upload {
         self.0.root.shared.io.run(write).await
     }
 
+    async fn append(&self, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
+        let file = self.0.descriptor()?;
+        let (staged, guard) = self.0.owned_args(guard);
+        let append = move || {
+            let written = staged.appender.append(staged.staging.fs_kind, &file, &data, &guard);
+            staged.note_change();
+            written.map_err(VfsError::on_open_file)
+        };
+        self.0.root.shared.io.run(append).await
+    }
+
+    async fn has_lost_its_name(&self, guard: &GuardRef) -> VfsResult<bool> {
+        let file = self.0.descriptor()?;
+        let (staged, guard) = self.0.owned_args(guard);
+        self.0.root.shared.io.run(move || has_lost_its_name(staged.staging.fs_kind, &file, &guard)).await
+    }
+
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let (file, guard) = (self.0.descriptor()?, guard.clone());
         self.0
@@ -292,6 +316,19 @@ impl StagedUpload for Upload {
         let (target, fs_kind, guard) = (self.0.target(), self.0.staging.fs_kind, guard.clone());
         let look = move || Ok(fs_kind.lstat(&guard, &target.folder, &target.name)?.as_ref().map(file_stat));
         self.0.root.shared.io.run(look).await
+    }
+
+    async fn may_replace(&self, old: &FileStat, guard: &GuardRef) -> VfsResult<bool> {
+        let old = old.clone();
+        let file = self.0.descriptor()?;
+        let (staged, guard) = self.0.owned_args(guard);
+        self.0.root.shared.io.run(move || staged.target().may_replace(&old, &file, &guard)).await
+    }
+
+    async fn lock_target(&self, guard: &GuardRef) -> VfsResult<Option<Arc<dyn File>>> {
+        let (staged, guard) = self.0.owned_args(guard);
+        let locked = self.0.root.shared.io.run_blocking(move || staged.target().lock_version(&guard)).await?;
+        Ok(locked.map(|file| Arc::new(file) as Arc<dyn File>))
     }
 
     async fn is_root_replaced(&self, guard: &GuardRef) -> VfsResult<bool> {

@@ -17,12 +17,19 @@ use rustix::io::Errno;
 
 use crate::{FileKind, GuardRef, VfsError, VfsResult, Writers};
 
+use super::file::LocalFile;
+use super::fs_kind::FsKind;
+use super::internal_dir::is_internal;
 use super::resolve::{Access, ResolvedPath};
 use super::root::OpenRoot;
-use super::system::{Identity, attempt, identity, kind, stat_of, statx_mask};
+use super::stage::Target;
+use super::system::{Identity, attempt, descriptor_path, identity, kind, stat_of, statx_mask};
+use super::temporary_names::is_temporary;
 
 /// The offset from which writers choose their byte. Locks on the content end here.
 pub(super) const FIRST_MARK: i64 = 1 << 62;
+/// The byte that is locked while a file's next version is published. It lies behind all marks.
+const VERSION_LOCK: i64 = FIRST_MARK + (1 << 32);
 /// The number of other programs' descriptors after which the search gives up.
 const MAX_DESCRIPTORS: usize = 200_000;
 
@@ -56,6 +63,26 @@ pub(super) fn mark_writer_at(resolved: &ResolvedPath, file: &OwnedFd, guard: &Gu
     Ok(resolved.lstat(guard)?.is_some_and(|found| identity(&found) == opened))
 }
 
+impl Target {
+    /// Returns the locked file. Returns `None` if it is missing or cannot be locked at all.
+    pub(super) fn lock_version(&self, guard: &GuardRef) -> VfsResult<Option<LocalFile>> {
+        let shared = &self.root.shared;
+        let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NOCTTY | OFlags::NONBLOCK;
+        let Ok(file) = shared.fs_kind.open(guard, &self.folder, &self.name, flags, Mode::empty())? else {
+            return Ok(None);
+        };
+
+        match set_lock(&file, libc::F_WRLCK, VERSION_LOCK, 1) {
+            Ok(()) => {}
+            Err(Errno::WOULDBLOCK | Errno::ACCESS) => return Err(VfsError::BeingWritten),
+            Err(_) => return Ok(None),
+        }
+
+        let inode = identity(&stat_of(guard, &file)?).inode;
+        Ok(Some(LocalFile::new(shared.clone(), file, inode, None)))
+    }
+}
+
 impl OpenRoot {
     pub(super) fn has_writer(&self, path: &[u8], writers: Writers, guard: &GuardRef) -> VfsResult<bool> {
         let resolved = self.resolve(path, Access::Names, guard)?;
@@ -73,9 +100,30 @@ fn is_marked(resolved: &ResolvedPath, guard: &GuardRef) -> VfsResult<bool> {
         Err(VfsError::Denied) => return Ok(false),
         opened => opened?,
     };
-    let mut lock = range(libc::F_RDLCK, FIRST_MARK, 0);
     guard.check()?;
-    Ok(fcntl(&file, FcntlArg::F_OFD_GETLK(&mut lock)).is_ok() && i32::from(lock.l_type) != libc::F_UNLCK)
+    Ok(has_other_mark(&file))
+}
+
+pub(super) fn has_other_mark(file: &OwnedFd) -> bool {
+    let mut lock = range(libc::F_RDLCK, FIRST_MARK, 0);
+    fcntl(file, FcntlArg::F_OFD_GETLK(&mut lock)).is_ok() && i32::from(lock.l_type) != libc::F_UNLCK
+}
+
+/// Returns whether a writer's file was removed or replaced. Its last link stays for a while in a staging folder, or
+/// under a share's temporary name.
+pub(super) fn has_lost_its_name(fs_kind: FsKind, file: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
+    // The path is read first, because the last link may go in between.
+    let path = attempt(guard, || rustix::fs::readlinkat(CWD, descriptor_path(file), Vec::new()))?.unwrap_or_default();
+    let links = stat_of(guard, file).map_err(VfsError::on_open_file)?.stx_nlink;
+    if links != 1 || path.as_bytes().ends_with(b" (deleted)") {
+        return Ok(links == 0);
+    }
+
+    Ok(match Vec::from_iter(path.as_bytes().split(|byte| *byte == b'/'))[..] {
+        [.., name] if is_temporary(fs_kind, name) => true,
+        [.., internal, _account, epoch, _name] => is_internal(internal) && epoch.iter().all(u8::is_ascii_digit),
+        _ => false,
+    })
 }
 
 /// Returns whether another visible process has the file open for writing.

@@ -103,8 +103,8 @@ async fn uploads_fail_early(storage: &dyn Storage) {
     assert!(!staged.is_published());
     let staged = stage(&*root, "d/f", b"x").await.unwrap();
     root.remove_dir(b"d", CLOSE, &free()).await.unwrap();
-    assert_fails!(staged.publish(CLOSE, &free()).await, VfsError::NotFound);
-    assert!(!staged.is_published());
+    staged.publish(CLOSE, &free()).await.unwrap();
+    assert_eq!(get(&*root, "d/f").await.unwrap(), b"x");
 }
 
 async fn uploads_keep_the_attributes_of_what_they_replace(storage: &dyn Storage) {

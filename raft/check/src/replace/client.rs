@@ -1,5 +1,7 @@
 //! The client that uploads, and the server's decision at its OPEN.
 
+use flotilla_drafts::{Action, Draft, Flags, LastSize, NameState, Start, decide};
+
 use super::server::{NoteState, Phase};
 use super::{Block, ModelState, NEW, ReplaceModel, Variant};
 
@@ -20,9 +22,17 @@ pub enum Uploader {
     FileZilla,
     /// Reads a listing in one session, and sends APPE in another.
     Script,
+    /// Sends STAT, opens with CREAT, writes the whole file and sets its size.
+    Scp,
 }
 
 impl Uploader {
+    fn flags(self) -> Flags {
+        let append = matches!(self, Uploader::OpenSsh | Uploader::Script);
+        let create = !matches!(self, Uploader::Curl | Uploader::Putty);
+        Flags { write: true, append, create, ..Flags::default() }
+    }
+
     pub(super) fn after_refused_close(self) -> Client {
         if self == Uploader::Curl { Client::Succeeded } else { Client::Failed }
     }
@@ -32,6 +42,8 @@ impl Uploader {
 pub(super) enum Client {
     #[default]
     Starting,
+    /// The first attempt is that of `scp`, whichever client retries.
+    StartingOverlay,
     /// The value is the next block of the source.
     Writing(usize),
     Closing,
@@ -54,17 +66,14 @@ pub(super) enum Shown {
     Stored(usize),
 }
 
-enum Opened {
-    InPlace,
-    Part,
-    Empty { min_size: usize },
-    Refused,
-}
-
 impl ReplaceModel {
     pub(super) fn client(&self, s: &mut ModelState) -> Option<Client> {
         Some(match s.client {
             Client::Starting => self.start_again(s),
+            Client::StartingOverlay => {
+                self.begin_overlay(s);
+                Client::Writing(0)
+            }
             Client::Writing(next) => {
                 let upload = s.upload(s.attempt)?;
                 if next >= NEW.len() {
@@ -90,8 +99,7 @@ impl ReplaceModel {
     }
 
     fn write(&self, file: &mut Vec<Block>, block: usize) {
-        let appends = matches!(self.uploader, Uploader::OpenSsh | Uploader::Script);
-        let at = if appends { file.len() } else { block };
+        let at = if self.uploader.flags().append { file.len() } else { block };
         file.resize(file.len().max(at + 1), Block::Hole);
         file[at] = NEW[block];
     }
@@ -101,7 +109,7 @@ impl ReplaceModel {
             Uploader::Putty => return 0,
             Uploader::Script => return self.listed(s, false),
             _ if s.is_lagging => return s.stored.len(),
-            Uploader::Lftp | Uploader::Curl | Uploader::OpenSsh => self.stat(s).unwrap_or(0),
+            Uploader::Lftp | Uploader::Curl | Uploader::OpenSsh | Uploader::Scp => self.stat(s).unwrap_or(0),
             Uploader::Ftp => self.size(s).unwrap_or(0),
             Uploader::FileZilla => self.listed(s, true),
         };
@@ -116,7 +124,7 @@ impl ReplaceModel {
         let may_send_nothing = matches!(self.uploader, Uploader::Curl | Uploader::Ftp | Uploader::FileZilla);
         s.is_unguarded |= is_overtaken || (s.is_lagging && seems_complete && may_send_nothing);
         match self.uploader {
-            Uploader::Putty => self.resume(s, size),
+            Uploader::Putty | Uploader::Scp => self.resume(s, 0),
             Uploader::OpenSsh if seems_complete => Client::Failed,
             Uploader::OpenSsh => self.resume(s, size),
             Uploader::Ftp | Uploader::FileZilla if seems_complete => Client::Succeeded,
@@ -128,64 +136,66 @@ impl ReplaceModel {
 
     /// Opens the name without TRUNC, to send the blocks from `offset` on.
     fn resume(&self, s: &mut ModelState, offset: usize) -> Client {
-        let is_putty = self.uploader == Uploader::Putty;
-        match self.open(s, offset) {
-            Opened::Refused => return Client::Failed,
-            Opened::InPlace => {
-                let offset = if is_putty { s.stored.len() } else { offset };
-                (offset..NEW.len()).for_each(|block| self.write(&mut s.stored, block));
-                return Client::Succeeded;
+        let flags = self.uploader.flags();
+        let name = self.name_state(s);
+        let is_ftp = matches!(self.uploader, Uploader::Ftp | Uploader::FileZilla);
+        let Ok(mut action) = decide(flags, name, if is_ftp { Start::Length(offset as u64) } else { Start::Unknown })
+        else {
+            return self.refused();
+        };
+
+        let offset = match (self.uploader, action) {
+            (Uploader::Putty, Action::Continue) => s.kept().unwrap_or(0),
+            (Uploader::Putty, _) => s.stored.len(),
+            _ => offset,
+        };
+        if !is_ftp && self.variant != Variant::IgnoresFirstOffset {
+            let start = if offset < NEW.len() { Start::At(offset as u64) } else { Start::Never };
+            match decide(flags, name, start) {
+                Ok(later) => action = later,
+                Err(_) if start == Start::Never => return self.uploader.after_refused_close(),
+                Err(_) => return self.refused(),
             }
-            Opened::Empty { min_size } => self.begin(s, Vec::new(), min_size),
-            Opened::Part => {
+        }
+
+        match action {
+            Action::Continue => {
                 let Some(NoteState::Interrupted(part)) = s.notes.pop().map(|note| note.state) else {
                     return Client::Failed;
                 };
                 let min_size = part.len() + 1;
                 self.begin(s, part, min_size);
             }
+            Action::Overlay { .. } => self.begin_overlay(s),
+            _ => {
+                (offset..NEW.len()).for_each(|block| self.write(&mut s.stored, block));
+                return Client::Succeeded;
+            }
         }
-        let is_unasked = self.uploader == Uploader::Curl && s.shown.is_none() && self.variant != Variant::WritesUnasked;
-        if is_unasked && offset < NEW.len() {
-            s.end(s.attempt, true);
-            return Client::Failed;
-        }
-        Client::Writing(if is_putty { s.upload(s.attempt).map_or(0, |upload| upload.staged.len()) } else { offset })
+        Client::Writing(offset)
     }
 
-    fn open(&self, s: &ModelState, offset: usize) -> Opened {
-        use Uploader::*;
-        let (old_size, part) = (s.stored.len(), s.kept().filter(|length| *length > 0));
-        let is_ftp = matches!(self.uploader, Ftp | FileZilla);
+    fn refused(&self) -> Client {
+        if self.variant == Variant::RefusesAtClose { self.uploader.after_refused_close() } else { Client::Failed }
+    }
+
+    fn name_state(&self, s: &ModelState) -> NameState {
         let is_missed = match self.variant {
             Variant::SkipsBarrier => s.is_lagging,
-            Variant::AppendsBlindly => self.uploader == Script && part.is_none(),
+            Variant::AppendsBlindly => self.uploader == Uploader::Script && s.kept() <= Some(0),
             _ => false,
         };
-        let only_whole = match self.uploader {
-            Lftp | Curl | Putty => Opened::Empty { min_size: old_size },
-            _ => Opened::Refused,
+        let (draft, content) = match (s.notes.last().filter(|_| !is_missed), s.kept()) {
+            (None, _) => (Draft::None, Shown::Stored(s.stored.len())),
+            (Some(_), None) => (Draft::Blocked, Shown::Stored(s.stored.len())),
+            (Some(note), Some(length)) => (Draft::Cut(length as u64), Shown::Part { id: note.id, length }),
         };
-        match s.shown {
-            Some(Shown::Part { id, length }) => {
-                let is_same = s.kept() == Some(length) && s.notes.last().is_some_and(|note| note.id == id);
-                match is_same || (self.variant == Variant::IgnoresShownSize && s.kept().is_some()) {
-                    true if length == 0 => Opened::Empty { min_size: 1 },
-                    true => Opened::Part,
-                    false => Opened::Refused,
-                }
-            }
-            Some(Shown::Stored(size)) if size != old_size => Opened::Refused,
-            _ if s.notes.is_empty() || is_missed => match is_ftp && offset != old_size {
-                true => Opened::Refused,
-                false => Opened::InPlace,
-            },
-            Some(Shown::Stored(_)) if self.uploader == Curl && self.variant != Variant::RefusesAtClose => {
-                Opened::Refused
-            }
-            None if matches!(self.uploader, Lftp | Curl | Putty) && part.is_some() => Opened::Part,
-            None if is_ftp && part == Some(offset) => Opened::Part,
-            _ => only_whole,
-        }
+
+        let last_size = match s.shown {
+            None => LastSize::None,
+            Some(shown) if shown == content || self.variant == Variant::IgnoresShownSize => LastSize::Fits,
+            Some(_) => LastSize::OfOtherContent,
+        };
+        NameState { stored: Some(s.stored.len() as u64), draft, last_size, uploads_in_place: false }
     }
 }

@@ -25,6 +25,7 @@ pub(super) struct Upload {
     /// The size that CLOSE requires.
     pub min_size: usize,
     pub phase: Phase,
+    is_overlay: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -55,7 +56,7 @@ impl ModelState {
     pub(super) fn end(&mut self, id: usize, has_failed: bool) {
         let Some(upload) = self.uploads.extract_if(.., |upload| upload.id == id).next() else { return };
         let Some(note) = self.note(id) else { return };
-        if has_failed {
+        if has_failed || upload.is_overlay {
             (note.length, note.state) = (0, NoteState::Failed);
         } else {
             note.state = NoteState::Interrupted(upload.staged.into_iter().take(note.length).collect());
@@ -89,14 +90,23 @@ impl ReplaceModel {
     pub(super) fn begin(&self, s: &mut ModelState, staged: Vec<Block>, min_size: usize) {
         let (id, length) = (s.attempt, staged.len());
         s.has_resumed = length > 0;
-        s.uploads.push(Upload { id, staged, min_size, phase: Phase::Staging });
+        s.uploads.push(Upload { id, staged, min_size, phase: Phase::Staging, is_overlay: false });
         if self.variant != Variant::NotesLate || length > 0 {
             s.notes = vec![Note { id, length, state: NoteState::Running }];
         }
     }
 
+    /// Begins an overlay. Its note stands beside earlier ones. It blocks a retry, because its client is gone by then.
+    pub(super) fn begin_overlay(&self, s: &mut ModelState) {
+        let id = s.attempt;
+        s.uploads.push(Upload { id, staged: Vec::new(), min_size: 0, phase: Phase::Staging, is_overlay: true });
+        if self.variant != Variant::OverlaysWithoutNote {
+            s.notes.push(Note { id, length: 0, state: NoteState::Running });
+        }
+    }
+
     pub(super) fn checkpoint(&self, s: &mut ModelState, id: usize) -> Option<()> {
-        let upload = s.upload(id).filter(|upload| upload.phase == Phase::Staging)?;
+        let upload = s.upload(id).filter(|upload| upload.phase == Phase::Staging && !upload.is_overlay)?;
         let length = upload.staged.iter().take_while(|block| **block != Block::Hole).count().saturating_sub(1);
         if self.variant == Variant::NotesLate && s.notes.is_empty() {
             s.notes.push(Note { id, length, state: NoteState::Running });

@@ -15,10 +15,11 @@ pub enum Variant {
     PublishesWithLength,
     /// OPEN resumes a part whose length is not the one that the client was given.
     IgnoresShownSize,
-    /// An OPEN without CREAT is accepted after a STAT has shown the old file.
+    /// A refusal waits for CLOSE.
     RefusesAtClose,
-    /// An OPEN without CREAT may write before its client has asked for the size.
-    WritesUnasked,
+    /// The decision at OPEN stands, wherever the client begins to write.
+    IgnoresFirstOffset,
+    OverlaysWithoutNote,
     /// OPEN trusts the state of a node that lags.
     SkipsBarrier,
     /// An APPE without a SIZE extends the old file, unless a part is kept.

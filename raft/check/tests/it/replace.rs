@@ -13,7 +13,7 @@ fn search(variant: Variant, uploader: Uploader, downloader: Option<Downloader>) 
 #[test]
 fn a_resumed_replacement_never_joins_two_files() {
     use Uploader::*;
-    for uploader in [Lftp, Curl, OpenSsh, Putty, Ftp, FileZilla, Script] {
+    for uploader in [Lftp, Curl, OpenSsh, Putty, Ftp, FileZilla, Script, Scp] {
         search(Product, uploader, None).assert_holds();
     }
 }
@@ -33,11 +33,13 @@ fn each_rule_of_resuming_is_needed() {
         (NotesLate, Lftp),
         (ForgetsWithPart, Lftp),
         (ForgetsBeforePublish, Lftp),
-        (EndsOthersBeforePublish, Lftp),
+        (EndsOthersBeforePublish, Ftp),
         (PublishesWithLength, Lftp),
         (IgnoresShownSize, OpenSsh),
         (RefusesAtClose, Curl),
-        (WritesUnasked, Curl),
+        (IgnoresFirstOffset, Curl),
+        (IgnoresFirstOffset, Lftp),
+        (OverlaysWithoutNote, OpenSsh),
         (SkipsBarrier, Lftp),
         (AppendsBlindly, Script),
         (GivesOldSize, Ftp),

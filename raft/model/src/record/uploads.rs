@@ -91,6 +91,11 @@ impl NotedUpload {
         self.file.starts_with(Self::FAILED)
     }
 
+    /// Returns the name for a note that counts as failed from its start, however its upload ends.
+    pub fn failed_name(file: &str) -> String {
+        format!("{}{file}", Self::FAILED)
+    }
+
     /// Returns whether the upload may have a temporary file, because it is running or has left data to resume from.
     pub fn has_file(&self) -> bool {
         self.length > 0 || self.writer.is_some()

@@ -28,7 +28,9 @@ pub(crate) struct Transfer {
     folder: Option<VPath>,
     /// Whether the handle edits an existing file. Such a file is not removed if the `upload` hook refuses it, because
     /// the client cannot send the old content again.
-    is_edit: bool,
+    is_edit: AtomicBool,
+    /// Whether a failure leaves a file that `fsync` has published.
+    leaves_partial_file: AtomicBool,
     via: RequestSource,
     started: Instant,
     /// The size of a stored file when it was opened.
@@ -58,7 +60,8 @@ impl Transfer {
             path,
             link_target: Vec::new(),
             folder,
-            is_edit: false,
+            is_edit: AtomicBool::new(false),
+            leaves_partial_file: AtomicBool::new(false),
             via: RequestSource::current(),
             started: Instant::now(),
             size: None,
@@ -76,7 +79,16 @@ impl Transfer {
     }
 
     pub fn editing(self, is_edit: bool) -> Self {
-        Transfer { is_edit, ..self }
+        Transfer { is_edit: is_edit.into(), ..self }
+    }
+
+    /// Records that the upload's bytes went into a file that was stored before.
+    pub fn note_edit(&self) {
+        self.is_edit.store(true, Ordering::Relaxed);
+    }
+
+    pub fn note_partial_file(&self) {
+        self.leaves_partial_file.store(true, Ordering::Relaxed);
     }
 
     pub fn leading_to(self, link_target: Vec<u8>) -> Self {
@@ -88,7 +100,7 @@ impl Transfer {
     }
 
     pub fn is_edit(&self) -> bool {
-        self.is_edit
+        self.is_edit.load(Ordering::Relaxed)
     }
 
     pub fn of_size(self, size: u64) -> Self {
@@ -232,12 +244,13 @@ impl Transfer {
     ) -> Result<(), FileError> {
         let logged = FileEvent { status, ..self.event(mount, FileVerb::Upload, path, &self.written) };
         let mut event = logged.clone();
-        let mut details = Vec::from_iter(failure.map(Detail::reason));
+        let remark = if self.leaves_partial_file.load(Ordering::Relaxed) { "a partial file stands: " } else { "" };
+        let mut details = Vec::from_iter(failure.map(|failure| Detail::reason(format!("{remark}{failure}"))));
         if failure.is_none()
             && let Ok(mut found) = file.fstat(&NoGuard::shared()).await
         {
             (event.size, found.inode) = (found.size, self.rewritten_as.get().copied().unwrap_or(found.inode));
-            details.extend(mount.version_of(&found, !self.is_edit && self.size.is_none_or(|size| size == 0)));
+            details.extend(mount.version_of(&found, !self.is_edit() && self.size.is_none_or(|size| size == 0)));
             let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
             details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));
         }
@@ -247,7 +260,7 @@ impl Transfer {
             mount.session.report(event, details).await
         };
         self.log(mount, &logged, failure.or(reported.as_ref().err()).map(ToString::to_string));
-        if matches!(reported, Err(FileError::RefusedByHook)) && !self.is_edit {
+        if matches!(reported, Err(FileError::RefusedByHook)) && !self.is_edit() {
             // Errors are ignored, because the hook may have moved the file away.
             let _ = mount.remove_refused_upload(path, file.inode()).await;
         }

@@ -1,12 +1,16 @@
 //! An upload, shared by all its handles.
 //!
-//! The data goes to a staging file, and quota is reserved for the largest size reached. The first CLOSE publishes the
-//! file under its final name (protocol rules 8.2 and 8.3).
+//! The data goes to a staging file, and quota is reserved for the largest size reached. The first CLOSE or `fsync`
+//! publishes the file under its final name (protocol rules 8.2 and 8.3).
 
 mod checkpoint_timer;
 mod checksum;
 mod end;
+mod merge;
+mod name;
 mod note;
+mod overlay;
+mod publish;
 mod publish_guard;
 mod replacement;
 mod review;
@@ -16,33 +20,32 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use flotilla_model::command::NoteStep;
 use flotilla_model::{UploadTag, UploadTarget};
 use flotilla_vfs::{File, FileStat, InodeName, SetStat, StagedUpload};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio_util::sync::CancellationToken;
 
-use super::in_place::{Growth, end_of, release_inode, resize};
+use super::stored::{Position, StoredFile, end_of};
 use super::upload_quota::{PublishTarget, UploadQuota};
 use super::upload_state::UploadState;
 use super::written::WrittenRanges;
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::ledger::open_inodes::{InodeHandle, OpenInode};
-use crate::rules::rights::RightsGuard;
 use crate::session::Work;
 use crate::session::mount::{Change, Mount, ReadOnly, target_of};
 pub(crate) use checkpoint_timer::CheckpointTimer;
+pub(crate) use name::IfTaken;
 use note::NoteState;
 
 const AFTER_REVIEW: FileError = FileError::Unsupported("changing an upload that another handle has closed");
+pub(super) const UNLINKED: &str = "its own session removed it before CLOSE";
 const COPY_CHUNK_BYTES: u64 = 1 << 20;
 
 enum Phase {
     Staged,
-    /// The file is published, and further writes go in place.
-    Published(Arc<OpenInode>),
+    /// The draft was published or merged into a stored file. Further writes go in place.
+    Stored(Arc<StoredFile>),
     /// The upload will never be published. [`UploadState`] holds the reason.
     Discarded,
 }
@@ -57,19 +60,21 @@ pub(crate) struct Upload {
     /// Whether the Raft log records that this upload replaces a stored file. That record stays even if the upload fails
     /// (protocol rule 11.7).
     pub replaces: AtomicBool,
-    /// Whether the upload's source is removed afterwards. It is then synced whatever the configured durability.
-    pub is_rename: AtomicBool,
-    /// Whether publishing fails if the name is taken.
-    pub is_exclusive: AtomicBool,
+    /// Whether the upload is synced whatever the configured durability, as for `fsync` or before its source is removed.
+    pub is_durable: AtomicBool,
+    naming: Mutex<name::Naming>,
+    /// Whether the upload began as an overlay, so that its note counts as failed.
+    pub(super) is_overlay: AtomicBool,
+    /// The file under an overlay, while the result may still need its bytes.
+    under: Mutex<Option<Arc<StoredFile>>>,
+    /// The mode, owner and times that the client has set.
+    attributes: Mutex<SetStat>,
     /// Set for an upload by HTTP, before it has a note.
     pub tag: OnceLock<UploadTag>,
     checksum: checksum::Checksum,
     /// The minimum file size for CLOSE to succeed, or 0 for no minimum. With a minimum, the written data must also have
     /// no gaps. Used if an OPEN without TRUNC has found an unfinished upload.
     pub min_size: AtomicU64,
-    /// Whether writes fail until the client has queried or set the size. Its offset may else be the old file's size,
-    /// and curl ignores a refusal at CLOSE (protocol rule 11.9).
-    pub must_ask_size: AtomicBool,
     /// Whether the client may be trying to resume an earlier upload whose data is gone. A hole at the start of the file
     /// then fails the CLOSE.
     ///
@@ -95,15 +100,13 @@ pub(crate) struct Upload {
     pub(super) state: UploadState,
     review: OnceLock<review::Review>,
     /// Whether the upload has content that neither the stored file had, nor an `upload` event has reported.
-    has_new_content: AtomicBool,
+    pub(super) has_new_content: AtomicBool,
     /// The number of open handles, initially one.
     handles: AtomicUsize,
-    /// Whether the file was changed after it was published.
-    changed: AtomicBool,
-    /// Whether the published file was removed while it was open. Set when the last handle closes.
-    removed: AtomicBool,
-    /// Registers the inode as open on this node, from publishing until the last handle closes.
-    inode_handle: Mutex<Option<InodeHandle>>,
+    /// Whether the client has synced the stored file, and not changed it since.
+    pub(super) is_synced: AtomicBool,
+    /// The file of [`Phase::Stored`], for readers that take no lock.
+    pub(super) stored: OnceLock<Arc<StoredFile>>,
 }
 
 impl Upload {
@@ -117,12 +120,14 @@ impl Upload {
             written: Mutex::new(WrittenRanges::new(size)),
             note: AsyncMutex::new(note),
             replaces: AtomicBool::new(false),
-            is_rename: AtomicBool::new(false),
-            is_exclusive: AtomicBool::new(false),
+            is_durable: AtomicBool::new(false),
+            naming: Mutex::default(),
+            is_overlay: AtomicBool::new(false),
+            under: Mutex::default(),
+            attributes: Mutex::default(),
             tag: OnceLock::new(),
             checksum: Default::default(),
             min_size: AtomicU64::new(0),
-            must_ask_size: AtomicBool::new(false),
             may_resume_blindly: AtomicBool::new(false),
             unstaged: CancellationToken::new(),
             phase: RwLock::new(Phase::Staged),
@@ -136,21 +141,23 @@ impl Upload {
             review: OnceLock::new(),
             has_new_content: AtomicBool::new(true),
             handles: AtomicUsize::new(1),
-            changed: AtomicBool::new(false),
-            removed: AtomicBool::new(false),
-            inode_handle: Mutex::default(),
+            is_synced: AtomicBool::new(false),
+            stored: OnceLock::new(),
         })
     }
 
-    /// Records that the upload starts with the content of a stored file of `size` bytes.
-    pub fn inherit(&self, size: u64) {
-        self.size.store(size, Ordering::Release);
-        self.is_version.store(size > 0, Ordering::Release);
+    /// Records that the upload starts with the content of the stored file `base`.
+    pub fn inherit(&self, base: &FileStat) {
+        self.size.store(base.size, Ordering::Release);
+        self.is_version.store(base.size > 0, Ordering::Release);
+        self.set_old_version(Some(base.clone()));
+        *self.written() = WrittenRanges::new(0);
         self.has_new_content.store(false, Ordering::Release);
     }
 
     pub fn note_new_content(&self) {
         self.has_new_content.store(true, Ordering::Release);
+        self.is_synced.store(false, Ordering::Release);
     }
 
     /// Returns whether the upload has new content, which the caller must then report.
@@ -168,15 +175,6 @@ impl Upload {
         target_of(folder, &VPath::from_storage(path))
     }
 
-    /// Returns the step that begins the upload's note. `keep_ms` is set if it replaces a file.
-    fn first_note(&self, keep_ms: Option<u64>) -> NoteStep {
-        match (self.noted_target(), keep_ms, self.tag.get()) {
-            (target, keep_ms, Some(&tag)) => NoteStep::Tagged { target, keep_ms, tag },
-            (target, Some(keep_ms), None) => NoteStep::Replace { target, keep_ms },
-            (target, None, None) => NoteStep::Begin(target),
-        }
-    }
-
     fn written(&self) -> MutexGuard<'_, WrittenRanges> {
         self.written.lock()
     }
@@ -185,14 +183,23 @@ impl Upload {
         &self.staged
     }
 
+    /// Returns the file that the handles read: the draft, or the stored file that it has become.
+    pub fn file(&self) -> ReadOnly<dyn File> {
+        self.stored.get().map_or_else(|| self.staged.as_file(), |stored| stored.file.clone())
+    }
+
+    pub fn is_stored(&self) -> bool {
+        self.stored.get().is_some()
+    }
+
     pub async fn write(&self, mount: &Mount, offset: u64, data: Bytes, append: bool) -> Result<(), FileError> {
         let work = self.state.note(mount.begin().await)?;
         #[cfg(feature = "planted-bugs")]
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
             let _ = self.close(mount, &work).await;
         }
-        let written = if self.must_ask_size.load(Ordering::Acquire) {
-            Err(FileError::CannotResume)
+        let written = if let Err(failure) = self.check_publishable(mount, &work).await {
+            Err(failure)
         } else if append {
             self.append(mount, &work, data).await
         } else {
@@ -214,6 +221,14 @@ impl Upload {
         if data.is_empty() {
             return self.state.check();
         }
+        if self.is_over_stored_file() {
+            Box::pin(self.extend_overlay(mount, work, offset..end)).await?;
+        }
+        // A client that starts again may send other content, which no later resume may join to the old part.
+        if offset == 0 && self.min_size.load(Ordering::Acquire) > 1 {
+            self.give_up_part(mount).await?;
+        }
+
         self.checksum.add(offset, &data);
         let change = mount.begin_change(work).await?;
         let phase = loop {
@@ -233,22 +248,11 @@ impl Upload {
                 self.note_outcome(mount, self.staged.writable(&change).write(offset, data, &work.guard)).await?;
                 self.size.fetch_max(end, Ordering::AcqRel);
                 self.written().add(offset, end);
+                self.attributes.lock().times = None;
                 Ok(())
             }
-            Phase::Published(_) if self.review.get().is_some() => Err(AFTER_REVIEW),
-            Phase::Published(inode) => {
-                let _writing = change.account.begin_in_place_write();
-                self.changed.store(true, Ordering::Release);
-                let growth = Growth::of_write(mount, work, self.staged.writable(&change), inode, end).await?;
-                let written = self.staged.writable(&change).write(offset, data, &work.guard).await;
-                if let Some(growth) = growth {
-                    growth.commit();
-                }
-                if written.is_err() {
-                    change.account.mark();
-                }
-                written.map_err(|error| mount.failure(error))
-            }
+            Phase::Stored(_) if self.review.get().is_some() => Err(AFTER_REVIEW),
+            Phase::Stored(stored) => stored.write(mount, &change, Position::At(offset), data).await,
         }
     }
 
@@ -285,7 +289,12 @@ impl Upload {
 
     async fn append(&self, mount: &Mount, work: &Work, data: Bytes) -> Result<(), FileError> {
         let _one_at_a_time = self.appending.lock().await;
-        let end = self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))?.size;
+        if let Some(stored) = self.stored.get().filter(|_| mount.edits_in_place() && !data.is_empty()) {
+            self.note_new_content();
+            return stored.write(mount, &mount.begin_change(work).await?, Position::End, data).await;
+        }
+
+        let end = self.file().fstat(&work.guard).await.map_err(|error| mount.failure(error))?.size;
         self.write_at(mount, work, end, data).await
     }
 
@@ -304,7 +313,9 @@ impl Upload {
     }
 
     async fn charge_to(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), FileError> {
-        self.room.raise_to(mount, work, size, PublishTarget::Staged(&self.staged)).await?;
+        let may_borrow = !self.is_unlinked() && self.if_taken() != IfTaken::Append;
+        let place = if may_borrow { PublishTarget::Staged(&self.staged) } else { PublishTarget::Nothing };
+        self.room.raise_to(mount, work, size, place).await?;
         // After a loan, the quota cannot hold both a part and the old file.
         if self.room.has_borrowed() { self.give_up_part(mount).await } else { Ok(()) }
     }
@@ -321,19 +332,24 @@ impl Upload {
     }
 
     async fn change(&self, mount: &Mount, work: &Work, wanted: SetStat) -> Result<(), FileError> {
+        if let Some(size) = wanted.size {
+            mount.check_size(size)?;
+            if self.is_over_stored_file() {
+                self.end_on_error(mount, Box::pin(self.prepare_resize(mount, work, size)).await).await?;
+            }
+        }
+
         let change = mount.begin_change(work).await?;
         let phase = self.phase.write().await;
         // Set the size in a separate call, so that an error leaves no doubt whether the size changed.
         if let Some(size) = wanted.size {
-            mount.check_size(size)?;
             match &*phase {
                 Phase::Discarded => return self.state.check(),
                 Phase::Staged => self.resize_staged(mount, &change, size).await?,
-                Phase::Published(_) if self.review.get().is_some() => return Err(AFTER_REVIEW),
-                Phase::Published(inode) => {
-                    self.changed.store(true, Ordering::Release);
+                Phase::Stored(_) if self.review.get().is_some() => return Err(AFTER_REVIEW),
+                Phase::Stored(stored) => {
                     self.note_new_content();
-                    resize(mount, &change, self.staged.writable(&change), inode, size).await?;
+                    stored.resize(mount, &change, size).await?;
                 }
             }
         }
@@ -341,7 +357,13 @@ impl Upload {
         if others == SetStat::default() {
             return Ok(());
         }
-        self.staged.writable(&change).set_stat(others, &work.guard).await.map_err(|error| mount.failure(error))
+        self.file().writable(&change).set_stat(others, &work.guard).await.map_err(|error| mount.failure(error))?;
+
+        let mut attributes = self.attributes.lock();
+        attributes.mode = wanted.mode.or(attributes.mode);
+        attributes.owner = wanted.owner.or(attributes.owner);
+        attributes.times = wanted.times.or(attributes.times);
+        Ok(())
     }
 
     async fn resize_staged(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), FileError> {
@@ -358,7 +380,6 @@ impl Upload {
             self.give_up_part(mount).await?;
         }
         self.min_size.fetch_min(size, Ordering::AcqRel);
-        self.must_ask_size.store(false, Ordering::Release);
         if size > self.size.load(Ordering::Acquire) {
             self.may_resume_blindly.store(false, Ordering::Release);
         }
@@ -372,22 +393,36 @@ impl Upload {
         };
         self.size.store(now, Ordering::Release);
         self.room.lower_to(now).await;
-        done.map_err(|error| mount.failure(error))
+        done.map_err(|error| mount.failure(error))?;
+
+        // The client has now given the whole content, unless it has only made room.
+        if self.if_taken() != IfTaken::Fail && size <= self.written().prefix_len {
+            self.set_if_taken(IfTaken::Replace);
+        }
+        self.release_under(mount).await;
+        Ok(())
     }
 
     pub async fn stat(&self, mount: &Mount, work: &Work) -> Result<FileStat, FileError> {
-        self.must_ask_size.store(false, Ordering::Release);
         if self.size.load(Ordering::Acquire) == 0 {
             self.may_resume_blindly.store(false, Ordering::Release);
         }
-        self.staged.fstat(&work.guard).await.map_err(|error| mount.failure(error))
+        let mut found = self.file().fstat(&work.guard).await.map_err(|error| mount.failure(error))?;
+        if let Some(under) = self.stat_under(mount, work).await? {
+            found.size = found.size.max(under.size);
+        }
+
+        // A replacement gets the old file's mode when it is published.
+        if let Some(old) = self.old_version().filter(|_| !self.is_stored() && self.attributes.lock().mode.is_none()) {
+            found.mode = (found.mode & !0o777) | (old.mode & 0o777);
+        }
+        Ok(found)
     }
 
-    /// Syncs the file at the client's request. The lock keeps a concurrent CLOSE from succeeding if the sync reports
-    /// lost data.
+    /// Syncs the file. The lock keeps a concurrent CLOSE from succeeding if the sync reports lost data.
     pub async fn sync(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let _phase = self.phase.read().await;
-        self.note_sync(mount, self.staged.sync(&work.guard)).await
+        self.note_sync(mount, self.file().sync(&work.guard)).await
     }
 
     /// Adds a handle to an upload that was found by its path, and truncates the upload if `truncation` is set.
@@ -411,36 +446,19 @@ impl Upload {
     /// its inode.
     pub async fn remove_handle(&self, mount: &Mount) {
         if self.handles.fetch_sub(1, Ordering::AcqRel) == 1 {
+            if self.is_unlinked() {
+                self.fail(mount, UNLINKED).await;
+            }
             self.room.charge.publish();
             self.room.charge.give_back();
-            let inode_handle = self.inode_handle.lock().take();
-            if let Some(inode_handle) = inode_handle {
-                let removed =
-                    release_inode(mount, &self.staged, inode_handle, self.changed.load(Ordering::Acquire)).await;
-                self.removed.store(removed, Ordering::Release);
+            if let Some(stored) = self.stored.get() {
+                stored.release(mount).await;
             }
         }
     }
 
     /// Returns whether the published file was removed before its last handle was closed.
     pub fn is_removed(&self) -> bool {
-        self.removed.load(Ordering::Acquire)
-    }
-
-    /// Renames the unpublished upload. Returns `false` if it was published or discarded meanwhile.
-    pub async fn retarget(&self, mount: &Mount, rights: &Arc<RightsGuard>, to: &VPath) -> Result<bool, FileError> {
-        let phase = self.phase.write().await;
-        if !matches!(*phase, Phase::Staged) {
-            return Ok(false);
-        }
-        if self.has_base() {
-            return Err(FileError::Unsupported("renaming this file before its CLOSE"));
-        }
-        if self.room.borrows().await {
-            return Err(FileError::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
-        }
-        self.give_up_part(mount).await?;
-        self.staged.retarget(to.as_bytes(), &rights.guard()).await.map_err(|error| mount.failure(error))?;
-        self.end_replacement(mount, NoteStep::Forget).await.map(|()| true)
+        self.stored.get().is_some_and(|stored| stored.is_removed())
     }
 }

@@ -1,5 +1,5 @@
-//! A handle on an upload. The first CLOSE of a writable handle gives the file its final name. Handles that are still
-//! open then access the stored file directly.
+//! A handle on an upload. The first CLOSE or `fsync` of a writable handle gives the file its final name. Handles that
+//! are still open then access the stored file directly.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +11,14 @@ use flotilla_vfs::{FileStat, SetStat};
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::upload::UNLINKED;
 use super::{Transfer, Upload};
 use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::session::mount::Mount;
 
 pub(crate) struct UploadHandle {
     mount: Mount,
-    upload: Arc<Upload>,
+    pub upload: Arc<Upload>,
     number: u64,
     flags: OpenFlags,
     closed: AtomicBool,
@@ -35,10 +36,10 @@ impl UploadHandle {
         transfer: Transfer,
         flags: OpenFlags,
         handle: OwnedSemaphorePermit,
-    ) -> Arc<dyn OpenFile> {
+    ) -> Arc<Self> {
         let (number, transfer) =
             (mount.session.next_handle(), transfer.editing(upload.is_version.load(Ordering::Acquire)));
-        let open: Arc<dyn OpenFile> = Arc::new(UploadHandle {
+        let open = Arc::new(UploadHandle {
             mount: mount.clone(),
             upload,
             number,
@@ -48,7 +49,7 @@ impl UploadHandle {
             truncated_to: Mutex::default(),
             _handle: handle,
         });
-        mount.session.note_open(number, Arc::clone(&open));
+        mount.session.note_open(number, open.clone());
         open
     }
 
@@ -72,11 +73,41 @@ impl UploadHandle {
         Ok(())
     }
 
+    async fn publish_and_stay_open(&self) -> Result<(), FileError> {
+        self.upload.state.check()?;
+        if !self.upload.is_stored() {
+            // If publishing fails, these bytes can still be kept.
+            self.upload.sync(&self.mount, &self.mount.begin().await?).await?;
+
+            let marked = self.upload.staged().mark_writer(&self.mount.session.lease_guard()).await;
+            marked.map_err(|error| self.mount.failure(error))?;
+        }
+
+        self.upload.is_durable.store(true, Ordering::Release);
+        self.finish().await?;
+        if let Some(stored) = self.upload.stored.get() {
+            stored.is_unreported.store(self.upload.has_new_content.load(Ordering::Acquire), Ordering::Release);
+            self.upload.is_synced.store(true, Ordering::Release);
+            self.transfer.note_partial_file();
+        }
+        Ok(())
+    }
+
     async fn end(&self, outcome: Result<(), FileError>) -> Result<(), FileError> {
         self.mount.session.note_closed(self.number);
         self.upload.remove_handle(&self.mount).await;
-        let path = crate::VPath::from_storage(self.upload.target().1);
-        let written = self.is_upload(outcome.is_ok()).then(|| (self.upload.staged(), &path));
+
+        let mut path = crate::VPath::from_storage(self.upload.target().1);
+        if let Some(stored) = self.upload.stored.get().filter(|_| self.flags.write) {
+            path = stored.path();
+            stored.is_unreported.store(false, Ordering::Release);
+        }
+
+        let file = self.upload.file();
+        let written = self.is_upload(outcome.is_ok()).then_some((&file, &path));
+        if self.upload.is_stored() && !self.upload.staged().is_published() {
+            self.transfer.note_edit();
+        }
         let truncated_to = self.truncated_to.lock().filter(|_| outcome.is_ok());
         let reported = match truncated_to {
             Some(size) => self.mount.report_truncation(&path, Vec::new(), size).await,
@@ -116,7 +147,7 @@ impl OpenFile for UploadHandle {
         if self.mount.session.has_transfer_quota {
             return None;
         }
-        let read = self.upload.staged().read_now(offset, len, out)?;
+        let read = self.upload.file().read_now(offset, len, out)?;
         Some(read.map_err(|error| self.transfer.read_failed(self.mount.failure(error))))
     }
 
@@ -127,7 +158,7 @@ impl OpenFile for UploadHandle {
     async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
         self.demand(self.flags.read, "reading")?;
         let work = self.mount.begin().await?;
-        let read = self.upload.staged().read(offset, len, &work.guard).await;
+        let read = self.upload.file().read(offset, len, &work.guard).await;
         let data = read.map_err(|error| self.transfer.read_failed(self.mount.failure(error)))?;
         self.transfer.charge_read(&self.mount, offset, data.len()).await?;
         Ok(data)
@@ -151,6 +182,10 @@ impl OpenFile for UploadHandle {
         Ok(())
     }
 
+    fn needs_ordered_writes(&self) -> bool {
+        self.upload.is_over_stored_file()
+    }
+
     async fn stat(&self) -> Result<FileStat, FileError> {
         let work = self.mount.begin().await?;
         self.upload.stat(&self.mount, &work).await
@@ -162,8 +197,8 @@ impl OpenFile for UploadHandle {
         let work = self.mount.begin().await?;
         self.mount.authorize_attributes(&self.transfer, &wanted)?;
         let resizes_stored_file = wanted.size.is_some()
-            && self.transfer.is_edit()
-            && self.upload.staged().fstat(&work.guard).await.ok().map(|found| found.size) != wanted.size;
+            && (self.transfer.is_edit() || self.upload.is_overlay.load(Ordering::Acquire))
+            && self.upload.stat(&self.mount, &work).await.ok().map(|found| found.size) != wanted.size;
         self.upload.set_stat(&self.mount, &work, wanted).await?;
         if resizes_stored_file {
             self.transfer.note_change();
@@ -172,7 +207,8 @@ impl OpenFile for UploadHandle {
         // A version that is emptied replaces its base as a whole.
         if wanted.size == Some(0)
             && self.upload.is_version.load(Ordering::Acquire)
-            && !self.upload.staged().is_published()
+            && !self.upload.is_stored()
+            && !self.upload.is_unlinked()
             && self.mount.session.log_supports_replacements()
         {
             self.upload.note_replacement(&self.mount).await?;
@@ -182,8 +218,13 @@ impl OpenFile for UploadHandle {
     }
 
     async fn sync(&self) -> Result<(), FileError> {
-        let work = self.mount.begin().await?;
-        self.upload.sync(&self.mount, &work).await
+        if !self.flags.write || !self.mount.edits_in_place() {
+            return self.upload.sync(&self.mount, &self.mount.begin().await?).await;
+        }
+
+        let _job = self.mount.session.connection().job();
+        let published = self.upload.state.note(self.publish_and_stay_open().await);
+        self.upload.end_on_error(&self.mount, published).await
     }
 
     async fn close(&self) -> Result<(), FileError> {
@@ -194,7 +235,13 @@ impl OpenFile for UploadHandle {
             return Err(FileError::Invalid("file is closed already".into()));
         }
         // After an error, end an unpublished upload, because its handle is gone. A published one is not affected.
-        self.end(self.upload.end_on_error(&self.mount, self.finish().await).await).await
+        let outcome = self.upload.end_on_error(&self.mount, self.finish().await).await;
+        if outcome.is_ok() && self.flags.write && self.upload.is_unlinked() {
+            // The client has what it asked for, but the history must show no arrival.
+            let _ = self.end(Err(FileError::UploadFailed(UNLINKED.into()))).await;
+            return Ok(());
+        }
+        self.end(outcome).await
     }
 
     fn checksum(&self) -> Option<[u8; 32]> {
@@ -219,6 +266,11 @@ impl OpenFile for UploadHandle {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let failure = self.upload.state.check().err().filter(|_| self.flags.write);
+            if self.flags.write && failure.is_none() && self.upload.is_synced.load(Ordering::Acquire) {
+                let _ = self.end(Ok(())).await;
+                return;
+            }
+
             let reason = failure.unwrap_or_else(|| self.transfer.interruption(&self.mount));
             if self.flags.write {
                 self.upload.abandon(&self.mount).await;

@@ -36,6 +36,8 @@ pub(crate) struct UploadQuota {
 pub(crate) enum PublishTarget<'a> {
     Path(&'a VPath),
     Staged(&'a ReadOnly<dyn StagedUpload>),
+    /// The upload replaces no file.
+    Nothing,
 }
 
 impl PublishTarget<'_> {
@@ -45,6 +47,7 @@ impl PublishTarget<'_> {
         let found: FileStat = match self {
             PublishTarget::Path(path) => mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
             PublishTarget::Staged(staged) => staged.in_the_way(&work.guard).await.ok()??,
+            PublishTarget::Nothing => return None,
         };
         (found.kind == FileKind::File && found.links == 1).then_some((credited_inode(found.inode), found.size))
     }

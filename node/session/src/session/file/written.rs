@@ -17,6 +17,10 @@ impl WrittenRanges {
         WrittenRanges { prefix_len, ahead: BTreeMap::new() }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.prefix_len == 0 && self.ahead.is_empty()
+    }
+
     pub fn add(&mut self, from: u64, to: u64) {
         if from <= self.prefix_len {
             self.prefix_len = self.prefix_len.max(to);

@@ -1,5 +1,7 @@
 //! Tells automations which version of a file has arrived (protocol rule 23.4).
 
+use std::sync::atomic::Ordering;
+
 use flotilla_model::command::{AutomationCommand, AutomationStep};
 use flotilla_model::event::Detail;
 use flotilla_model::{Command, FileVersion, JobState, Lane};
@@ -28,10 +30,17 @@ impl Mount {
         }))
     }
 
-    /// Like [`Self::version_of`], for what a rename has just put at `path`.
+    /// Like [`Self::version_of`], for what a rename has just put at `path`. An upload that is still open there arrives
+    /// only with its own event.
     pub(super) async fn version_at(&self, path: &VPath) -> Option<Detail> {
         let guard = self.has_automations().then(|| self.session.lease_guard())?;
-        self.version_of(&self.root.stat(path.as_bytes(), false, &guard).await.ok()?, false)
+        let file = self.root.stat(path.as_bytes(), false, &guard).await.ok()?;
+
+        let is_synced_upload =
+            self.open_stored.with_inode(file.inode).any(|open| open.is_unreported.load(Ordering::Acquire));
+        let has_draft =
+            !self.session.is_http() && self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes());
+        if is_synced_upload || has_draft { None } else { self.version_of(&file, false) }
     }
 
     /// Lets the waiting jobs of a file follow it, after a store has rewritten it for new attributes.

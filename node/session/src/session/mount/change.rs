@@ -152,6 +152,10 @@ impl<T: File + ?Sized> ReadOnly<T> {
         self.0.stat(guard).await
     }
 
+    pub async fn has_other_writer(&self) -> bool {
+        self.0.has_other_writer().await
+    }
+
     pub async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
         self.0.sync(guard).await
     }
@@ -163,6 +167,10 @@ impl<T: File + ?Sized> ReadOnly<T> {
 
 /// No other session sees a staged file, so changing its destination or removing it needs no [`Change`] token.
 impl ReadOnly<dyn StagedUpload> {
+    pub fn as_file(&self) -> ReadOnly<dyn File> {
+        ReadOnly(self.0.clone())
+    }
+
     pub fn target(&self) -> (InodeName, Vec<u8>) {
         self.0.target()
     }

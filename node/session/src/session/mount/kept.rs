@@ -1,5 +1,4 @@
-//! Decides what stats, listings and downloads give for a name at which the user has an unfinished upload (protocol
-//! rules 11.4, 11.8 and 11.10).
+//! Decides what stats and listings give for a name at which the user has an unfinished upload (protocol rule 11.8).
 
 use flotilla_model::NotedUpload;
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
@@ -46,34 +45,34 @@ impl Mount {
         let Some(length) = self.kept_length(noted).filter(|length| *length > 0) else { return Ok(None) };
         let folder = self.root.stat(path.parent().as_bytes(), true, &work.guard).await;
         let stat = part_stat(noted, length, folder.map_err(|error| self.failure(error))?);
-        Ok(Some((stat, Some(ShownSize::OfPart { file: noted.file.clone(), length, hides: None }))))
+        Ok(Some((stat, Some(ShownSize::of_draft(noted, length)))))
     }
 
     /// Returns the answer for the file `stored`, which the upload `noted` is meant to replace.
     fn show_replaced(&self, path: &VPath, noted: &NotedUpload, stored: FileStat, view: StatView) -> Answer {
-        let (size, hides) = (stored.size, Some(stored.inode));
+        let of_stored = Some(ShownSize::of_stored(&stored));
         // curl asks for a download's size after its OPEN.
         let sent = self.client_path(path).to_log_string();
         let is_read = self.session.transfers().iter().any(|(_, open)| !open.upload && open.path == sent);
         if is_read || !self.is_replaceable(&stored) {
-            return (stored.into(), Some(ShownSize::OfStored(size)));
+            return (stored.into(), of_stored);
         }
-        let of_part = |length, hides| Some(ShownSize::OfPart { file: noted.file.clone(), length, hides });
+        let of_part = |length| Some(ShownSize::of_draft(noted, length));
         let without_size = |stored, why| ShownStat { stat: FileStat { size: 0, ..stored }, size_withheld: Some(why) };
         match (view, self.kept_length(noted)) {
-            (StatView::NoSize | StatView::Stored | StatView::Listing, _) => {
-                (stored.into(), Some(ShownSize::Listed(size)))
+            (StatView::NoSize | StatView::Stored | StatView::Listing | StatView::PartsListing, _) => {
+                (stored.into(), of_stored)
             }
             // These clients download until the data ends, so a wrong size does not cut their copy short.
             (StatView::ResumeListing, kept) => {
-                (part_stat(noted, kept.unwrap_or(0), stored), of_part(kept.unwrap_or(0), None))
+                (part_stat(noted, kept.unwrap_or(0), stored), of_part(kept.unwrap_or(0)))
             }
-            (StatView::SftpStat, None) => (stored.into(), Some(ShownSize::OfStored(size))),
-            (StatView::SftpStat, Some(0)) => (without_size(stored, Replacement::Ended), of_part(0, hides)),
+            (StatView::SftpStat, None) => (stored.into(), of_stored),
+            (StatView::SftpStat, Some(0)) => (without_size(stored, Replacement::Ended), of_part(0)),
             (StatView::FtpSize, None) if !noted.has_failed() => (without_size(stored, Replacement::Running), None),
             (StatView::FtpSize, None | Some(0)) => (without_size(stored, Replacement::Ended), None),
             (StatView::SftpStat | StatView::FtpSize, Some(length)) => {
-                (part_stat(noted, length, stored), of_part(length, hides))
+                (part_stat(noted, length, stored), of_part(length))
             }
         }
     }
@@ -121,10 +120,12 @@ impl Mount {
     /// Returns the entries that a folder's listing shows for unfinished uploads, and remembers their sizes. Each entry
     /// takes the place of a stored file of its name.
     pub(crate) async fn kept_in(&self, work: &Work, path: &VPath, view: StatView) -> Result<Vec<DirEntry>, FileError> {
-        if view == StatView::Stored || self.own_notes(&self.session.state(), |_| true).is_empty() {
+        if self.own_notes(&self.session.state(), |_| true).is_empty() && !self.shown_sizes.any(|_| true) {
             return Ok(Vec::new());
         }
         let folder = self.root.folder_name(path.as_bytes(), &work.guard).await.map_err(|error| self.failure(error))?;
+        self.shown_sizes.forget(|at| at.folder == credited_inode(folder));
+
         let hides_stored = view == StatView::ResumeListing;
         let mut notes = self.current_notes(|at| at.folder == credited_inode(folder)).await;
         notes.retain(|noted| hides_stored || !noted.has_failed());
@@ -132,15 +133,15 @@ impl Mount {
         for noted in notes {
             entries.retain(|earlier| earlier.name != noted.target.name);
             let path = path.join(&noted.target.name);
-            let (answer, is_entry) = match self.stored_at(work, &path, false).await? {
-                Some(stored) => (Some(self.show_replaced(&path, &noted, stored, view)), hides_stored),
-                None => (self.show_at_free_name(work, &path, &noted).await?, true),
+            let answer = match self.stored_at(work, &path, false).await? {
+                Some(stored) => hides_stored.then(|| self.show_replaced(&path, &noted, stored, view)),
+                None => self.show_at_free_name(work, &path, &noted).await?,
             };
             let Some((ShownStat { stat, .. }, size)) = answer else { continue };
             if view != StatView::NoSize {
                 self.shown_sizes.set(&noted.target, size);
             }
-            entries.extend(is_entry.then_some(DirEntry { stat, name: noted.target.name }));
+            entries.push(DirEntry { stat, name: noted.target.name });
         }
         Ok(entries)
     }
@@ -150,32 +151,5 @@ impl Mount {
         let view = if self.session.is_http() { StatView::Stored } else { StatView::NoSize };
         let kept = self.show(work, path, view, async { Err(failure) }).await;
         kept.map_or_else(|failure| failure, |kept| interrupted(kept.stat.size))
-    }
-
-    /// Fails a download of a stored file if the client may hold a wrong size for it, because the client would cut its
-    /// copy short. A client with several sessions may have got a part's length in another one.
-    pub(crate) async fn check_readable(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
-        // An HTTP response states the size of the file that it sends.
-        if self.session.is_http() {
-            return Ok(());
-        }
-        let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
-        let ends_with_part = |notes: Vec<NotedUpload>| notes.last().is_some_and(|it| self.kept_length(it) > Some(0));
-        // The first look spares other downloads the wait for the cluster.
-        let has_part = ends_with_part(self.own_notes(&self.session.state(), |noted| noted.target == target))
-            && ends_with_part(self.current_notes(|at| *at == target).await);
-        let hidden = match self.shown_sizes.get(&target) {
-            Some(ShownSize::OfPart { hides, .. }) => hides,
-            _ => None,
-        };
-        if !has_part && hidden.is_none() {
-            return Ok(());
-        }
-        match self.stored_at(work, path, true).await? {
-            Some(stored) if self.is_replaceable(&stored) && (has_part || hidden == Some(stored.inode)) => {
-                Err(FileError::Invalid("an interrupted upload is replacing this file: finish that upload first".into()))
-            }
-            _ => Ok(()),
-        }
     }
 }

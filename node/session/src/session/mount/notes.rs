@@ -24,29 +24,40 @@ impl Mount {
         self.storage.storage.parts(self.account_id.0).ok_or(FileError::Unsupported("resuming on this storage"))
     }
 
-    pub(super) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
+    pub(crate) fn own_notes(&self, state: &State, is_meant: impl Fn(&NotedUpload) -> bool) -> Vec<NotedUpload> {
         let is_own = |noted: &&NotedUpload| {
             noted.incarnation == self.session.incarnation && noted.username == self.session.username
         };
         state.noted_uploads(self.account_id).iter().filter(is_own).filter(|noted| is_meant(noted)).cloned().collect()
     }
 
+    /// Returns whether this session's protocol knows of a draft. The portal's drafts exist only for their tag.
+    pub(crate) fn sees(&self, noted: &NotedUpload) -> bool {
+        noted.tag.is_some() == self.session.is_http()
+    }
+
     /// Returns the unexpired records of the user's unfinished uploads whose target matches `at`, oldest first. If an
     /// uploading session's client is dead, first waits for that session to end.
     pub(super) async fn current_notes(&self, at: impl Fn(&UploadTarget) -> bool) -> Vec<NotedUpload> {
         let notes = |state: &State| {
-            self.own_notes(state, |noted| at(&noted.target) && !state.is_expired(self.account_id, noted))
+            self.own_notes(state, |noted| {
+                at(&noted.target) && self.sees(noted) && !state.is_expired(self.account_id, noted)
+            })
         };
+
+        let mut are_writers_alive = true;
         if notes(&self.session.state()).iter().any(|noted| noted.writer != Some(self.session.id)) {
             // Another node may have just ended a note. Without a quorum the note counts, which is the safe side.
             let _ = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
-            self.session
-                .await_dead_sessions(|state| {
-                    notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect()
-                })
-                .await;
+            let writers = |state: &State| notes(state).iter().filter_map(|noted| state.living_writer(noted)).collect();
+            are_writers_alive = self.session.await_dead_sessions(writers).await;
         }
-        notes(&self.session.state())
+
+        // Only an overlay runs with a failed note. It blocks nothing yet, so that others can write beside it.
+        let state = self.session.state();
+        let mut current = notes(&state);
+        current.retain(|noted| !(are_writers_alive && noted.has_failed() && state.living_writer(noted).is_some()));
+        current
     }
 
     /// Returns the folder and name that an upload to `path` would write, following a final symlink. Returns `None` if
@@ -78,28 +89,34 @@ impl Mount {
     /// content. Returns whether one of them was interrupted and had data to resume.
     pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(false) };
-        self.end_notes(|at| at.covers(&target), None).await
+        self.end_notes(|at| at.covers(&target), |_| true).await
+    }
+
+    /// Like [`Self::end_notes_at`], for an upload that only begins. It spares the drafts that its protocol does not see.
+    pub(crate) async fn end_earlier_notes_at(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        let Some(target) = self.noted_target(work, path).await? else { return Ok(()) };
+        self.end_notes(|at| at.covers(&target), |noted| self.sees(noted)).await.map(drop)
     }
 
     /// Removes the Raft log records and partial files of the user's unfinished uploads. The predicate `at` selects the
-    /// uploads by destination. The upload whose staging file is named `except` is kept.
+    /// uploads by destination, and `is_meant` among those.
     ///
-    /// Returns whether any removed upload was interrupted and had data to resume.
+    /// Returns whether any removed upload was interrupted and had data that this session could resume.
     pub(crate) async fn end_notes(
         &self,
         at: impl Fn(&UploadTarget) -> bool,
-        except: Option<&str>,
+        is_meant: impl Fn(&NotedUpload) -> bool,
     ) -> Result<bool, FileError> {
         self.shown_sizes.forget(&at);
         let state = self.session.state();
-        let notes = self.own_notes(&state, |noted| at(&noted.target) && Some(&*noted.file) != except);
+        let notes = self.own_notes(&state, |noted| at(&noted.target) && is_meant(noted));
         for noted in &notes {
             self.note(&noted.file, NoteStep::Forget).await?;
-            if noted.has_file() {
+            if noted.has_file() && !noted.has_failed() {
                 self.delete_part(&noted.file).await?;
             }
         }
-        Ok(notes.iter().any(|noted| noted.length > 0 && state.living_writer(noted).is_none()))
+        Ok(notes.iter().any(|noted| noted.length > 0 && self.sees(noted) && state.living_writer(noted).is_none()))
     }
 
     /// Returns the account's interrupted uploads whose data can be removed now, in the order of their removal: those of

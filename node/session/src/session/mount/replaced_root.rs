@@ -34,7 +34,8 @@ impl Mount {
     /// Leads an upload that is about to be published into the mount's new directory, if that was replaced since OPEN.
     pub(crate) async fn follow_root(&self, work: &Work, upload: &Upload) -> Result<(), FileError> {
         let staged = upload.staged();
-        if staged.is_published() || !staged.is_root_replaced(&work.guard).await.map_err(|error| self.failure(error))? {
+        let needs_name = !upload.is_stored() && !upload.is_unlinked() && !upload.is_over_stored_file();
+        if !needs_name || !staged.is_root_replaced(&work.guard).await.map_err(|error| self.failure(error))? {
             return Ok(());
         }
         let path = VPath::from_storage(upload.target().1);

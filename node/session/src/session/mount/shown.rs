@@ -1,11 +1,11 @@
 //! Remembers the sizes that a client was given for names with an unfinished upload. A client resumes from such a size,
-//! or ends a download there (protocol rules 11.9 and 11.10).
+//! or ends a download there (protocol rule 11.5).
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use flotilla_model::UploadTarget;
-use flotilla_vfs::InodeName;
+use flotilla_model::{NotedUpload, UploadTarget};
+use flotilla_vfs::{FileStat, InodeName};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
@@ -17,19 +17,31 @@ const SHOWN_FOR: Duration = Duration::from_secs(600);
 const MAX_SHOWN: usize = 1_024;
 
 /// The last size that the client was given for a name.
-#[derive(Clone)]
-pub(super) enum ShownSize {
-    /// The number of bytes that are kept of the upload `file`. It is 0 if nothing is kept.
-    OfPart {
-        file: String,
-        length: u64,
-        /// The stored file whose size the client may take this length for.
-        hides: Option<InodeName>,
-    },
-    /// The stored file's size, from a STAT.
-    OfStored(u64),
-    /// The stored file's size, from a listing. Most clients ask again before they resume.
-    Listed(u64),
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct ShownSize {
+    content: Content,
+    length: u64,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Content {
+    Stored(InodeName),
+    /// The value names the draft's note.
+    Draft(String),
+}
+
+impl ShownSize {
+    pub fn of_stored(stored: &FileStat) -> Self {
+        ShownSize { content: Content::Stored(stored.inode), length: stored.size }
+    }
+
+    pub fn of_draft(noted: &NotedUpload, length: u64) -> Self {
+        ShownSize { content: Content::Draft(noted.file.clone()), length }
+    }
+
+    pub fn is_of_draft(&self) -> bool {
+        matches!(self.content, Content::Draft(_))
+    }
 }
 
 #[derive(Default)]

@@ -33,7 +33,7 @@ impl Mount {
     /// Returns the session's unpublished upload at `path`, following symlinks. HTTP requests see none, because they
     /// only share their session.
     pub(crate) async fn find_upload(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
-        if path.is_root() || self.session.is_http() || self.all_uploads().is_empty() {
+        if path.is_root() || !self.sees_uploads() {
             return Ok(None);
         }
         if let Some(upload) = self.find_upload_at(work, path).await? {
@@ -52,7 +52,28 @@ impl Mount {
         }
     }
 
-    async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
+    fn sees_uploads(&self) -> bool {
+        !self.session.is_http() && !self.uploads.lock().is_empty()
+    }
+
+    /// Returns whether the folder at `path` holds one of the session's unpublished uploads.
+    pub(crate) async fn has_upload_in(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
+        if !self.sees_uploads() {
+            return Ok(false);
+        }
+
+        match self.root.folder_name(path.as_bytes(), &work.guard).await {
+            Ok(folder) => Ok(self.all_uploads().iter().any(|upload| upload.target().0 == folder)),
+            Err(_) => self.session.check().map(|()| false),
+        }
+    }
+
+    /// Like [`Self::find_upload`], but does not follow a final symlink. An overlay at `path` becomes an edit, so that the
+    /// request meets one file.
+    pub(crate) async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
+        if path.is_root() || !self.sees_uploads() {
+            return Ok(None);
+        }
         let parent = match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
             Ok(parent) => parent,
             Err(flotilla_vfs::VfsError::Stopped(stopped)) => return Err(self.failure(stopped.into())),
@@ -62,7 +83,13 @@ impl Mount {
             let (folder, name) = upload.target();
             folder == parent && VPath::from_storage(name).name() == path.name()
         };
-        Ok(self.all_uploads().into_iter().find(found))
+        for upload in self.all_uploads().into_iter().filter(found) {
+            if !upload.is_over_stored_file() {
+                return Ok(Some(upload));
+            }
+            upload.end_on_error(self, Box::pin(upload.become_edit(self, work)).await).await?;
+        }
+        Ok(None)
     }
 
     /// Authorizes access through `path` to one of the session's unfinished uploads. The user must have the `needed`

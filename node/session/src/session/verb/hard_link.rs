@@ -22,6 +22,9 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     let needed = needed(&mount)?;
     mount.authorize(&work, &from.parent(), &needed)?;
     let rights = mount.authorize(&work, &to.parent(), &needed)?;
+    if mount.find_upload_at(&work, &from).await?.is_some() {
+        return Err(FileError::Unsupported("linking a file before its CLOSE"));
+    }
     let found = mount.root.stat(from.as_bytes(), false, &rights.guard()).await.map_err(|error| mount.failure(error))?;
     if found.kind != FileKind::File {
         return Err(FileError::Invalid("only a regular file can be linked".into()));

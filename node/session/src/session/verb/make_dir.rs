@@ -18,7 +18,7 @@ pub(super) async fn run(session: &Session, path: &[u8], attributes: SetStat) -> 
     let (mount, path) = session.resolve_target(path).await?;
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[Permission::CreateDirs])?;
-    if path.is_root() {
+    if path.is_root() || mount.find_upload_at(&work, &path).await?.is_some() {
         return Err(FileError::Exists);
     }
     let change = mount.begin_change(&work).await?;

@@ -1,15 +1,4 @@
-//! Handles OPEN, and selects the kind of open from the flags (protocol rule 8.2).
-//!
-//! | flags | the file exists | the file is missing |
-//! |---|---|---|
-//! | read | in place | not found |
-//! | read, create | in place | created in place |
-//! | read, create, exclusive | exists | created in place |
-//! | write | in place | not found |
-//! | write, create | in place | upload |
-//! | write, truncate | upload | not found |
-//! | write, create, truncate | upload | upload |
-//! | write, create, exclusive | exists | created in place |
+//! Handles OPEN. [`flotilla_drafts::decide`] selects what it does.
 //!
 //! Truncate without write is refused, because POSIX leaves it undefined.
 

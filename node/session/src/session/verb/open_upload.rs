@@ -3,27 +3,28 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use flotilla_drafts::Start;
 use flotilla_model::{Permission, UploadTag};
 use flotilla_vfs::SetStat;
 
 use super::resume;
 use super::stage::{Begin, stage};
 use crate::files::path::VPath;
-use crate::files::{Continuation, FileError, OpenFile, OpenFlags};
+use crate::files::{FileError, OpenFile, OpenFlags};
 use crate::rules::rights::RightsGuard;
-use crate::session::file::{Transfer, Upload, UploadHandle};
-use crate::session::mount::{Change, Mount, Resume};
+use crate::session::file::{IfTaken, Transfer, Upload, UploadHandle};
+use crate::session::mount::{Change, Found, Mount};
 
-/// The stored file and the interrupted upload, if any, that an OPEN finds at its path.
-pub(super) struct TargetState {
-    pub resume: Resume,
-    /// Whether a file already exists at the opened path, so that the upload will replace it.
-    pub replaces: bool,
+/// What an OPEN finds at its path, and does with it.
+pub(super) struct TargetState<'a> {
+    pub found: &'a Found,
+    /// Whether the cut draft is continued.
+    pub continues: bool,
     /// Whether nothing has the name, not even a symlink.
     pub is_free: bool,
 }
 
-/// Begins an upload, or resumes an interrupted one.
+/// Begins a draft, or continues a cut one.
 pub(super) async fn begin(
     mount: &Mount,
     change: &Change<'_>,
@@ -31,56 +32,58 @@ pub(super) async fn begin(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-    TargetState { resume, replaces, is_free }: TargetState,
-) -> Result<Arc<dyn OpenFile>, FileError> {
-    let (handle, config) = (mount.session.take_handle()?, mount.config());
-    let is_staged = !config.in_place || mount.root.has_versions() || flags.whole.is_some();
-    let replaces = replaces && mount.session.log_supports_replacements();
-    let (upload, min_size) = match &resume {
-        Resume::Part { kept, .. } => {
-            (resume::run(mount, change, rights, &path, kept, replaces).await?, kept.length + 1)
+    TargetState { found, continues, is_free }: TargetState<'_>,
+) -> Result<Arc<UploadHandle>, FileError> {
+    let handle = mount.session.take_handle()?;
+    let is_staged = !found.state.uploads_in_place || flags.whole.is_some() || continues;
+    let replaces = found.stored.is_some() && mount.session.log_supports_replacements();
+    let part = found.part.as_ref().filter(|_| continues);
+
+    let upload = if let Some(part) = part {
+        resume::run(mount, change, rights, &path, part, replaces).await?
+    } else {
+        if !replaces {
+            mount.end_earlier_notes_at(change, &path).await?;
         }
-        other => {
-            if !replaces {
-                mount.end_notes_at(change, &path).await?;
-            }
-            let min_size = match other {
-                Resume::OnlyWhole(old_size) => *old_size,
-                Resume::FromStart => 1,
-                _ => 0,
-            };
-            let begin = if is_free { Begin::AtFreeName } else { Begin::Empty };
-            (stage(mount, change, rights, &path, attributes, begin).await?, min_size)
-        }
+        stage(mount, change, rights, &path, attributes, if is_free { Begin::AtFreeName } else { Begin::Empty }).await?
     };
+
+    upload.set_old_version(found.stored.clone());
+    upload.set_if_taken(match flags.whole {
+        Some(whole) if whole.is_exclusive => IfTaken::Fail,
+        Some(_) => IfTaken::Replace,
+        None if flags.truncate || found.stored.is_some() => IfTaken::Replace,
+        None if flags.append && !continues => IfTaken::Append,
+        None => IfTaken::Yield,
+    });
+    if continues {
+        upload.min_size.store(part.map_or(0, |part| part.length) + 1, Ordering::Release);
+    }
+    upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
+
     if let Some(whole) = flags.whole {
-        upload.is_exclusive.store(whole.is_exclusive, Ordering::Release);
         upload
             .tag
             .get_or_init(|| UploadTag { digest: whole.tag, is_guest: mount.session.connection.link.get().is_some() });
     }
-    if flags.whole.is_some() || is_staged && config.checksums {
+    if flags.whole.is_some() || is_staged && mount.config().checksums {
         upload.end_on_error(mount, upload.begin_checksum(mount, change).await).await?;
     }
     upload.plan_review(mount, change, None, false).await;
-    upload.may_resume_blindly.store(!flags.truncate && mount.root.has_versions(), Ordering::Release);
-    if is_staged {
-        let is_unaware = matches!(resume, Resume::OnlyWhole(_) | Resume::Part { is_shown: false, .. });
-        upload.min_size.store(min_size, Ordering::Release);
-        upload.must_ask_size.store(replaces && is_unaware && !flags.create, Ordering::Release);
-    }
+
     let begun = match (is_staged, replaces) {
         (false, _) => upload.close(mount, change).await,
         (true, true) => upload.note_replacement(mount).await,
         (true, false) => Ok(()),
     };
     upload.end_on_error(mount, begun).await?;
-    match resume {
-        _ if !is_staged => {}
-        Resume::Part { .. } => upload.spawn_checkpoints(mount, std::time::Duration::ZERO),
-        // A client that appends without asking for a size never resumes, and a part would refuse its next append.
-        Resume::No if flags.continues == Some(Continuation::End(None)) => {}
-        _ => mount.plan_checkpoints(&upload),
+
+    // An appender repeats its whole record, so a part would refuse its next append or be joined to it.
+    let only_appends = upload.if_taken() == IfTaken::Append && flags.start() == Start::Unknown;
+    if part.is_some() {
+        upload.spawn_checkpoints(mount, std::time::Duration::ZERO);
+    } else if is_staged && !only_appends {
+        mount.plan_checkpoints(&upload);
     }
     Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))
 }

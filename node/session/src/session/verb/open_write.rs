@@ -4,9 +4,11 @@
 
 use std::sync::Arc;
 
+use flotilla_drafts::{Action, decide};
 use flotilla_model::Permission;
-use flotilla_vfs::{Durability, FileKind, OpenHow, VfsError};
+use flotilla_vfs::{Durability, FileKind, FileStat, OpenHow, VfsError};
 
+use super::first_change::{self, Opened};
 use super::open_upload::TargetState;
 use super::stage::NEW_FILE_MODE;
 use super::{open_upload, version};
@@ -16,7 +18,7 @@ use crate::ledger::Charge;
 use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer};
-use crate::session::mount::{Change, Mount, Resume, settle};
+use crate::session::mount::{Change, Mount, settle};
 
 pub(super) async fn run(
     mount: &Mount,
@@ -37,37 +39,30 @@ pub(super) async fn run(
             return Ok(joined);
         }
     }
-    if flags.create && flags.exclusive {
-        return exclusive(mount, &change, path, flags, attributes).await;
-    }
-    let existing = existing(mount, work, &path, flags).await?;
-    if existing.is_some() && flags.whole.is_some_and(|whole| whole.is_exclusive) {
+
+    // The storage itself refuses an exclusive creation at a taken name.
+    let is_exclusive = flags.create && flags.exclusive;
+    let (kind, stored) = if is_exclusive { None } else { existing(mount, work, &path, flags).await? }.unzip();
+    if kind.is_some() && flags.whole.is_some_and(|whole| whole.is_exclusive) {
         return Err(FileError::Exists);
     }
-    let replaces = matches!(existing, Some(ExistingKind::File | ExistingKind::Link));
-    let resume = if flags.truncate { Resume::No } else { mount.to_resume(work, &path, flags, replaces).await? };
-    let is_resumed = !matches!(resume, Resume::No);
-    let start = TargetState { resume, replaces, is_free: existing.is_none() };
-    match existing {
-        None if !flags.create && !is_resumed => Err(FileError::NotFound),
-        None => {
-            let mut wanted = vec![Permission::Upload];
-            // Reading needs `download`, because another session wrote the kept bytes.
-            wanted.extend((is_resumed && flags.read).then_some(Permission::Download));
-            let rights = mount.authorize(work, &path.parent(), &wanted)?;
-            open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
+
+    let found = mount.find_for_writing(work, &path, flags, stored.flatten()).await?;
+    let action = decide(flags.into(), found.state, flags.start())?;
+    let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
+    let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
+    mount.forget_size(&found);
+
+    let opened = match action {
+        Action::Create => return exclusive(mount, &change, &rights, path, flags, attributes).await,
+        Action::NewDraft | Action::Continue => {
+            let target = TargetState { found: &found, continues: action == Action::Continue, is_free: kind.is_none() };
+            Opened::Upload(open_upload::begin(mount, &change, &rights, path, flags, attributes, target).await?)
         }
-        Some(kind) => {
-            let rights = authorize_existing(mount, work, &path, flags, kind)?;
-            if flags.truncate || is_resumed || kind == ExistingKind::DanglingLink {
-                open_upload::begin(mount, &change, &rights, path, flags, attributes, start).await
-            } else if mount.root.has_versions() || mount.reviews_uploads() {
-                version::open(mount, &change, &rights, path, flags, None).await
-            } else {
-                in_place(mount, &change, &rights, path, flags).await
-            }
-        }
-    }
+        _ if mount.edits_in_place() => Opened::InPlace(in_place(mount, &change, &rights, path, flags).await?),
+        _ => version::open(mount, &change, &rights, path, flags, None).await?,
+    };
+    Ok(first_change::watch(mount, opened, flags, found.state))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -78,14 +73,14 @@ enum ExistingKind {
     DanglingLink,
 }
 
-/// Returns the kind of file at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal
-/// whether or not it exists.
+/// Returns the kind of entry at `path`, and the file that it leads to. A user without `upload` or `overwrite` in the
+/// folder gets the same refusal whether or not it exists.
 async fn existing(
     mount: &Mount,
     work: &Work,
     path: &VPath,
     flags: OpenFlags,
-) -> Result<Option<ExistingKind>, FileError> {
+) -> Result<Option<(ExistingKind, Option<FileStat>)>, FileError> {
     let rights = RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
     // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
@@ -100,39 +95,38 @@ async fn existing(
         Err(error) => return Err(mount.failure(error)),
     };
     match found.kind {
-        FileKind::File => Ok(Some(ExistingKind::File)),
+        FileKind::File => Ok(Some((ExistingKind::File, Some(found)))),
         FileKind::Directory => Err(VfsError::IsDirectory.into()),
         FileKind::Other => Err(VfsError::SpecialFile.into()),
         FileKind::Symlink => match stat(true).await {
             Ok(target) if target.kind == FileKind::Directory => Err(VfsError::IsDirectory.into()),
-            Ok(_) => Ok(Some(ExistingKind::Link)),
-            Err(VfsError::NotFound) => Ok(Some(ExistingKind::DanglingLink)),
+            Ok(target) => Ok(Some((ExistingKind::Link, Some(target)))),
+            Err(VfsError::NotFound) => Ok(Some((ExistingKind::DanglingLink, None))),
             Err(error) => Err(mount.failure(error)),
         },
     }
 }
 
-/// Authorizes writing to an existing name. A file needs `overwrite`. A symlink needs `upload` too, in its own folder
-/// and in its target's.
-fn authorize_existing(
+/// Authorizes writing to a name. A free name needs `upload`, and a file `overwrite`. A symlink to a file needs both, in
+/// its own folder and in its target's.
+fn authorize(
     mount: &Mount,
     work: &Work,
     path: &VPath,
-    flags: OpenFlags,
-    existing: ExistingKind,
+    reads_earlier_bytes: bool,
+    existing: Option<ExistingKind>,
 ) -> Result<Arc<RightsGuard>, FileError> {
     let mut wanted = vec![];
-    if existing != ExistingKind::DanglingLink {
+    if matches!(existing, Some(ExistingKind::File | ExistingKind::Link)) {
         wanted.push(Permission::Overwrite);
     }
-    if existing != ExistingKind::File {
+    if existing != Some(ExistingKind::File) {
         wanted.push(Permission::Upload);
     }
-    if flags.read {
+    if reads_earlier_bytes {
         wanted.push(Permission::Download);
     }
-    let rights = mount.authorize(work, &path.parent(), &wanted)?;
-    if existing == ExistingKind::DanglingLink && !flags.create { Err(FileError::NotFound) } else { Ok(rights) }
+    mount.authorize(work, &path.parent(), &wanted)
 }
 
 /// Handles an OPEN with EXCL. Charges one file to the quota, and then creates it directly under its final name
@@ -140,16 +134,15 @@ fn authorize_existing(
 async fn exclusive(
     mount: &Mount,
     change: &Change<'_>,
+    rights: &Arc<RightsGuard>,
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
 ) -> Result<Arc<dyn OpenFile>, FileError> {
-    let rights = mount.authorize(change, &path.parent(), &[Permission::Upload])?;
     if mount.root.has_objects() {
-        return version::open(mount, change, &rights, path, flags, None).await;
+        return Ok(version::open(mount, change, rights, path, flags, None).await?.file());
     }
     let handle = mount.session.take_handle()?;
-    mount.end_notes_at(change, &path).await?;
     let charge = mount.charge_now(change, 0, 1).await?;
     let how = OpenHow {
         read: flags.read,
@@ -171,7 +164,8 @@ async fn exclusive(
         }
     };
     settle(Some(charge));
-    let is_written_in_place = flags.write && !mount.root.has_versions() && !mount.reviews_uploads();
+    mount.end_notes_at(change, &path).await?;
+    let is_written_in_place = flags.write && mount.edits_in_place();
     if !is_written_in_place && mount.config().durability == Durability::Close {
         // Sync now, because nothing is written to this file and its CLOSE syncs nothing.
         file.sync(&change.guard).await.map_err(|error| mount.failure(error))?;
@@ -179,7 +173,7 @@ async fn exclusive(
     if flags.write && !is_written_in_place {
         let empty = file.stat(&change.guard).await.map_err(|error| mount.failure(error))?;
         drop(handle);
-        return version::open(mount, change, &rights, path, flags, Some(empty)).await;
+        return Ok(version::open(mount, change, rights, path, flags, Some(empty)).await?.file());
     }
     let file = mount.note_inode(change, file).await?;
     let transfer = Transfer::new(path, rights.reached()).creating();
@@ -204,7 +198,7 @@ async fn in_place(
     rights: &Arc<RightsGuard>,
     path: VPath,
     flags: OpenFlags,
-) -> Result<Arc<dyn OpenFile>, FileError> {
+) -> Result<Arc<InPlaceFile>, FileError> {
     let handle = mount.session.take_handle()?;
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
     let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;

@@ -6,7 +6,7 @@ use flotilla_model::{FileVerb, Permission};
 use flotilla_vfs::{FileKind, GuardRef, VfsError};
 
 use super::move_objects::ObjectRename;
-use super::rename::{authorize_upload, report_if_moved};
+use super::rename::report_if_moved;
 use super::rename_guard::RenameGuard;
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -24,31 +24,42 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     if from.is_root() || to.is_root() {
         return Err(FileError::Denied);
     }
-    while let Some(upload) = mount.find_upload(&work, &from).await? {
-        let rights = authorize_upload(&mount, &work, &from, &to)?;
-        mount.authorize_resolved(&work, &from.parent(), &[Permission::RenameFiles]).await?;
-        authorize_replace(&mount, &work, &rights, &to).await?;
-        let replaced = mount.find_upload(&work, &to).await?;
-        // As in rename(2), nothing happens if both names lead to the same file.
-        if replaced.as_ref().is_some_and(|replaced| Arc::ptr_eq(replaced, &upload)) {
-            return Ok(());
-        }
-        if upload.retarget(&mount, &rights, &to).await? {
-            replace_own(&mount, replaced).await;
-            return Ok(());
-        }
+    if Box::pin(super::rename_draft::run(&mount, &work, [&from, &to], true)).await? {
+        return Ok(());
     }
+    if from != to && mount.has_upload_in(&work, &to).await? {
+        return Err(VfsError::NotEmpty.into());
+    }
+
+    let replaced = mount.find_upload_at(&work, &to).await?;
+    if replaced.is_some()
+        && mount.stored_at(&work, &from, false).await?.is_some_and(|it| it.kind == FileKind::Directory)
+    {
+        return Err(VfsError::NotDirectory.into());
+    }
+    rename_stored(&mount, &work, [&from, &to], replaced).await
+}
+
+/// `replaced` is the session's own upload at `to`.
+async fn rename_stored(
+    mount: &Mount,
+    work: &Work,
+    [from, to]: [&VPath; 2],
+    replaced: Option<Arc<Upload>>,
+) -> Result<(), FileError> {
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
-    authorize_replace(&mount, &work, &rights, &to).await?;
-    let rights = super::rename_folder::guard(&mount, &work, &rights, &from).await?;
-    let change = mount.begin_change(&work).await?;
-    let replaced = mount.find_upload(&work, &to).await?;
-    if let Err(failure) = replace(&mount, &change, rights, [&from, &to], replaced).await {
-        return Err(mount.explain(&work, &from, failure).await);
+    authorize_replace(mount, work, &rights, to).await?;
+    let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
+    let change = mount.begin_change(work).await?;
+    if let Err(failure) = replace(mount, &change, rights, [from, to], replaced).await {
+        return Err(mount.explain(work, from, failure).await);
     }
-    mount.end_notes_at(&work, &to).await?;
-    mount.before_answer(&work).await?;
-    mount.report_command(FileVerb::Rename, &from, Some(&to)).await
+    if from != to {
+        mount.open_stored.follow_rename(from, to);
+        mount.end_notes_at(work, to).await?;
+    }
+    mount.before_answer(work).await?;
+    mount.report_command(FileVerb::Rename, from, Some(to)).await
 }
 
 async fn replace(
@@ -74,17 +85,23 @@ async fn replace(
     mount.credit_taken(Arc::clone(&change.account), measuring, renamed).await
 }
 
-/// Fails the session's own unpublished upload at the target, if there is one.
-async fn replace_own(mount: &Mount, replaced: Option<Arc<Upload>>) {
+/// Unlinks the session's own unpublished upload at the target, if there is one.
+pub(super) async fn replace_own(mount: &Mount, replaced: Option<Arc<Upload>>) {
     if let Some(replaced) = replaced {
-        replaced.fail(mount, "its own session renamed another file over it before CLOSE").await;
+        // The upload has lost its name even if its note could not be ended.
+        let _ = replaced.unlink(mount).await;
     }
 }
 
 /// Authorizes replacing the target. A file needs `overwrite`. A symlink needs `upload`, since no content is lost.
 ///
 /// This checks the client's path. The guard checks the resolved folder during the replacement.
-async fn authorize_replace(mount: &Mount, work: &Work, rights: &Arc<RightsGuard>, to: &VPath) -> Result<(), FileError> {
+pub(super) async fn authorize_replace(
+    mount: &Mount,
+    work: &Work,
+    rights: &Arc<RightsGuard>,
+    to: &VPath,
+) -> Result<(), FileError> {
     let right = match mount.root.stat(to.as_bytes(), false, &rights.guard()).await {
         Ok(found) if found.kind == FileKind::Symlink => Permission::Upload,
         Ok(_) => Permission::Overwrite,

@@ -15,12 +15,11 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
     if path.is_root() {
         return Err(VfsError::IsDirectory.into());
     }
-    while let Some(upload) = mount.find_upload(&work, &path).await? {
-        mount.authorize_resolved(&work, &path.parent(), &[Permission::DeleteFiles]).await?;
-        if upload.fail(&mount, "its own session removed it before CLOSE").await {
-            return Ok(());
-        }
+    let upload = mount.find_upload_at(&work, &path).await?;
+    if let Some(upload) = &upload {
+        upload.await_running_close().await;
     }
+
     let change = mount.begin_change(&work).await?;
     let durability = mount.config().durability;
     let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.on.contains("delete"));
@@ -31,13 +30,23 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
         // The folder may have been captured and put back, which disturbs a scan.
         drop(change.account.begin_rename());
     }
-    match mount.credit_taken(change.account, measuring, removed.map(Some)).await {
+    let removed = mount.credit_taken(change.account, measuring, removed.map(Some)).await;
+
+    // The draft goes last, because its note guards the stored file.
+    let mut had_draft = false;
+    if let (Some(upload), Ok(()) | Err(FileError::NotFound)) = (upload, &removed) {
+        mount.authorize_resolved(&work, &path.parent(), &[Permission::DeleteFiles]).await?;
+        had_draft = upload.unlink(&mount).await?;
+    }
+
+    match removed {
         Ok(()) => _ = mount.end_notes_at(&work, &path).await?,
         // The hook has moved the file, perhaps within the home. Only a scan can determine whether quota was freed.
         Err(FileError::NotFound) if hook_saw.is_some() => {
             mount.end_notes_at(&work, &path).await?;
             mount.note_uncredited();
         }
+        Err(FileError::NotFound) if had_draft => return Ok(()),
         Err(FileError::NotFound) if mount.end_notes_at(&work, &path).await? => {}
         Err(failure) => return Err(failure),
     }

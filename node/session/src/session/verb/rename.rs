@@ -1,8 +1,6 @@
 //! Handles RENAME, which fails if the target exists (SFTP draft-02, section 6.5).
 
-use std::sync::Arc;
-
-use flotilla_model::{FileVerb, Permission};
+use flotilla_model::FileVerb;
 use flotilla_vfs::{VfsError, VfsResult};
 
 use super::move_objects::ObjectRename;
@@ -22,39 +20,36 @@ pub(super) async fn run(session: &Session, from: &[u8], to: &[u8]) -> Result<(),
     if from.is_root() || to.is_root() {
         return Err(FileError::Denied);
     }
-    while let Some(upload) = mount.find_upload(&work, &from).await? {
-        let rights = authorize_upload(&mount, &work, &from, &to)?;
-        mount.authorize_resolved(&work, &from.parent(), &[Permission::RenameFiles]).await?;
-        let taken = mount.find_upload(&work, &to).await?.is_some() || exists(&mount, &rights, &to).await?;
-        if taken {
-            return Err(FileError::Exists);
-        }
-        if upload.retarget(&mount, &rights, &to).await? {
-            return Ok(());
-        }
+    if Box::pin(super::rename_draft::run(&mount, &work, [&from, &to], false)).await? {
+        return Ok(());
     }
-    let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
-    if mount.find_upload(&work, &to).await?.is_some() {
+    if mount.find_upload_at(&work, &to).await?.is_some() {
         return Err(FileError::Exists);
     }
-    let rights = super::rename_folder::guard(&mount, &work, &rights, &from).await?;
-    let change = mount.begin_change(&work).await?;
+    rename_stored(&mount, &work, [&from, &to]).await
+}
+
+pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPath; 2]) -> Result<(), FileError> {
+    let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
+    let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
+    let change = mount.begin_change(work).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
-        ObjectRename { mount: &mount, change: &change, objects, replaces: false }.run(&from, &to, &rights).await
+        ObjectRename { mount, change: &change, objects, replaces: false }.run(from, to, &rights).await
     } else {
-        let (durability, guard) = (mount.config().durability, RenameGuard::guard(&mount, &change, rights));
-        let renamed = root.rename(from.as_bytes(), to.as_bytes(), session.epoch(), durability, &guard).await;
+        let (durability, guard) = (mount.config().durability, RenameGuard::guard(mount, &change, rights));
+        let renamed = root.rename(from.as_bytes(), to.as_bytes(), mount.session.epoch(), durability, &guard).await;
         drop(guard);
-        report_if_moved(&renamed, (&mount, &from), (&mount, &to)).await;
+        report_if_moved(&renamed, (mount, from), (mount, to)).await;
         renamed.map_err(|error| mount.failure(error))
     };
     if let Err(failure) = renamed {
-        return Err(mount.explain(&work, &from, failure).await);
+        return Err(mount.explain(work, from, failure).await);
     }
-    mount.end_notes_at(&work, &to).await?;
-    mount.before_answer(&work).await?;
-    mount.report_command(FileVerb::Rename, &from, Some(&to)).await
+    mount.open_stored.follow_rename(from, to);
+    mount.end_notes_at(work, to).await?;
+    mount.before_answer(work).await?;
+    mount.report_command(FileVerb::Rename, from, Some(to)).await
 }
 
 /// Reports a rename that has failed only after its move, because the file at the new name may be owed a job.
@@ -63,23 +58,4 @@ pub(super) async fn report_if_moved<T>(renamed: &VfsResult<T>, from: (&Mount, &V
         // The client gets the rename's own error.
         let _ = from.0.report_rename_to(from.1, to.0, to.1).await;
     }
-}
-
-async fn exists(mount: &Mount, rights: &Arc<RightsGuard>, path: &VPath) -> Result<bool, FileError> {
-    match mount.root.stat(path.as_bytes(), false, &rights.guard()).await {
-        Ok(_) => Ok(true),
-        Err(VfsError::NotFound) => Ok(false),
-        Err(error) => Err(mount.failure(error)),
-    }
-}
-
-/// Authorizes renaming the session's own upload. An upload is always a file, so both folders must grant `rename_files`.
-pub(super) fn authorize_upload(
-    mount: &Mount,
-    work: &Work,
-    from: &VPath,
-    to: &VPath,
-) -> Result<Arc<RightsGuard>, FileError> {
-    mount.authorize(work, &from.parent(), &[Permission::RenameFiles])?;
-    mount.authorize(work, &to.parent(), &[Permission::RenameFiles])
 }

@@ -1,4 +1,4 @@
-//! Handles an OPEN that resumes an interrupted upload (protocol rule 11.5).
+//! Handles an OPEN that resumes an interrupted upload (protocol rule 11.4).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -97,7 +97,11 @@ async fn copy(
         upload.copy_from(mount, change, &*part, kept.length).await?;
         drop(part);
         // A replacement ends the earlier note once it has its own.
-        if replaces { Ok(()) } else { mount.end_notes(|at| *at == kept.target, None).await.map(drop) }
+        if replaces {
+            Ok(())
+        } else {
+            mount.end_notes(|at| *at == kept.target, |noted| mount.sees(noted)).await.map(drop)
+        }
     };
     upload.end_on_error(mount, copied.await).await.map(|()| upload)
 }

@@ -31,6 +31,9 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         mount.authorize_resolved(&work, &path.parent(), &attributes::needed(&wanted)).await?;
         return upload.set_stat(mount, &work, wanted).await;
     }
+    if wanted.size.is_some() {
+        mount.check_resizable(&work, path).await?;
+    }
     let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
     if mount.root.has_objects() {
         version::set_stat(mount, &work, &rights, path, wanted).await?;

@@ -8,7 +8,7 @@ use flotilla_vfs::{FileStat, SetStat, UploadStart};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::rules::rights::RightsGuard;
-use crate::session::file::{PublishTarget, Upload, UploadQuota};
+use crate::session::file::{IfTaken, PublishTarget, Upload, UploadQuota};
 use crate::session::mount::{Change, Mount, ReadOnly};
 
 /// The default mode of a new file. The backend's umask applies.
@@ -70,7 +70,7 @@ pub(crate) async fn stage_copy(
 ) -> Result<Arc<Upload>, FileError> {
     let attributes = SetStat { size: Some(file.size), mode: Some(file.mode), ..SetStat::default() };
     let upload = stage(mount, change, rights, path, attributes, Begin::Empty).await?;
-    upload.is_rename.store(true, Ordering::Release);
-    upload.is_exclusive.store(!replaces, Ordering::Release);
+    upload.is_durable.store(true, Ordering::Release);
+    upload.set_if_taken(if replaces { IfTaken::Replace } else { IfTaken::Fail });
     Ok(upload)
 }

@@ -29,7 +29,9 @@ async fn with_permission(
     let work = mount.begin().await?;
     let rights = mount.authorize(&work, &path.parent(), &[needed])?;
     mount.user()?.check_path(&path, NameAccess::Look)?;
-    if let Some(upload) = mount.find_upload(&work, &path).await? {
+    let upload =
+        if follow { mount.find_upload(&work, &path).await? } else { mount.find_upload_at(&work, &path).await? };
+    if let Some(upload) = upload {
         mount.authorize_own(&work, &path, &upload, &[needed]).await?;
         return upload.stat(&mount, &work).await.map(ShownStat::from);
     }

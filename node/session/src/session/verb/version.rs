@@ -8,9 +8,10 @@ use std::sync::Arc;
 use flotilla_model::Permission;
 use flotilla_vfs::{FileKind, FileStat, InodeName, SetStat, UploadStart};
 
+use super::first_change::Opened;
 use super::stage::{Begin, stage};
 use crate::files::path::VPath;
-use crate::files::{FileError, OpenFile, OpenFlags};
+use crate::files::{FileError, OpenFlags};
 use crate::rules::rights::RightsGuard;
 use crate::session::Work;
 use crate::session::file::{InPlaceFile, Transfer, Upload, UploadHandle};
@@ -35,7 +36,7 @@ pub(super) async fn open(
     path: VPath,
     flags: OpenFlags,
     made: Option<FileStat>,
-) -> Result<Arc<dyn OpenFile>, FileError> {
+) -> Result<Opened, FileError> {
     let (target, handle) = (Target { mount, change, rights, path: &path }, mount.session.take_handle()?);
     let base = if let Some(empty) = made {
         empty
@@ -54,10 +55,11 @@ pub(super) async fn open(
             upload.note_new_content();
         }
         upload.plan_review(mount, change, Some(base), is_new).await;
-        return Ok(UploadHandle::open(mount.clone(), upload, transfer, flags, handle));
+        return Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)));
     }
     let file = mount.root.open(path.as_bytes(), &change.guard).await.map_err(|error| mount.failure(error))?;
-    Ok(InPlaceFile::open(mount.clone(), mount.note_inode(change, file).await?, transfer, true, None, handle))
+    let file = mount.note_inode(change, file).await?;
+    Ok(Opened::InPlace(InPlaceFile::open(mount.clone(), file, transfer, true, None, handle)))
 }
 
 pub(super) async fn set_stat(
@@ -121,7 +123,7 @@ impl Target<'_> {
         if begin.is_none() && base.size > 0 {
             upload.end_on_error(mount, self.copy_base(&upload, base).await).await?;
         }
-        upload.inherit(base.size);
+        upload.inherit(base);
         Ok(upload)
     }
 

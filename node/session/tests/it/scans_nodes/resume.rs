@@ -1,7 +1,7 @@
 //! Tests that an interrupted upload is kept for its user, counted once, and resumed through any node (protocol section
 //! 11).
 
-use flotilla_model::{UserPatch, command::DeleteUser};
+use flotilla_model::{Permission, UserPatch, command::DeleteUser};
 
 use super::*;
 use crate::house::{get, list, put};
@@ -67,7 +67,7 @@ async fn kept_resumed_cut_and_resumed_again_it_is_whole_and_counted_once() {
     cut(first).await;
     town.assert_counts(4, 1).await;
     let second = town.session(1).await;
-    assert_eq!((size(&second, "/f").await, list(second.session(), "/").await.unwrap()), (Some(4), vec!["f".into()]));
+    assert_eq!((size(&second, "/f").await, list(second.session(), "/").await.unwrap()), (Some(4), vec![]));
     for refused in [get(second.session(), "/f").await.map(drop), second.session().rename(b"/f", b"/g").await] {
         assert!(refused.unwrap_err().to_string().contains("interrupted upload, 4 bytes"));
     }
@@ -75,7 +75,10 @@ async fn kept_resumed_cut_and_resumed_again_it_is_whole_and_counted_once() {
     cut(second).await;
     town.assert_counts(8, 1).await;
     assert_eq!(town.on_disk("f"), None);
-    append(town.session(0).await.session(), b"three").await.unwrap().close().await.unwrap();
+    let third = town.session(0).await;
+    assert!(matches!(append(third.session(), b"three").await, Err(FileError::CannotResume)));
+    assert_eq!(size(&third, "/f").await, Some(8));
+    append(third.session(), b"three").await.unwrap().close().await.unwrap();
     assert_eq!(town.on_disk("f").unwrap(), b"one two three");
     town.assert_counts(13, 1).await;
     assert_eq!(town.fleet.state().all_uploads().count(), 0);
@@ -132,7 +135,9 @@ async fn a_resumed_upload_beyond_a_lowered_quota_is_refused_and_gives_all_back()
     let town = Town::of_today().await;
     town.interrupt("/f", &[1; 1_000]).await;
     town.update(UserPatch { quota_size: Some(500), ..UserPatch::default() });
-    assert!(matches!(append(town.session(1).await.session(), b"more").await, Err(FileError::QuotaExceeded(_))));
+    let second = town.session(1).await;
+    assert_eq!(size(&second, "/f").await, Some(1_000));
+    assert!(matches!(append(second.session(), b"more").await, Err(FileError::QuotaExceeded(_))));
     town.assert_counts(0, 0).await;
 }
 
@@ -217,10 +222,11 @@ async fn an_upload_whose_client_gave_no_sign_behind_the_note_is_not_kept() {
 #[tokio::test]
 async fn who_may_not_download_resumes_but_cannot_read_what_is_kept() {
     let town = Town::of_today().await;
-    let upload_only = [("/".to_owned(), [flotilla_model::Permission::Upload].into())].into();
+    let upload_only = [("/".to_owned(), [Permission::Upload, Permission::List].into())].into();
     town.update(UserPatch { permissions: Some(upload_only), ..UserPatch::default() });
     town.interrupt("/f", b"one ").await;
     let second = town.session(1).await;
+    assert_eq!(size(&second, "/f").await, Some(4));
     let to_read = second.session().open(b"/f", OpenFlags { read: true, truncate: false, ..WRITE }, SetStat::default());
     assert!(matches!(to_read.await, Err(FileError::NotAllowed("download"))));
     append(second.session(), b"two").await.unwrap().close().await.unwrap();
@@ -276,7 +282,7 @@ async fn a_replacement_without_a_part_starts_again() {
 }
 
 #[tokio::test]
-async fn a_client_that_was_shown_the_old_file_can_only_upload_all_of_it() {
+async fn a_client_that_was_shown_the_old_file_can_only_start_again() {
     for has_failed in [false, true] {
         let town = town_with(b"old").await;
         let (first, file) = town.noted(0, "/f", b"ne").await;
@@ -288,12 +294,15 @@ async fn a_client_that_was_shown_the_old_file_can_only_upload_all_of_it() {
         assert_eq!(size(&second, "/f").await, Some(3));
         drop(alive);
         cut(first).await;
-        for (offset, data, stored) in [(3, " one", "old"), (0, "", "old"), (0, "n", "old"), (0, "new one", "new one")] {
+        // A patch is right only if the size is still that of the file which the OPEN meets.
+        let patched = if has_failed { "nld" } else { "old" };
+        for (offset, data, stored) in [(3, " one", "old"), (0, "", "old"), (0, "n", patched), (0, "new one", "new one")]
+        {
             let file =
                 second.session().open(b"/f", OpenFlags { truncate: false, ..WRITE }, SetStat::default()).await.unwrap();
-            file.write(offset, data.into()).await.unwrap();
-            assert_eq!((file.close().await.is_ok(), town.on_disk("f").unwrap()), (data == stored, stored.into()));
-            assert_eq!(matches!(append(second.session(), b"").await, Err(FileError::CannotResume)), data != stored);
+            assert_eq!(file.write(offset, data.into()).await.is_ok(), offset == 0);
+            assert_eq!((file.close().await.is_ok(), town.on_disk("f").unwrap()), (stored != "old", stored.into()));
+            assert_eq!(append(second.session(), b"").await.is_err(), data != stored);
         }
     }
 }
@@ -390,16 +399,16 @@ async fn an_offset_from_the_old_file_is_refused_before_close() {
 
 #[tokio::test]
 async fn a_client_that_asks_the_open_file_for_its_size_finishes_the_upload() {
-    for how in [Unfinished::Failed, Unfinished::NothingKept, Unfinished::FourBytesKept] {
+    for how in [Unfinished::NothingKept, Unfinished::FourBytesKept] {
         let (town, _) = town_after(how).await;
         let client = town.session(1).await;
         listed(&client, StatView::Listing).await;
         let file = open_without_create(&client).await.unwrap();
         let from = file.stat().await.unwrap().size;
         assert_eq!(from, if how == Unfinished::FourBytesKept { 4 } else { 0 });
-        file.write(from, b"new and longer"[from as usize..].into()).await.unwrap();
+        file.write(from, b"new one"[from as usize..].into()).await.unwrap();
         file.close().await.unwrap();
-        assert_eq!(town.on_disk("f").unwrap(), b"new and longer");
+        assert_eq!(town.on_disk("f").unwrap(), b"new one");
     }
 }
 
@@ -408,6 +417,11 @@ async fn a_resume_beyond_the_kept_length_stores_no_hole() {
     let town = Town::of_today().await;
     town.interrupt("/f", b"one ").await;
     let client = town.session(1).await;
+    let file = open_without_create(&client).await.unwrap();
+    assert!(matches!(file.write(8, b"three"[..].into()).await, Err(FileError::CannotResume)));
+
+    // A client that knows the length may write out of order, so only its CLOSE can tell.
+    assert_eq!(size(&client, "/f").await, Some(4));
     let file = open_without_create(&client).await.unwrap();
     file.write(8, b"three"[..].into()).await.unwrap();
     assert!(matches!(file.close().await, Err(FileError::CannotResume)));

@@ -41,6 +41,9 @@ impl HandleWork {
         match self {
             Self::Read { offset, length } => Access::Read(*offset..offset.saturating_add(*length as u64)),
             Self::Write { .. } if matches!(target, Target::File { append: true, .. }) => Access::Append,
+            Self::Write { .. } if matches!(target, Target::File { file, .. } if file.needs_ordered_writes()) => {
+                Access::Exclusive
+            }
             Self::Write { offset, data } => Access::Write(*offset..offset.saturating_add(data.len() as u64)),
             _ => Access::Exclusive,
         }

@@ -69,6 +69,6 @@ impl Upload {
     pub fn checksum(&self) -> Option<[u8; 32]> {
         let (progress, size) = (self.checksum.0.lock(), self.size.load(Ordering::Acquire));
         let whole = progress.as_ref().filter(|it| it.length == size && it.ahead.is_empty())?;
-        (!self.changed.load(Ordering::Acquire)).then(|| whole.hasher.clone().finalize().into())
+        self.stored.get().is_none_or(|stored| !stored.has_changed()).then(|| whole.hasher.clone().finalize().into())
     }
 }

@@ -59,7 +59,7 @@ impl Upload {
         while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
             && self.replaces.load(Ordering::Acquire)
         {
-            let _ = mount.note_length(self.staged.name(), 0, false).await;
+            let _ = mount.note_length(&self.note_name(), 0, false).await;
         }
     }
 
@@ -97,7 +97,7 @@ impl Upload {
             if can_keep && self.replaces.load(Ordering::Acquire) {
                 *note = NoteState::Confirmed;
             } else if can_keep && self.is_name_free(mount).await {
-                let begun = mount.note(self.staged.name(), self.first_note(None)).await?;
+                let begun = mount.note(self.staged.name(), self.first_note(mount)).await?;
                 *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
             }
         }

@@ -1,11 +1,13 @@
 //! Records in the Raft log which uploads replace a stored file, so that a resuming client does not append to the old
 //! file (protocol rule 11.7).
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use flotilla_model::NotedUpload;
 use flotilla_model::command::NoteStep;
 
-use super::Upload;
+use super::{Phase, Upload};
 use crate::FileError;
 use crate::session::mount::Mount;
 
@@ -13,21 +15,79 @@ impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
     /// earlier uploads to that name. Call it before replying to the client.
     pub async fn note_replacement(&self, mount: &Mount) -> Result<(), FileError> {
-        let step = self.first_note(Some(mount.note_lifetime_ms()));
-        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(self.staged.name(), step).await? {
+        self.add_note(mount).await?;
+
+        let target = self.noted_target();
+        let own = self.note_name();
+        mount.end_notes(|at| at.covers(&target), |noted| noted.file != own && mount.sees(noted)).await.map(drop)
+    }
+
+    /// Records that this upload is an overlay. Earlier notes stay, because it may turn out to be an edit.
+    pub async fn note_overlay(self: &Arc<Self>, mount: &Mount, must_cover: bool) -> Result<(), FileError> {
+        self.min_size.store(must_cover.into(), Ordering::Release);
+
+        let phase = self.phase.write().await;
+        let is_noted = self.replaces.load(Ordering::Acquire);
+        if is_noted
+            || !matches!(*phase, Phase::Staged)
+            || self.is_unlinked()
+            || !mount.session.log_supports_replacements()
+        {
+            return Ok(());
+        }
+
+        self.is_overlay.store(true, Ordering::Release);
+        self.give_up_part(mount).await?;
+        self.add_note(mount).await?;
+        // The checkpoints only renew the note.
+        mount.plan_checkpoints(self);
+        Ok(())
+    }
+
+    async fn add_note(&self, mount: &Mount) -> Result<(), FileError> {
+        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(&self.note_name(), self.first_note(mount)).await?
+        {
             return Err(FileError::Invalid("too many files are being replaced here: try again".into()));
         }
-        self.end_other_notes(mount).await
+        Ok(())
+    }
+
+    /// Returns the step that begins the upload's note. A note with a lifetime can stand beside others of its name.
+    pub(super) fn first_note(&self, mount: &Mount) -> NoteStep {
+        let target = self.noted_target();
+        let keep_ms = mount.note_lifetime_ms();
+        if let Some(&tag) = self.tag.get() {
+            return NoteStep::Tagged { target, keep_ms: Some(keep_ms), tag };
+        }
+
+        let others = mount.own_notes(&mount.session.state(), |noted| noted.target == target);
+        let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.sees(noted));
+        if self.replaces.load(Ordering::Acquire) || is_beside_portal {
+            return NoteStep::Replace { target, keep_ms };
+        }
+        NoteStep::Begin(target)
+    }
+
+    /// An overlay's note counts as failed from the start, so that even a node's death leaves the name blocked.
+    pub(super) fn note_name(&self) -> String {
+        let name = self.staged.name();
+        if self.is_overlay.load(Ordering::Acquire) { NotedUpload::failed_name(name) } else { name.to_owned() }
+    }
+
+    pub(super) fn has_other_notes(&self, mount: &Mount) -> bool {
+        let target = self.noted_target();
+        let is_other = |noted: &NotedUpload| noted.target.covers(&target) && noted.file != self.note_name();
+        !mount.own_notes(&mount.session.state(), is_other).is_empty()
     }
 
     /// Drops the records and partial files of the user's other uploads to this upload's name.
     pub(super) async fn end_other_notes(&self, mount: &Mount) -> Result<(), FileError> {
         let target = self.noted_target();
-        mount.end_notes(|at| at.covers(&target), Some(self.staged.name())).await.map(drop)
+        mount.end_notes(|at| at.covers(&target), |noted| noted.file != self.note_name()).await.map(drop)
     }
 
     /// Fails if the client left out the start of the file to resume an earlier upload whose data is gone (protocol rule
-    /// 11.9).
+    /// 11.4).
     pub(super) fn check_whole(&self) -> Result<(), FileError> {
         let (min, size) = (self.min_size.load(Ordering::Acquire), self.size.load(Ordering::Acquire));
         let whole = self.written().prefix_len;
@@ -39,7 +99,7 @@ impl Upload {
     /// nothing for other uploads, whose record is already removed.
     pub(super) async fn end_replacement(&self, mount: &Mount, step: NoteStep) -> Result<(), FileError> {
         if self.replaces.swap(false, Ordering::AcqRel) {
-            mount.note(self.staged.name(), step).await?;
+            mount.note(&self.note_name(), step).await?;
         }
         Ok(())
     }

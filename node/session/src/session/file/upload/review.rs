@@ -1,10 +1,11 @@
 //! Lets a synchronous `upload` hook accept or refuse a staged file before it gets its final name (protocol rule 12.4).
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use flotilla_model::FileVerb;
-use flotilla_vfs::{FileStat, GuardRef};
+use flotilla_vfs::{File, FileStat, GuardRef};
 
 use super::Upload;
 use crate::events::actions::HookCall;
@@ -61,10 +62,6 @@ impl Upload {
             return Ok(true);
         };
         if !self.has_new_content.load(Ordering::Acquire) {
-            // A storage with versions checks by itself that the copy replaces only its base.
-            if let Some(base) = review.base.as_ref().filter(|_| !mount.root.has_versions()) {
-                self.check_base(mount, base, guard).await?;
-            }
             return Ok(true);
         }
         let (staged, path, failure) =
@@ -89,16 +86,27 @@ impl Upload {
             change.account.mark();
         }
         match &review.base {
-            Some(base) if is_accepted && !reviewed.is_taken => self.check_base(mount, base, guard).await?,
+            Some(_) if is_accepted && !reviewed.is_taken => {}
             Some(empty) if review.has_made_base => _ = mount.remove_refused_upload(&path, empty.inode).await,
             _ => {}
         }
         if is_accepted { Ok(!reviewed.is_taken) } else { Err(FileError::RefusedByHook) }
     }
 
-    async fn check_base(&self, mount: &Mount, base: &FileStat, guard: &GuardRef) -> Result<(), FileError> {
-        let now = self.staged.in_the_way(guard).await.map_err(|error| mount.failure(error))?;
-        let is_same = now.is_some_and(|now| (now.inode, now.size) == (base.inode, base.size));
-        if is_same { Ok(()) } else { Err(FileError::Invalid("the file was changed by another meanwhile".into())) }
+    /// Fails unless the file that a reviewed upload changes is as it was. The result keeps other versions away from it.
+    /// A storage with versions does both by itself.
+    pub(super) async fn lock_base(
+        &self,
+        mount: &Mount,
+        change: &Change<'_>,
+    ) -> Result<Option<Arc<dyn File>>, FileError> {
+        let base = self.review.get().and_then(|review| review.base.as_ref());
+        let Some(base) = base.filter(|_| !mount.root.has_versions()) else { return Ok(None) };
+        let locked =
+            self.staged.writable(change).lock_target(&change.guard).await.map_err(|error| mount.failure(error))?;
+
+        let is_same =
+            self.at_name(mount, change).await?.is_some_and(|now| (now.inode, now.size) == (base.inode, base.size));
+        if is_same { Ok(locked) } else { Err(super::name::changed_by_another()) }
     }
 }

@@ -52,7 +52,7 @@ impl Upload {
 
         // A replacement still has its note.
         if self.replaces.load(Ordering::Acquire)
-            || matches!(mount.note(self.staged.name(), self.first_note(None)).await, Ok(true))
+            || matches!(mount.note(self.staged.name(), self.first_note(mount)).await, Ok(true))
         {
             *self.note.lock().await = NoteState::Confirmed;
         }

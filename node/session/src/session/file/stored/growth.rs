@@ -17,7 +17,7 @@ use crate::session::mount::{Mount, settle};
 
 /// The quota reserved for extending a file in place, with the lock that makes this node's other extensions of the file
 /// wait.
-pub(in crate::session::file) struct Growth<'a> {
+pub(super) struct Growth<'a> {
     growing: GrowthLock<'a>,
     charge: Option<Charge>,
     /// The size at which the file counts towards the quota once this growth is written.

@@ -1,0 +1,172 @@
+//! Decides what an OPEN does, as a pure function (protocol rule 11.5). Sessions and the model both call it.
+//!
+//! Earlier requests reach [`decide`] only as a [`LastSize`]. They can refuse an OPEN, and never choose which bytes it
+//! continues.
+
+#[cfg(test)]
+mod tests;
+
+/// The flags of an OPEN. `append` implies `write`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Flags {
+    pub read: bool,
+    pub write: bool,
+    pub append: bool,
+    pub create: bool,
+    pub truncate: bool,
+    pub exclusive: bool,
+}
+
+/// What a session finds at a name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct NameState {
+    /// The size of the stored file.
+    pub stored: Option<u64>,
+    pub draft: Draft,
+    pub last_size: LastSize,
+    /// Whether uploads are written in place, so that a cut one is a stored file.
+    pub uploads_in_place: bool,
+}
+
+/// The user's latest unfinished upload to a name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Draft {
+    #[default]
+    None,
+    /// It was cut, and this many bytes are kept.
+    Cut(u64),
+    /// It still runs, or has failed.
+    Blocked,
+}
+
+/// The last size that the session gave for a name, compared with the content that the OPEN would meet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum LastSize {
+    #[default]
+    None,
+    Fits,
+    OfOtherContent,
+}
+
+/// Where the client begins to change the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// The client has changed nothing yet.
+    Unknown,
+    /// The offset of the first WRITE, or the size that is set before it.
+    At(u64),
+    /// The length that the client expects the file to have, as in FTP's REST.
+    Length(u64),
+    /// The client closes the file without a change.
+    Never,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Create the file at its name, and edit it. The storage refuses a taken name.
+    Create,
+    Read,
+    NewDraft,
+    /// Continue the cut draft, even if nothing of it is kept.
+    Continue,
+    Edit,
+    /// Write a draft over the stored file. With `must_cover`, no old byte may stay.
+    Overlay {
+        must_cover: bool,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    Missing,
+    /// The client may hold a size of other content.
+    WrongSize,
+    /// Only an upload of the whole file is safe.
+    MustStartAgain,
+}
+
+/// Returns what an OPEN does. If [`depends_on_start`], the caller must ask again once it knows the start.
+pub fn decide(flags: Flags, name: NameState, start: Start) -> Result<Action, Refusal> {
+    if flags.create && flags.exclusive {
+        return Ok(Action::Create);
+    }
+
+    let has_kept_bytes = matches!(name.draft, Draft::Cut(1..));
+    let has_wrong_size = name.last_size == LastSize::OfOtherContent;
+    if !flags.write {
+        return match name.stored {
+            None => Err(Refusal::Missing),
+            Some(_) if has_kept_bytes || has_wrong_size => Err(Refusal::WrongSize),
+            Some(_) => Ok(Action::Read),
+        };
+    }
+
+    if has_wrong_size && !flags.truncate {
+        let action = name.stored.and_then(|_| start_again(flags, start, true));
+        return action.ok_or(Refusal::WrongSize);
+    }
+
+    let is_free = name.stored.is_none() && !has_kept_bytes;
+    if is_free && !flags.create {
+        return Err(Refusal::Missing);
+    }
+    if is_free || flags.truncate {
+        check_length(flags, start, 0)?;
+        return Ok(Action::NewDraft);
+    }
+
+    match name.draft {
+        Draft::None => change_stored(flags, name, start),
+        Draft::Cut(kept) => continue_draft(flags, kept, name.last_size, start),
+        Draft::Blocked => start_again(flags, start, false).ok_or(Refusal::MustStartAgain),
+    }
+}
+
+/// Returns whether the client's first change can alter the answer of [`decide`].
+pub fn depends_on_start(flags: Flags, name: NameState) -> bool {
+    let at_open = decide(flags, name, Start::Unknown);
+    [Start::At(0), Start::At(u64::MAX), Start::Never].into_iter().any(|start| decide(flags, name, start) != at_open)
+}
+
+/// `scp` sends these flags for a whole file, and lftp for a resume. Only the start tells them apart.
+fn may_overlay(flags: Flags) -> bool {
+    flags.create && !flags.append && !flags.read
+}
+
+fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, Refusal> {
+    let size = name.stored.unwrap_or(0);
+    match start {
+        Start::At(0) if may_overlay(flags) && !name.uploads_in_place => Ok(Action::Overlay { must_cover: false }),
+        Start::Length(length) if name.uploads_in_place && !flags.append && length < size => Ok(Action::Edit),
+        _ => check_length(flags, start, size).map(|()| Action::Edit),
+    }
+}
+
+fn continue_draft(flags: Flags, kept: u64, last_size: LastSize, start: Start) -> Result<Action, Refusal> {
+    check_length(flags, start, kept)?;
+
+    // A client that has not learnt the kept length may have the old file in mind.
+    let knows_length = last_size == LastSize::Fits || matches!(start, Start::Length(1..));
+    let leaves_gap = matches!(start, Start::At(offset) if offset > kept);
+    if !knows_length && (flags.append || flags.read || leaves_gap) {
+        return Err(Refusal::MustStartAgain);
+    }
+    Ok(Action::Continue)
+}
+
+/// Allows only an overlay. Until its first change, the handle shows the stored file.
+fn start_again(flags: Flags, start: Start, must_cover: bool) -> Option<Action> {
+    match start {
+        Start::Unknown if may_overlay(flags) => Some(Action::Edit),
+        Start::At(0) if may_overlay(flags) => Some(Action::Overlay { must_cover }),
+        _ => None,
+    }
+}
+
+fn check_length(flags: Flags, start: Start, length: u64) -> Result<(), Refusal> {
+    match start {
+        Start::Length(expected) if expected != length && flags.append => Err(Refusal::WrongSize),
+        Start::Length(expected) if expected != length => Err(Refusal::MustStartAgain),
+        _ => Ok(()),
+    }
+}

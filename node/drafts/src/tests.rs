@@ -1,0 +1,66 @@
+//! Checks the rules of uploads against every kind of input.
+
+use super::*;
+
+fn all_inputs() -> Vec<(Flags, NameState, Start)> {
+    let mut starts = vec![Start::Unknown, Start::Never];
+    for offset in [0, 4, 9] {
+        starts.extend([Start::At(offset), Start::Length(offset)]);
+    }
+
+    let mut inputs = Vec::new();
+    for bits in 0..64 {
+        let [read, write, append, create, truncate, exclusive] = [1, 2, 4, 8, 16, 32].map(|bit| bits & bit != 0);
+        let flags = Flags { read, write: write || append, append, create, truncate, exclusive };
+        for stored in [None, Some(0), Some(9)] {
+            for draft in [Draft::None, Draft::Cut(0), Draft::Cut(4), Draft::Blocked] {
+                let name = NameState { stored, draft, ..NameState::default() };
+                inputs.extend(starts.iter().map(|start| (flags, name, *start)));
+            }
+        }
+    }
+    inputs
+}
+
+#[test]
+fn a_missing_size_can_only_refuse() {
+    for (flags, name, start) in all_inputs() {
+        let without_size = decide(flags, name, start);
+        let with_size = decide(flags, NameState { last_size: LastSize::Fits, ..name }, start);
+
+        assert!(without_size.is_err() || without_size == with_size, "{flags:?} {name:?} {start:?}");
+    }
+}
+
+#[test]
+fn no_earlier_byte_is_used_after_a_wrong_size() {
+    for (flags, name, start) in all_inputs() {
+        let name = NameState { last_size: LastSize::OfOtherContent, ..name };
+        match decide(flags, name, start) {
+            Err(_) | Ok(Action::Create | Action::Overlay { must_cover: true }) => {}
+            Ok(Action::NewDraft) => assert!(flags.truncate),
+            Ok(Action::Edit) => assert!(start == Start::Unknown && depends_on_start(flags, name)),
+            other => panic!("{flags:?} {name:?} {start:?} gives {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn no_file_is_edited_beside_an_unfinished_replacement() {
+    for (flags, name, start) in all_inputs() {
+        if name.draft != Draft::None && decide(flags, name, start) == Ok(Action::Edit) {
+            assert!(start == Start::Unknown && depends_on_start(flags, name), "{flags:?} {name:?} {start:?}");
+        }
+    }
+}
+
+#[test]
+fn a_whole_upload_is_never_refused() {
+    for (_, name, _) in all_inputs() {
+        for truncate in [false, true] {
+            let flags = Flags { write: true, create: true, truncate, ..Flags::default() };
+
+            assert!(decide(flags, name, Start::Unknown).and(decide(flags, name, Start::At(0))).is_ok(), "{name:?}");
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! How an open draft holds its name: what it may replace there, and its renaming and removal (protocol rule 11.9).
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use flotilla_model::command::NoteStep;
+use flotilla_vfs::{FileKind, FileStat};
+
+use super::{Phase, Upload};
+use crate::files::FileError;
+use crate::files::path::VPath;
+use crate::rules::rights::RightsGuard;
+use crate::session::Work;
+use crate::session::mount::Mount;
+
+/// What publishing does if a file has the draft's name.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum IfTaken {
+    #[default]
+    Replace,
+    Fail,
+    /// The file stays as it is. Publishing fails unless the draft is empty.
+    Yield,
+    Append,
+}
+
+#[derive(Default)]
+pub(super) struct Naming {
+    if_taken: IfTaken,
+    /// The stored file that the draft is meant to replace.
+    old_version: Option<FileStat>,
+    is_unlinked: bool,
+}
+
+impl Upload {
+    pub fn if_taken(&self) -> IfTaken {
+        self.naming.lock().if_taken
+    }
+
+    pub fn set_if_taken(&self, if_taken: IfTaken) {
+        self.naming.lock().if_taken = if_taken;
+    }
+
+    pub fn old_version(&self) -> Option<FileStat> {
+        self.naming.lock().old_version.clone()
+    }
+
+    pub fn set_old_version(&self, old_version: Option<FileStat>) {
+        self.naming.lock().old_version = old_version;
+    }
+
+    pub fn is_unlinked(&self) -> bool {
+        self.naming.lock().is_unlinked
+    }
+
+    /// Returns what has the draft's name now.
+    pub(super) async fn at_name(&self, mount: &Mount, work: &Work) -> Result<Option<FileStat>, FileError> {
+        self.staged.in_the_way(&work.guard).await.map_err(|error| mount.failure(error))
+    }
+
+    /// Fails if CLOSE is already sure to refuse a version or an append, because curl and paramiko ignore its answer.
+    pub(super) async fn check_publishable(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        let needs_same_file = self.is_version.load(Ordering::Acquire) || self.if_taken() == IfTaken::Append;
+        if !needs_same_file || mount.edits_in_place() || self.unstaged.is_cancelled() || self.is_unlinked() {
+            return Ok(());
+        }
+
+        // Each look costs a store a request, so only the first write makes one.
+        if mount.root.has_objects() && !self.written().is_empty() {
+            return Ok(());
+        }
+
+        let found = self.at_name(mount, work).await?;
+        if found.map(|found| found.inode) != self.old_version().map(|old| old.inode) {
+            return Err(changed_by_another());
+        }
+        Ok(())
+    }
+
+    pub async fn await_running_close(&self) {
+        drop(self.phase.read().await);
+    }
+
+    /// Takes the name from the draft. Its handles go on working, and the last one discards it. Returns `false` if the
+    /// draft was published or discarded meanwhile.
+    pub async fn unlink(&self, mount: &Mount) -> Result<bool, FileError> {
+        let phase = self.phase.write().await;
+        if !matches!(*phase, Phase::Staged) {
+            return Ok(false);
+        }
+
+        self.naming.lock().is_unlinked = true;
+        mount.remove_upload(self);
+        self.give_up_part(mount).await?;
+        self.end_replacement(mount, NoteStep::Forget).await.map(|()| true)
+    }
+
+    /// Renames the draft, whose note stays at the old name. Returns `false` if it was published or discarded meanwhile.
+    pub async fn retarget(&self, mount: &Mount, rights: &Arc<RightsGuard>, to: &VPath) -> Result<bool, FileError> {
+        let phase = self.phase.write().await;
+        if !matches!(*phase, Phase::Staged) {
+            return Ok(false);
+        }
+        if self.has_base() {
+            return Err(FileError::Unsupported("renaming this file before its CLOSE"));
+        }
+        if self.room.borrows().await {
+            return Err(FileError::QuotaExceeded("it replaces a file, and the quota has no room for both".into()));
+        }
+        self.give_up_part(mount).await?;
+        self.staged.retarget(to.as_bytes(), &rights.guard()).await.map_err(|error| mount.failure(error))?;
+        Ok(true)
+    }
+
+    /// Moves the note after [`Self::retarget`], so that it guards the file at the new name.
+    pub async fn note_new_name(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        let phase = self.phase.write().await;
+        if !matches!(*phase, Phase::Staged) {
+            return Ok(());
+        }
+
+        self.end_replacement(mount, NoteStep::Forget).await?;
+        self.set_old_version(self.at_name(mount, work).await?.filter(|found| found.kind == FileKind::File));
+        if self.old_version().is_some() && mount.session.log_supports_replacements() {
+            return self.note_replacement(mount).await;
+        }
+        self.end_other_notes(mount).await
+    }
+}
+
+pub(super) fn changed_by_another() -> FileError {
+    FileError::Invalid("the file was changed by another meanwhile".into())
+}

@@ -1,0 +1,121 @@
+//! An overlay is a draft that is written over a stored file from its first byte, without gaps. It replaces the file if it
+//! covers it, and otherwise becomes an edit (protocol rule 11.10).
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use flotilla_vfs::FileStat;
+
+use super::{Phase, Upload};
+use crate::files::FileError;
+use crate::session::Work;
+use crate::session::file::stored::StoredFile;
+use crate::session::mount::{Change, Mount};
+
+impl Upload {
+    pub fn lay_over(&self, stored: Arc<StoredFile>) {
+        *self.under.lock() = Some(stored);
+    }
+
+    pub fn is_over_stored_file(&self) -> bool {
+        self.under.lock().is_some()
+    }
+
+    fn under(&self) -> Option<Arc<StoredFile>> {
+        self.under.lock().clone()
+    }
+
+    pub(super) async fn stat_under(&self, mount: &Mount, work: &Work) -> Result<Option<FileStat>, FileError> {
+        let Some(under) = self.under() else { return Ok(None) };
+        under.file.fstat(&work.guard).await.map(Some).map_err(|error| mount.failure(error))
+    }
+
+    /// Closes the file under an overlay, which is an ordinary draft from then on.
+    pub(super) async fn release_under(&self, mount: &Mount) {
+        let Some(under) = self.under.lock().take() else { return };
+        under.release(mount).await;
+    }
+
+    /// Reserves the quota for a write. The overlay becomes an edit if only an edit can take that write.
+    pub(super) async fn extend_overlay(&self, mount: &Mount, work: &Work, write: Range<u64>) -> Result<(), FileError> {
+        if write.start > self.size.load(Ordering::Acquire) {
+            return self.become_edit(mount, work).await;
+        }
+
+        let charged = match &*self.phase.read().await {
+            Phase::Staged => self.charge_to(mount, work, write.end).await,
+            _ => Ok(()),
+        };
+        // With a loan, an edit would lack the quota too.
+        if matches!(charged, Err(FileError::QuotaExceeded(_))) && !self.room.has_borrowed() {
+            return self.become_edit(mount, work).await;
+        }
+        charged
+    }
+
+    /// Turns an overlay into an edit before its size is set, unless it can then replace the stored file.
+    pub(super) async fn prepare_resize(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), FileError> {
+        let change = mount.begin_change(work).await?;
+        let Some(found) = self.stat_under(mount, work).await? else { return Ok(()) };
+        if size <= self.size.load(Ordering::Acquire) && self.may_replace(mount, &change, &found).await? {
+            return Ok(());
+        }
+        self.apply_overlay(mount, &change, Some(size), &mut *self.phase.write().await).await
+    }
+
+    async fn may_replace(&self, mount: &Mount, change: &Change<'_>, old: &FileStat) -> Result<bool, FileError> {
+        self.staged.writable(change).may_replace(old, &change.guard).await.map_err(|error| mount.failure(error))
+    }
+
+    /// Writes an overlay into the stored file. Does nothing for any other upload.
+    pub async fn become_edit(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
+        let change = mount.begin_change(work).await?;
+        self.apply_overlay(mount, &change, None, &mut *self.phase.write().await).await
+    }
+
+    /// `next_size` is the size that the client is about to set.
+    async fn apply_overlay(
+        &self,
+        mount: &Mount,
+        change: &Change<'_>,
+        next_size: Option<u64>,
+        phase: &mut Phase,
+    ) -> Result<(), FileError> {
+        let Some((under, found)) = self.under().zip(self.stat_under(mount, change).await?) else { return Ok(()) };
+        self.state.check()?;
+
+        let covers = self.size.load(Ordering::Acquire) >= found.size.min(next_size.unwrap_or(u64::MAX));
+        if !covers && self.min_size.load(Ordering::Acquire) > 0 {
+            return Err(FileError::UploadTaken);
+        }
+
+        self.merge(mount, change, under, phase).await?;
+        if covers { self.end_other_notes(mount).await } else { Ok(()) }
+    }
+
+    /// Ends an overlay whose size was not set. It stays a draft only if its publication has the result of an edit.
+    pub(super) async fn finish_overlay(
+        &self,
+        mount: &Mount,
+        change: &Change<'_>,
+        phase: &mut Phase,
+    ) -> Result<(), FileError> {
+        let Some(under) = self.under() else { return Ok(()) };
+
+        // The sync comes first, to keep the time between the checks and the publication short.
+        self.note_outcome(mount, self.staged.sync(&change.guard)).await?;
+        let is_shared = under.file.has_other_writer().await;
+        let named = self.at_name(mount, change).await?.filter(|named| named.inode == under.file.inode());
+
+        // Parallel writers begin with an empty file, and the others may be about to open it.
+        let covered_sizes = 1..=self.size.load(Ordering::Acquire);
+        if let Some(old) = named.filter(|old| !is_shared && old.links == 1 && covered_sizes.contains(&old.size))
+            && self.may_replace(mount, change, &old).await?
+        {
+            self.release_under(mount).await;
+            return Ok(());
+        }
+        self.apply_overlay(mount, change, None, phase).await
+    }
+}

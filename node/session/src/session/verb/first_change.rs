@@ -1,0 +1,160 @@
+//! A handle whose OPEN is decided again at its first change, because the offset tells a whole file from a resume
+//! (protocol rule 11.5).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flotilla_drafts::{Action, LastSize, NameState, Refusal, Start, decide, depends_on_start};
+use flotilla_macros::async_impl;
+use flotilla_vfs::{FileStat, SetStat};
+use parking_lot::Mutex;
+use tokio::sync::Mutex as AsyncMutex;
+
+use super::open_overlay;
+use crate::files::{FileError, OpenFile, OpenFlags};
+use crate::session::file::{InPlaceFile, UploadHandle};
+use crate::session::mount::Mount;
+
+#[derive(Clone)]
+pub(super) enum Opened {
+    InPlace(Arc<InPlaceFile>),
+    Upload(Arc<UploadHandle>),
+}
+
+impl Opened {
+    pub fn file(&self) -> Arc<dyn OpenFile> {
+        match self.clone() {
+            Opened::InPlace(file) => file,
+            Opened::Upload(file) => file,
+        }
+    }
+}
+
+enum Decision {
+    Pending(NameState),
+    Made,
+    Refused(Refusal),
+    /// The overlay could not begin, for this reason.
+    Failed(String),
+}
+
+struct FirstChange {
+    mount: Mount,
+    flags: OpenFlags,
+    opened: Mutex<Opened>,
+    decision: AsyncMutex<Decision>,
+}
+
+/// Returns the handle for the client. `name` is what its OPEN has found.
+pub(super) fn watch(mount: &Mount, opened: Opened, flags: OpenFlags, name: NameState) -> Arc<dyn OpenFile> {
+    if flags.continues.is_some() || !depends_on_start(flags.into(), name) {
+        return opened.file();
+    }
+    Arc::new(FirstChange {
+        mount: mount.clone(),
+        flags,
+        opened: opened.into(),
+        decision: Decision::Pending(name).into(),
+    })
+}
+
+impl FirstChange {
+    fn file(&self) -> Arc<dyn OpenFile> {
+        self.opened.lock().file()
+    }
+
+    /// Returns the file to change, and makes the decision if this change is the first.
+    async fn file_from(&self, start: Start) -> Result<Arc<dyn OpenFile>, FileError> {
+        let mut decision = self.decision.lock().await;
+        match &*decision {
+            Decision::Pending(name) if start != Start::Unknown => {
+                let action = decide(self.flags.into(), *name, start);
+                let done = self.carry_out(action).await;
+                *decision = match (action, &done) {
+                    (Err(refusal), _) => Decision::Refused(refusal),
+                    (_, Err(failure)) => Decision::Failed(failure.to_string()),
+                    (_, Ok(())) => Decision::Made,
+                };
+                done?;
+            }
+            Decision::Pending(_) | Decision::Made => {}
+            Decision::Refused(refusal) => return Err((*refusal).into()),
+            Decision::Failed(why) => return Err(FileError::UploadFailed(why.clone())),
+        }
+        Ok(self.file())
+    }
+
+    /// A failure ends the handle like a cut, so that a part stays for a client that resumes rightly.
+    async fn carry_out(&self, action: Result<Action, Refusal>) -> Result<(), FileError> {
+        let done = match action {
+            Ok(Action::Overlay { must_cover }) => {
+                let opened = self.opened.lock().clone();
+                let begun = Box::pin(open_overlay::begin(&self.mount, opened, self.flags, must_cover)).await;
+                begun.map(|overlay| *self.opened.lock() = overlay)
+            }
+            Ok(_) => Ok(()),
+            Err(refusal) => Err(refusal.into()),
+        };
+
+        if let Err(failure) = &done {
+            self.note_interruption(&failure.to_string());
+            self.abandon().await;
+        }
+        done
+    }
+}
+
+#[async_impl]
+impl OpenFile for FirstChange {
+    fn read_now(&self, _offset: u64, _len: usize, _out: &mut Vec<u8>) -> Option<Result<usize, FileError>> {
+        None
+    }
+
+    async fn read(&self, offset: u64, len: usize) -> Result<Bytes, FileError> {
+        self.file_from(Start::Unknown).await?.read(offset, len).await
+    }
+
+    async fn write(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
+        let start = if data.is_empty() { Start::Unknown } else { Start::At(offset) };
+        self.file_from(start).await?.write(offset, data).await
+    }
+
+    fn needs_ordered_writes(&self) -> bool {
+        let is_decided = self.decision.try_lock().is_ok_and(|decision| matches!(*decision, Decision::Made));
+        !is_decided || self.file().needs_ordered_writes()
+    }
+
+    async fn stat(&self) -> Result<FileStat, FileError> {
+        if let Decision::Pending(name) = &mut *self.decision.lock().await
+            && name.last_size == LastSize::None
+        {
+            name.last_size = LastSize::Fits;
+        }
+        self.file_from(Start::Unknown).await?.stat().await
+    }
+
+    async fn set_stat(&self, wanted: SetStat) -> Result<(), FileError> {
+        let size = self.mount.session.effective_attributes(wanted).size;
+        self.file_from(size.map_or(Start::Unknown, Start::At)).await?.set_stat(wanted).await
+    }
+
+    async fn sync(&self) -> Result<(), FileError> {
+        self.file_from(Start::Unknown).await?.sync().await
+    }
+
+    async fn close(&self) -> Result<(), FileError> {
+        self.file_from(Start::Never).await?.close().await
+    }
+
+    fn frees_room(&self) -> bool {
+        self.file().frees_room()
+    }
+
+    fn note_interruption(&self, reason: &str) {
+        self.file().note_interruption(reason);
+    }
+
+    async fn abandon(&self) {
+        self.file().abandon().await;
+    }
+}

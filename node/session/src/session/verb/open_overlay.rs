@@ -1,0 +1,63 @@
+//! Turns a handle on a stored file into an overlay, before its first change (protocol rule 11.10).
+
+use std::sync::Arc;
+
+use flotilla_model::Permission;
+use flotilla_vfs::SetStat;
+
+use super::first_change::Opened;
+use super::stage::{Begin, stage};
+use crate::files::{FileError, OpenFlags};
+use crate::session::file::{InPlaceFile, Upload, UploadHandle};
+use crate::session::mount::{Change, Mount};
+
+/// Returns the handle that takes the changes. It stays an edit if the file can have no draft.
+pub(super) async fn begin(
+    mount: &Mount,
+    opened: Opened,
+    flags: OpenFlags,
+    must_cover: bool,
+) -> Result<Opened, FileError> {
+    let work = mount.begin().await?;
+    let change = mount.begin_change(&work).await?;
+    let edit = match &opened {
+        Opened::InPlace(edit) => edit,
+        // A version leaves the stored file alone anyway.
+        Opened::Upload(version) => return version.upload.note_overlay(mount, must_cover).await.map(|()| opened),
+    };
+
+    let upload = match stage_over(mount, &change, edit).await {
+        Ok(upload) => upload,
+        Err(FileError::QuotaExceeded(_) | FileError::Denied | FileError::NotFound) if !must_cover => return Ok(opened),
+        Err(FileError::NotFound) => return Err(FileError::UploadTaken),
+        Err(failure) => return Err(failure),
+    };
+    if mount.config().checksums {
+        upload.end_on_error(mount, upload.begin_checksum(mount, &change).await).await?;
+    }
+    upload.end_on_error(mount, upload.note_overlay(mount, must_cover).await).await?;
+
+    let Some((transfer, handle)) = edit.hand_over() else {
+        upload.abandon(mount).await;
+        return Err(FileError::Invalid("file is closed already".into()));
+    };
+    upload.lay_over(Arc::clone(&edit.stored));
+    Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))
+}
+
+/// Fails with `NotFound` unless the file still has its name, and this is the session's only handle on it.
+async fn stage_over(mount: &Mount, change: &Change<'_>, edit: &InPlaceFile) -> Result<Arc<Upload>, FileError> {
+    let path = &edit.stored.path();
+    let rights = mount.authorize(change, &path.parent(), &[Permission::Overwrite])?;
+
+    // The session's other handles must see each write at once.
+    let has_draft = mount.find_upload(change, path).await?.is_some();
+    let is_alone = !has_draft && mount.open_stored.with_inode(edit.stored.file.inode()).count() == 1;
+    let old = mount.stored_at(change, path, true).await?;
+    let old = old.filter(|old| old.inode == edit.stored.file.inode() && is_alone).ok_or(FileError::NotFound)?;
+
+    let attributes = SetStat { mode: Some(old.mode), ..SetStat::default() };
+    let upload = stage(mount, change, &rights, path, attributes, Begin::Empty).await?;
+    upload.set_old_version(Some(old));
+    Ok(upload)
+}
