@@ -219,16 +219,31 @@ def test_only_clients_that_resume_from_listings_see_a_part_there(user, monkeypat
         assert [entry.st_size for entry in user.client().listdir_attr()] == [4]
 
 
-def test_a_synced_file_is_reported_under_the_name_that_its_session_gave_it(user):
+@pytest.mark.parametrize(("mode", "is_synced"), [("w", True), ("w", False), ("wx", True)])
+def test_an_upload_is_reported_under_the_path_that_its_session_gave_it(user, mode, is_synced):
     client = user.client()
-    file = client.open("f.tmp", "w", 0)
-    file.write(b"synced")
-    fsync(file)
-    client.rename("f.tmp", "f.csv")
+    client.mkdir("new")
+    file = client.open("new/f.tmp", mode, 0)
+    file.write(b"data")
+    if is_synced:
+        fsync(file)
+    client.rename("new/f.tmp", "new/f.csv")
+    client.rename("new", "ready")
     client.finish(file)
 
-    (event,) = uploads(user)
-    assert event["path"] == "/f.csv"
+    user.await_logout()
+    assert [event["kind"] for event in user.events("path=/ready/f.csv")] == ["upload"]
+
+
+def test_a_draft_is_not_renamed_through_a_symlink(user):
+    client = user.client()
+    client.write("other", b"kept")
+    client.symlink("other", "link")
+    file = client.open("f", "w", 0)
+
+    pytest.raises(OSError, client.posix_rename, "f", "link").match("before its CLOSE")
+    client.finish(file)
+    assert client.read("other") == b"kept"
 
 
 def test_an_append_that_would_outgrow_the_limit_adds_nothing(user_with):

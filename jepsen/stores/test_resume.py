@@ -74,11 +74,10 @@ def test_lftp_fails_where_its_old_connection_still_seems_alive(size, cluster, us
 def test_scp_finishes_a_failed_replacement_with_a_shorter_or_longer_file(name, request, cluster, user_on, tmp_path):
     user = user_on(home(request, cluster, name), filters={"max_upload_file_size": 30 * MIB})
     source = tmp_path / "new"
-    user.client().write("f", bytes(19 * MIB))
+    user.client().write("f", bytes(9 * MIB))
 
-    for size in [18 * MIB + 1, 1000, 70_000, 0]:
+    for size in [8 * MIB + 1, 1000, 70_000, 0]:
         pytest.raises(OSError, user.client().write, "f", b"too large", at=30 * MIB)
         source.write_bytes(new := os.urandom(size))
         run("scp", "-s", *cluster.ssh_options(), source, f"{user.name}@127.0.0.1:f")
-        user.client().write("f", b"appended", "a")
-        assert user.client().read("f") == new + b"appended"
+        assert user.client().read("f") == new

@@ -42,6 +42,8 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
         return "only a stored file can be linked"
     if draft and name != step.name:
         return "no symlink leads to a draft"
+    if step.verb in RENAMES and draft and mirror.stored.get(step.target) == "symlink":
+        return "a draft cannot be renamed onto a symlink"
     if step.verb in RENAMES and mirror.case.has_versions and draft and draft.began_as_edit:
         return "an open version cannot be renamed"
     if is_download and mirror.case.has_versions and draft:

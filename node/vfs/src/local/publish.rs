@@ -2,6 +2,7 @@
 //! measured to free its quota (protocol rules 8.3 and 8.6).
 
 use std::os::fd::OwnedFd;
+use std::sync::Arc;
 
 use rustix::fs::{RenameFlags, Statx};
 use rustix::io::Errno;
@@ -11,6 +12,7 @@ use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 use super::attributes::copy_attributes;
 use super::capture::LocalCapture;
 use super::exchange::{UndoOutcome, undo};
+use super::real_path::join;
 use super::replace::Replaced;
 use super::resolve::open_path_at;
 use super::stage::Target;
@@ -43,6 +45,7 @@ impl StagedFile {
             return Err(VfsError::Invalid("the upload is published"));
         }
 
+        self.follow_moved_folder(guard);
         for _ in 0..FOLDER_TRIES {
             match self.publish_at(&file, &self.target(), durability, guard) {
                 Err(VfsError::NotFound) if self.stage() == Stage::Staged => {}
@@ -94,10 +97,27 @@ impl StagedFile {
         if let Err(error) = self.descriptor() {
             return Some(Err(error));
         }
+        self.follow_moved_folder(guard);
         match self.take_free_name(&self.target(), guard) {
             Ok(PublishOutcome::Done(None)) => Some(Ok(())),
             Ok(_) | Err(VfsError::NotFound) => None,
             Err(error) => Some(Err(error)),
+        }
+    }
+
+    /// Updates the destination's path, for the upload's event. A removed folder keeps the path that it had.
+    fn follow_moved_folder(&self, guard: &GuardRef) {
+        let mut target = self.target();
+        if let Ok(folder) = target.root.path_below(&target.folder, guard)
+            && !folder.ends_with(b" (deleted)")
+        {
+            let path = join(folder, &target.name);
+            // The recorded folders are those of the old path.
+            if path != target.path {
+                target.path = path;
+                target.folders = Arc::default();
+                self.set_target(target);
+            }
         }
     }
 

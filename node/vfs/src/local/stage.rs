@@ -4,7 +4,7 @@
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use rustix::fs::{AtFlags, Mode, OFlags, Statx};
+use rustix::fs::{AtFlags, Gid, Mode, OFlags, Statx, Uid};
 
 use crate::{FileKind, FileStat, GuardRef, InodeName, VfsError, VfsResult};
 
@@ -28,7 +28,7 @@ pub(super) struct Target {
     pub folder: Arc<OwnedFd>,
     pub folder_inode: InodeName,
     pub name: Vec<u8>,
-    /// The destination's canonical path below the root. It is not updated if a parent folder is moved.
+    /// The destination's canonical path below the root. It follows a moved folder only at publishing.
     pub path: Vec<u8>,
     /// Whether the name was free when the upload began.
     pub was_free: bool,
@@ -43,11 +43,12 @@ impl Target {
         (&self.folder, &self.name)
     }
 
-    /// Returns whether `new` can replace `old` in the folder, and keep its owner and group.
+    /// Returns whether `new` can replace `old` in the folder, and gives it the old owner and group if so.
     pub fn may_replace(&self, old: &FileStat, new: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
-        let new = stat_of(guard, new)?;
-        let has_same_owner = new.stx_uid == old.uid && new.stx_gid == old.gid;
-        if !has_same_owner && !rustix::process::geteuid().is_root() {
+        let draft = stat_of(guard, new)?;
+        let has_same_owner = draft.stx_uid == old.uid && draft.stx_gid == old.gid;
+        let chown = || rustix::fs::fchown(new, Some(Uid::from_raw(old.uid)), Some(Gid::from_raw(old.gid)));
+        if !has_same_owner && attempt(guard, chown)?.is_err() {
             return Ok(false);
         }
 

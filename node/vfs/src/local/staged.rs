@@ -322,7 +322,8 @@ impl StagedUpload for Upload {
         let old = old.clone();
         let file = self.0.descriptor()?;
         let (staged, guard) = self.0.owned_args(guard);
-        self.0.root.shared.io.run(move || staged.target().may_replace(&old, &file, &guard)).await
+        let check = move || staged.target().may_replace(&old, &file, &guard).inspect(|_| staged.note_change());
+        self.0.root.shared.io.run(check).await
     }
 
     async fn lock_target(&self, guard: &GuardRef) -> VfsResult<Option<Arc<dyn File>>> {

@@ -25,6 +25,8 @@ pub(crate) struct InPlaceFile {
     read: bool,
     append: bool,
     state: UploadState,
+    /// Whether the client has synced its changes, and made none since.
+    is_synced: AtomicBool,
     closed: AtomicBool,
     transfer: Transfer,
     handle: Mutex<Option<OwnedSemaphorePermit>>,
@@ -49,10 +51,12 @@ impl InPlaceFile {
             read,
             append: append == Some(true),
             state: UploadState::default(),
+            is_synced: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             transfer,
             handle: Mutex::new(Some(handle)),
         });
+        open.stored.is_unreported.store(open.transfer.has_changed(), Ordering::Release);
         mount.session.note_open(number, open.clone());
         open
     }
@@ -72,6 +76,7 @@ impl InPlaceFile {
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.stored.writable_inode()?;
         if !data.is_empty() {
+            self.is_synced.store(false, Ordering::Release);
             self.transfer.note_change();
         }
         self.mount.session.charge_transfer(crate::Direction::Upload, data.len()).await?;
@@ -89,6 +94,7 @@ impl InPlaceFile {
         self.mount.check_size(size)?;
         let change = self.mount.begin_change(work).await?;
         let old_size = self.stored.file.fstat(&work.guard).await.ok().map(|found| found.size);
+        self.is_synced.store(false, Ordering::Release);
         self.stored.resize(&self.mount, &change, size).await?;
         drop(change);
         if old_size == Some(size) {
@@ -118,9 +124,12 @@ impl InPlaceFile {
     async fn end(&self, outcome: Result<(), FileError>) -> Result<(), FileError> {
         self.stored.release(&self.mount).await;
         self.mount.session.note_closed(self.number);
+
+        // A rename has already reported the arrival of any other file.
+        let is_unreported = self.stored.is_unreported.load(Ordering::Acquire);
+        let path = if is_unreported { self.stored.path() } else { self.transfer.path().clone() };
         let is_failed_writer = self.stored.is_writable() && outcome.is_err() && !self.transfer.has_read();
-        let written =
-            (self.transfer.has_changed() || is_failed_writer).then(|| (&self.stored.file, self.transfer.path()));
+        let written = (self.transfer.has_changed() || is_failed_writer).then_some((&self.stored.file, &path));
         self.transfer.end(&self.mount, written, self.state.status(&outcome), outcome).await
     }
 }
@@ -192,7 +201,9 @@ impl OpenFile for InPlaceFile {
 
     async fn sync(&self) -> Result<(), FileError> {
         let work = self.mount.begin().await?;
-        self.state.note(self.stored.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))
+        self.state.note(self.stored.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))?;
+        self.is_synced.store(self.transfer.has_changed(), Ordering::Release);
+        Ok(())
     }
 
     async fn close(&self) -> Result<(), FileError> {
@@ -216,7 +227,8 @@ impl OpenFile for InPlaceFile {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let reason = self.state.check().err().unwrap_or_else(|| self.transfer.interruption(&self.mount));
-            let _ = self.end(Err(reason)).await;
+            let counts_as_close = self.state.check().is_ok() && self.is_synced.load(Ordering::Acquire);
+            let _ = self.end(if counts_as_close { Ok(()) } else { Err(reason) }).await;
         }
     }
 }

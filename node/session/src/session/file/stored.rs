@@ -29,8 +29,10 @@ pub(crate) struct StoredFile {
     pub file: ReadOnly<dyn File>,
     /// The file's path, unless another session has renamed it.
     path: Mutex<VPath>,
-    /// Whether `fsync` has published the file, and its upload's event is still to come.
+    /// Whether the file holds an upload whose event is still to come, as after `fsync` or an exclusive creation.
     pub is_unreported: AtomicBool,
+    /// Whether the file's handles began on a draft.
+    pub was_draft: AtomicBool,
     /// Set if the file is open for writing.
     inode: Option<Arc<OpenInode>>,
     /// Registers the inode as open on this node, until [`Self::release`].
@@ -50,6 +52,7 @@ impl StoredFile {
             file,
             path: Mutex::new(path),
             is_unreported: AtomicBool::new(false),
+            was_draft: AtomicBool::new(false),
             inode: is_writable.then(|| Arc::clone(inode_handle.inode())),
             inode_handle: Mutex::new(Some(inode_handle)),
             has_changed: AtomicBool::new(false),

@@ -29,7 +29,7 @@ pub(crate) struct Transfer {
     /// Whether the handle edits an existing file. Such a file is not removed if the `upload` hook refuses it, because
     /// the client cannot send the old content again.
     is_edit: AtomicBool,
-    /// Whether a failure leaves a file that `fsync` has published.
+    /// Whether a failure leaves a draft's bytes in a stored file.
     leaves_partial_file: AtomicBool,
     via: RequestSource,
     started: Instant,

@@ -107,6 +107,7 @@ impl UploadHandle {
         let written = self.is_upload(outcome.is_ok()).then_some((&file, &path));
         if self.upload.is_stored() && !self.upload.staged().is_published() {
             self.transfer.note_edit();
+            self.transfer.note_partial_file();
         }
         let truncated_to = self.truncated_to.lock().filter(|_| outcome.is_ok());
         let reported = match truncated_to {

@@ -1,7 +1,5 @@
 //! Tells automations which version of a file has arrived (protocol rule 23.4).
 
-use std::sync::atomic::Ordering;
-
 use flotilla_model::command::{AutomationCommand, AutomationStep};
 use flotilla_model::event::Detail;
 use flotilla_model::{Command, FileVersion, JobState, Lane};
@@ -36,11 +34,13 @@ impl Mount {
         let guard = self.has_automations().then(|| self.session.lease_guard())?;
         let file = self.root.stat(path.as_bytes(), false, &guard).await.ok()?;
 
-        let is_synced_upload =
-            self.open_stored.with_inode(file.inode).any(|open| open.is_unreported.load(Ordering::Acquire));
         let has_draft =
             !self.session.is_http() && self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes());
-        if is_synced_upload || has_draft { None } else { self.version_of(&file, false) }
+        if has_draft || self.open_stored.is_unreported(file.inode) {
+            // Apply starts no job for what is no file.
+            return self.version_of(&FileStat { kind: FileKind::Other, ..file }, false);
+        }
+        self.version_of(&file, false)
     }
 
     /// Lets the waiting jobs of a file follow it, after a store has rewritten it for new attributes.

@@ -1,5 +1,6 @@
 //! The stored files that a session has open in a mount. They follow the session's own renames.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use flotilla_vfs::InodeName;
@@ -24,6 +25,16 @@ impl OpenStoredFiles {
 
     pub fn with_inode(&self, inode: InodeName) -> impl Iterator<Item = Arc<StoredFile>> {
         self.all().into_iter().filter(move |stored| stored.file.inode() == inode)
+    }
+
+    /// Returns whether the file holds an upload whose event is still to come.
+    pub fn is_unreported(&self, inode: InodeName) -> bool {
+        self.with_inode(inode).any(|stored| stored.is_unreported.load(Ordering::Acquire))
+    }
+
+    /// Like [`Self::is_unreported`], but not for an exclusive creation.
+    pub fn is_unreported_draft(&self, inode: InodeName) -> bool {
+        self.is_unreported(inode) && self.with_inode(inode).any(|stored| stored.was_draft.load(Ordering::Acquire))
     }
 
     pub fn follow_rename(&self, from: &VPath, to: &VPath) {

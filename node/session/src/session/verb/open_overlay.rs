@@ -1,15 +1,18 @@
 //! Turns a handle on a stored file into an overlay, before its first change (protocol rule 11.10).
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use flotilla_model::Permission;
 use flotilla_vfs::SetStat;
 
 use super::first_change::Opened;
 use super::stage::{Begin, stage};
+use crate::files::path::VPath;
 use crate::files::{FileError, OpenFlags};
-use crate::session::file::{InPlaceFile, Upload, UploadHandle};
-use crate::session::mount::{Change, Mount};
+use crate::rules::rights::RightsGuard;
+use crate::session::file::{InPlaceFile, Transfer, Upload, UploadHandle};
+use crate::session::mount::{Change, Found, Mount};
 
 /// Returns the handle that takes the changes. It stays an edit if the file can have no draft.
 pub(super) async fn begin(
@@ -42,6 +45,25 @@ pub(super) async fn begin(
         return Err(FileError::Invalid("file is closed already".into()));
     };
     upload.lay_over(Arc::clone(&edit.stored));
+    Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))
+}
+
+/// Opens an empty draft in the place of a version. It must cover the stored file, or get its size set.
+pub(super) async fn without_old_bytes(
+    mount: &Mount,
+    change: &Change<'_>,
+    rights: &Arc<RightsGuard>,
+    path: VPath,
+    flags: OpenFlags,
+    found: &Found,
+) -> Result<Opened, FileError> {
+    let handle = mount.session.take_handle()?;
+    let upload = stage(mount, change, rights, &path, SetStat::default(), Begin::Empty).await?;
+    upload.min_size.store(found.state.stored.unwrap_or(0), Ordering::Release);
+    upload.set_old_version(found.stored.clone());
+    upload.plan_review(mount, change, None, false).await;
+
+    let transfer = Transfer::new(path, rights.reached());
     Ok(Opened::Upload(UploadHandle::open(mount.clone(), upload, transfer, flags, handle)))
 }
 

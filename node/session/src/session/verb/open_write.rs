@@ -4,14 +4,14 @@
 
 use std::sync::Arc;
 
-use flotilla_drafts::{Action, decide};
+use flotilla_drafts::{Action, Start, decide};
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, FileStat, OpenHow, VfsError};
 
 use super::first_change::{self, Opened};
 use super::open_upload::TargetState;
 use super::stage::NEW_FILE_MODE;
-use super::{open_upload, version};
+use super::{open_overlay, open_upload, version};
 use crate::files::path::VPath;
 use crate::files::{FileError, OpenFile, OpenFlags, SetStat};
 use crate::ledger::Charge;
@@ -60,7 +60,17 @@ pub(super) async fn run(
             Opened::Upload(open_upload::begin(mount, &change, &rights, path, flags, attributes, target).await?)
         }
         _ if mount.edits_in_place() => Opened::InPlace(in_place(mount, &change, &rights, path, flags).await?),
-        _ => version::open(mount, &change, &rights, path, flags, None).await?,
+        _ => match version::open(mount, &change, &rights, path.clone(), flags, None).await {
+            // Starting again must work even where the old file can have no version, as on Swift.
+            Err(
+                FileError::Unsupported(_)
+                | FileError::Storage(VfsError::Unsupported(_))
+                | FileError::FileTooLarge { .. },
+            ) if decide(flags.into(), found.state, Start::Never).is_err() => {
+                open_overlay::without_old_bytes(mount, &change, &rights, path, flags, &found).await?
+            }
+            opened => opened?,
+        },
     };
     Ok(first_change::watch(mount, opened, flags, found.state))
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::Permission;
+use flotilla_vfs::FileKind;
 
 use super::{posix_rename, rename};
 use crate::files::FileError;
@@ -29,7 +30,8 @@ pub(super) async fn run(
     if replaces {
         posix_rename::authorize_replace(mount, work, &rights, to).await?;
     }
-    let is_taken = mount.stored_at(work, to, false).await?.is_some();
+    let target = mount.stored_at(work, to, false).await?;
+    let is_taken = target.is_some();
     if !replaces && (is_taken || other.is_some()) {
         return Err(FileError::Exists);
     }
@@ -38,11 +40,17 @@ pub(super) async fn run(
         return Ok(true);
     }
 
+    // A draft would write through the link.
+    if target.is_some_and(|target| target.kind == FileKind::Symlink) {
+        return Err(FileError::Unsupported("renaming a file onto a symbolic link before its CLOSE"));
+    }
+
     let has_version = has_old_version(mount, work, from, &upload).await?;
     if has_version {
-        for path in [from, to] {
-            mount.authorize_resolved(work, &path.parent(), &[Permission::Overwrite]).await?;
-        }
+        mount.authorize_resolved(work, &to.parent(), &[Permission::Overwrite]).await?;
+    }
+    if has_version && is_taken {
+        mount.authorize_resolved(work, &from.parent(), &[Permission::DeleteFiles]).await?;
     }
     if !upload.retarget(mount, &rights, to).await? {
         return Ok(false);

@@ -74,10 +74,11 @@ impl Upload {
         }
 
         *self.under.lock() = None;
+        let has_new_content = self.size.load(Ordering::Acquire) > 0;
+        self.has_new_content.store(has_new_content, Ordering::Release);
+        stored.is_unreported.store(has_new_content, Ordering::Release);
         *phase = self.become_stored(mount, stored);
-        if self.size.load(Ordering::Acquire) == 0 {
-            self.take_new_content();
-        }
+
         if self.staged.discard().await.is_err() {
             change.account.mark();
         }

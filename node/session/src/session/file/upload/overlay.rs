@@ -58,8 +58,12 @@ impl Upload {
     pub(super) async fn prepare_resize(&self, mount: &Mount, work: &Work, size: u64) -> Result<(), FileError> {
         let change = mount.begin_change(work).await?;
         let Some(found) = self.stat_under(mount, work).await? else { return Ok(()) };
-        if size <= self.size.load(Ordering::Acquire) && self.may_replace(mount, &change, &found).await? {
-            return Ok(());
+        if size <= self.size.load(Ordering::Acquire) {
+            // A collector may have taken the old file meanwhile.
+            let has_left = self.at_name(mount, work).await?.is_none_or(|named| named.inode != found.inode);
+            if has_left || self.may_replace(mount, &change, &found).await? {
+                return Ok(());
+            }
         }
         self.apply_overlay(mount, &change, Some(size), &mut *self.phase.write().await).await
     }

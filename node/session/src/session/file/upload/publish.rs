@@ -152,6 +152,7 @@ impl Upload {
     }
 
     pub(super) fn become_stored(&self, mount: &Mount, stored: Arc<StoredFile>) -> Phase {
+        stored.was_draft.store(true, Ordering::Release);
         self.stored.get_or_init(|| Arc::clone(&stored));
         self.unstaged.cancel();
         mount.remove_upload(self);

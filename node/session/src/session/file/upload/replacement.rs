@@ -24,7 +24,7 @@ impl Upload {
 
     /// Records that this upload is an overlay. Earlier notes stay, because it may turn out to be an edit.
     pub async fn note_overlay(self: &Arc<Self>, mount: &Mount, must_cover: bool) -> Result<(), FileError> {
-        self.min_size.store(must_cover.into(), Ordering::Release);
+        self.min_size.fetch_max(must_cover.into(), Ordering::Release);
 
         let phase = self.phase.write().await;
         let is_noted = self.replaces.load(Ordering::Acquire);
