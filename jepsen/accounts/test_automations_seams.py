@@ -7,10 +7,10 @@ import pytest
 from automations import Automation, Receiver
 from ftp_cluster import FtpCluster, FtpUser
 from logins import get_token, new_admin
-from paramiko.sftp import CMD_EXTENDED
 from processes import soon
 from proxy import Proxy
 from servers import ok
+from sftp_requests import fsync
 from shares import Share
 from test_subsystem import etc, sftp  # noqa: F401
 
@@ -51,7 +51,7 @@ def test_a_file_that_is_renamed_while_open_arrives_once_and_whole(user, is_synce
     file = client.open("a.tmp", "w", 0)
     file.write(b"new")
     if is_synced:
-        client._request(CMD_EXTENDED, "fsync@openssh.com", file.handle)
+        fsync(file)
     client.rename("a.tmp", "a.csv")
     client.write("later", b"x")
     assert outcomes(orders, 1) == {"/later": "moved"}

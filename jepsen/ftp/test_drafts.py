@@ -6,21 +6,12 @@ import threading
 
 import pytest
 from ftp_cluster import FtpUser
-from paramiko import SFTPAttributes, SFTPFile
-from paramiko.sftp import CMD_EXTENDED, CMD_OPEN, SFTP_FLAG_CREATE, SFTP_FLAG_WRITE
-from processes import run, soon
+from paramiko.sftp import CMD_EXTENDED
+from processes import CommandFailed, run, soon
+from sftp_requests import fsync, open_like_scp
 
 # A version number, and then the tag, rights and id of the owner, user 1500, the group, the mask and others.
 ACL = struct.pack("<I" + "HHi" * 5, 2, 1, 7, -1, 2, 5, 1500, 4, 0, -1, 16, 5, -1, 32, 0, -1)
-
-
-def open_like_scp(client, name):
-    _, reply = client._request(CMD_OPEN, name, SFTP_FLAG_WRITE | SFTP_FLAG_CREATE, SFTPAttributes())
-    return SFTPFile(client, reply.get_binary(), "w", 0)
-
-
-def fsync(file):
-    file.sftp._request(CMD_EXTENDED, "fsync@openssh.com", file.handle)
 
 
 def scp(user, tmp_path, content):
@@ -159,7 +150,7 @@ def test_scp_beyond_the_quota_leaves_the_old_file(user_with, tmp_path):
     user = user_with(quota_size=500_000)
     user.client().write("f", old := os.urandom(400_000))
 
-    pytest.raises(Exception, scp, user, tmp_path, bytes(900_000)).match("write remote")
+    pytest.raises(CommandFailed, scp, user, tmp_path, bytes(900_000)).match("write remote")
 
     assert (user.home / "f").read_bytes() == old
     user.assert_exact()
@@ -227,7 +218,8 @@ def test_an_upload_is_reported_under_the_path_that_its_session_gave_it(user, mod
     file.write(b"data")
     if is_synced:
         fsync(file)
-    client.rename("new/f.tmp", "new/f.csv")
+    client.symlink("new", "link")
+    client.rename("link/f.tmp", "link/f.csv")
     client.rename("new", "ready")
     client.finish(file)
 
@@ -289,3 +281,28 @@ def test_two_handles_of_one_session_write_in_their_order(user):
     client.finish(patch)
 
     assert (user.home / "f").read_bytes() == b"222old"
+
+
+def test_an_append_by_offset_to_an_empty_file_keeps_a_later_append(user):
+    user.client().write("log", b"")
+    file = open_like_scp(user.client(), "log")
+    file.write(b"one\n")
+    user.client().write("log", b"two\n", "a")
+    file.sftp.finish(file)
+
+    assert (user.home / "log").read_bytes() == b"one\ntwo\n"
+
+
+@pytest.mark.parametrize("new", [b"n", b"new and longer"])
+def test_an_overlay_whose_file_was_collected_is_stored_or_fails(user, new):
+    user.client().write("f", b"old")
+    file = open_like_scp(user.client(), "f")
+    file.write(new)
+    user.client().remove("f")
+
+    if new == b"n":
+        pytest.raises(OSError, file.sftp.finish, file).match("replaced or removed")
+    else:
+        file.sftp.finish(file)
+        assert (user.home / "f").read_bytes() == new
+    user.assert_exact()

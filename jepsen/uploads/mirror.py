@@ -142,6 +142,7 @@ class Mirror:
             return answer
 
         upload = Upload(step, name, self.is_stored(name), handles={step.handle})
+        upload.began_empty = self.stored.get(name) == b""
         if not upload.has("trunc") and not upload.has("excl"):
             upload.promised_size = self.promised.get((step.session, name))
             self.choose_beginning(upload)
@@ -224,7 +225,8 @@ class Mirror:
         # An overlay turns out to be an edit.
         is_edit = upload.may_become_edit and not (upload.is_overlay and upload.is_sequential)
         is_edit |= upload.opened_early and self.stored.get(upload.opening.name) is None
-        is_edit |= upload.may_become_edit and not upload.has_changes and self.is_open_twice(upload)
+        is_edit |= upload.opened_early and not upload.has_changes and self.is_open_twice(upload)
+        is_edit |= upload.began_empty and upload.opened_early and not upload.has_changes
         return is_edit and step.verb in ["write", "ftruncate"] and not self.may()
 
     def is_open_twice(self, upload: Upload) -> bool:

@@ -19,6 +19,8 @@ class Upload:
     held: list[Step] = field(default_factory=list)
     # Whether the reference got the OPEN at once, although it is held too.
     opened_early: bool = False
+    # Whether the stored file was empty at the OPEN, so that no two versions can be joined.
+    began_empty: bool = False
     # Its user's unfinished uploads at the name, at the time of the OPEN.
     earlier: list["Upload"] = field(default_factory=list)
     # The unfinished upload that this one continues, and the bytes that it takes over.
@@ -92,7 +94,7 @@ class Upload:
         if not self.replaces or self.is_overtaken or not self.held:
             return False
         if self.is_overlay and not self.continues:
-            return self.state == "cut" and self.start == 0 and self.is_sequential
+            return self.state == "cut" and self.start == 0 and self.is_sequential and not self.began_empty
         return self.has("trunc") or self.continues is not None
 
     def record(self, step: Step) -> None:

@@ -135,8 +135,11 @@ fn may_overlay(flags: Flags) -> bool {
 
 fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, Refusal> {
     let size = name.stored.unwrap_or(0);
+
+    // An empty file has no bytes to guard, and offset 0 is where JSch appends to it.
+    let guards_old_bytes = size > 0 && !name.uploads_in_place;
     match start {
-        Start::At(0) if may_overlay(flags) && !name.uploads_in_place => Ok(Action::Overlay { must_cover: false }),
+        Start::At(0) if may_overlay(flags) && guards_old_bytes => Ok(Action::Overlay { must_cover: false }),
         Start::Length(length) if name.uploads_in_place && !flags.append && length < size => Ok(Action::Edit),
         _ => check_length(flags, start, size).map(|()| Action::Edit),
     }

@@ -84,7 +84,8 @@ async fn folders_made_without_a_sync_are_synced_by_a_publish_below_them() {
             guard.asked()
         }
     };
-    let plain = count("f").await;
+    // Below the root, two more calls read the folder's present path.
+    let plain = count("f").await + 2;
     fixture.root.make_dir(b"a", 0o755, Durability::None, &free()).await.unwrap();
     fixture.root.make_dir(b"a/b", 0o755, Durability::None, &free()).await.unwrap();
     // Stat and go up at b, a and home. Sync the parents of b and a. Stat the storage's folder.

@@ -6,7 +6,9 @@ use std::sync::{Arc, Weak};
 use flotilla_vfs::InodeName;
 use parking_lot::Mutex;
 
+use super::Mount;
 use crate::files::path::VPath;
+use crate::session::Work;
 use crate::session::file::StoredFile;
 
 #[derive(Default)]
@@ -36,9 +38,25 @@ impl OpenStoredFiles {
     pub fn is_unreported_draft(&self, inode: InodeName) -> bool {
         self.is_unreported(inode) && self.with_inode(inode).any(|stored| stored.was_draft.load(Ordering::Acquire))
     }
+}
 
-    pub fn follow_rename(&self, from: &VPath, to: &VPath) {
-        for stored in self.all() {
+impl Mount {
+    /// Updates the paths of the open files that a rename has moved.
+    pub(crate) async fn follow_rename(&self, work: &Work, from: &VPath, to: &VPath) {
+        let written = Vec::from_iter(self.open_stored.all().into_iter().filter(|stored| stored.is_writable()));
+        if written.is_empty() {
+            return;
+        }
+
+        // The OPEN and the rename may have reached the file through different symlinks.
+        let moved = self.stored_at(work, to, false).await.ok().flatten();
+        let to = self.real_path(work, &to.parent()).await.map_or_else(|_| to.clone(), |folder| folder.join(to.name()));
+        for stored in written {
+            if moved.as_ref().is_some_and(|moved| moved.inode == stored.file.inode()) {
+                stored.set_path(to.clone());
+                continue;
+            }
+
             match stored.path().as_bytes().strip_prefix(from.as_bytes()) {
                 Some([]) => stored.set_path(to.clone()),
                 Some([b'/', below @ ..]) => stored.set_path(to.join(below)),

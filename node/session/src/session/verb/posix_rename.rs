@@ -55,7 +55,7 @@ async fn rename_stored(
         return Err(mount.explain(work, from, failure).await);
     }
     if from != to {
-        mount.open_stored.follow_rename(from, to);
+        mount.follow_rename(work, from, to).await;
         mount.end_notes_at(work, to).await?;
     }
     mount.before_answer(work).await?;

@@ -46,7 +46,7 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
     if let Err(failure) = renamed {
         return Err(mount.explain(work, from, failure).await);
     }
-    mount.open_stored.follow_rename(from, to);
+    mount.follow_rename(work, from, to).await;
     mount.end_notes_at(work, to).await?;
     mount.before_answer(work).await?;
     mount.report_command(FileVerb::Rename, from, Some(to)).await

@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_vfs::FileStat;
+use flotilla_vfs::{FileStat, VfsError};
 
-use super::{Phase, Upload};
+use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::session::Work;
 use crate::session::file::stored::StoredFile;
@@ -111,10 +111,19 @@ impl Upload {
         self.note_outcome(mount, self.staged.sync(&change.guard)).await?;
         let is_shared = under.file.has_other_writer().await;
         let named = self.at_name(mount, change).await?.filter(|named| named.inode == under.file.inode());
+        let size = self.size.load(Ordering::Acquire);
 
-        // Parallel writers begin with an empty file, and the others may be about to open it.
-        let covered_sizes = 1..=self.size.load(Ordering::Acquire);
-        if let Some(old) = named.filter(|old| !is_shared && old.links == 1 && covered_sizes.contains(&old.size))
+        // A collector has taken the old bytes, so an edit would put the new ones into no file.
+        if named.is_none() && under.file.writable(change).has_lost_its_name(&change.guard).await.unwrap_or(true) {
+            if self.old_version().is_some_and(|old| old.size > size) {
+                return Err(VfsError::Stale.into());
+            }
+            self.set_if_taken(IfTaken::Yield);
+            self.release_under(mount).await;
+            return Ok(());
+        }
+
+        if let Some(old) = named.filter(|old| !is_shared && old.links == 1 && old.size <= size)
             && self.may_replace(mount, change, &old).await?
         {
             self.release_under(mount).await;
