@@ -357,7 +357,7 @@ pub trait File: Send + Sync + 'static {
     async fn append(&self, data: Bytes, guard: &GuardRef) -> VfsResult<()> {
         self.write(self.stat(guard).await?.size, data, guard).await
     }
-    /// Returns whether the file was removed or replaced. On a share the answer is as old as the last write.
+    /// Returns whether the file may have been removed or replaced. On a share the answer is as old as the last write.
     async fn has_lost_its_name(&self, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(false)
     }

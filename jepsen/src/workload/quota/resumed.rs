@@ -122,19 +122,19 @@ async fn by_sftp(client: &mut Client<'_>, session: &Sftp, path: &str, whole: &[u
     Ok(from)
 }
 
-/// Removes the interrupted uploads that the server keeps for resuming. They appear in SFTP listings, but not in the
-/// user's folder on the storage.
+/// Removes the interrupted uploads that the server keeps for resuming. The API names them without their folder.
 ///
 /// A later check expects an upload to exceed the quota, and the server would evict these files to make it fit.
 pub(super) async fn remove_kept(world: &World, user: &str, login: &str) -> Result<()> {
     let session = crate::workload::login_after_recovery(world, 1, login).await?;
-    for folder in ["", PRIVATE_FOLDER].map(|folder| at(user, folder)) {
-        let Ok(listing) = session.raw.opendir(format!("{folder}/")).await else { continue };
-        while let Ok(names) = session.raw.readdir(&listing.handle).await {
-            for path in names.files.iter().map(|file| format!("{folder}/{}", file.filename)) {
-                if !world.fleet.files().join(format!("{user}{path}")).exists() {
-                    ssh::remove(&session, &path, STEP).await;
-                }
+    let kept = world.fleet.admin(1).get(&format!("/api/v2/uploads?username={login}"), STEP).await;
+    let kept = kept.map_err(|error| anyhow::anyhow!("the kept uploads of {login}: {error}"))?.body;
+
+    for upload in kept.as_array().with_context(|| format!("the kept uploads of {login}: {kept}"))? {
+        let name = upload["name"].as_str().context("a kept upload has no name")?;
+        for path in ["", PRIVATE_FOLDER].map(|folder| at(user, &format!("{folder}/{name}"))) {
+            if !world.fleet.files().join(format!("{user}{path}")).exists() {
+                ssh::remove(&session, &path, STEP).await;
             }
         }
     }

@@ -29,7 +29,7 @@ interrupt() {
 finish() {
   soon fails says demo flotilla session list
   flotilla user update demo --upload-bandwidth 0 >&2
-  local kept; kept=$(sftp n3 'ls -1')
+  local kept; kept=$(flotilla upload list --user demo)
   for name in $NAMES; do
     if [[ $kept == *$name* ]]; then verb=reput; else verb=put; fi
     ("by_${name%.*}" 3 $verb "$name") >&2

@@ -17,6 +17,7 @@ use rustix::io::Errno;
 
 use crate::{FileKind, GuardRef, VfsError, VfsResult, Writers};
 
+use super::aside;
 use super::file::LocalFile;
 use super::fs_kind::FsKind;
 use super::internal_dir::is_internal;
@@ -109,19 +110,24 @@ pub(super) fn has_other_mark(file: &OwnedFd) -> bool {
     fcntl(file, FcntlArg::F_OFD_GETLK(&mut lock)).is_ok() && i32::from(lock.l_type) != libc::F_UNLCK
 }
 
-/// Returns whether a writer's file was removed or replaced. Its last link stays for a while in a staging folder, or
-/// under a share's temporary name.
+/// Returns whether a writer's file may have been removed or replaced. Its last link stays for a while in a staging
+/// folder, or under a share's temporary name.
 pub(super) fn has_lost_its_name(fs_kind: FsKind, file: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
     // The path is read first, because the last link may go in between.
     let path = attempt(guard, || rustix::fs::readlinkat(CWD, descriptor_path(file), Vec::new()))?.unwrap_or_default();
     let links = stat_of(guard, file).map_err(VfsError::on_open_file)?.stx_nlink;
-    if links != 1 || path.as_bytes().ends_with(b" (deleted)") {
+    if links == 0 || path.as_bytes().ends_with(b" (deleted)") {
         return Ok(links == 0);
     }
 
     Ok(match Vec::from_iter(path.as_bytes().split(|byte| *byte == b'/'))[..] {
+        // A rename has left this name behind, and a second link is the new name.
+        [.., folder, name] if is_temporary(fs_kind, name) && folder.ends_with(aside::SUFFIX.as_bytes()) => links == 1,
+        // Any further link may be another handle's temporary name.
         [.., name] if is_temporary(fs_kind, name) => true,
-        [.., internal, _account, epoch, _name] => is_internal(internal) && epoch.iter().all(u8::is_ascii_digit),
+        [.., internal, _account, epoch, _name] => {
+            links == 1 && is_internal(internal) && epoch.iter().all(u8::is_ascii_digit)
+        }
         _ => false,
     })
 }

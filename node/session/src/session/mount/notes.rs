@@ -92,7 +92,7 @@ impl Mount {
         self.end_notes(|at| at.covers(&target), |_| true).await
     }
 
-    /// Like [`Self::end_notes_at`], for an upload that only begins. It spares the drafts that its protocol does not see.
+    /// Like [`Self::end_notes_at`], for an upload that only begins. It spares the drafts that it does not see.
     pub(crate) async fn end_earlier_notes_at(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(()) };
         self.end_notes(|at| at.covers(&target), |noted| self.sees(noted)).await.map(drop)

@@ -68,8 +68,8 @@ impl Mount {
         }
     }
 
-    /// Like [`Self::find_upload`], but does not follow a final symlink. An overlay at `path` becomes an edit, so that the
-    /// request meets one file.
+    /// Like [`Self::find_upload`], but does not follow a final symlink. An overlay at `path` becomes an edit, so that
+    /// the request meets one file.
     pub(crate) async fn find_upload_at(&self, work: &Work, path: &VPath) -> Result<Option<Arc<Upload>>, FileError> {
         if path.is_root() || !self.sees_uploads() {
             return Ok(None);

@@ -1,5 +1,5 @@
-//! An overlay is a draft that is written over a stored file from its first byte, without gaps. It replaces the file if it
-//! covers it, and otherwise becomes an edit (protocol rule 11.10).
+//! An overlay is a draft that is written over a stored file from its first byte, without gaps. It replaces the file
+//! if it covers it, and otherwise becomes an edit (protocol rule 11.10).
 
 use std::ops::Range;
 use std::sync::Arc;

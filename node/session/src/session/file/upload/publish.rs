@@ -21,8 +21,8 @@ use crate::session::mount::{Change, Mount};
 const MAX_ATTEMPTS: usize = 8;
 
 impl Upload {
-    /// Handles a CLOSE. The first one publishes the file. `Ok` means that the file is stored (promise P5), unless its own
-    /// session has removed it.
+    /// Handles a CLOSE. The first one publishes the file. `Ok` means that the file is stored (promise P5), unless its
+    /// own session has removed it.
     pub async fn close(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let change = mount.begin_change(work).await?;
         let _no_append_runs = self.appending.lock().await;
