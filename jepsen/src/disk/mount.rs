@@ -37,7 +37,7 @@ pub(super) fn mount_as(
 ) -> io::Result<BackgroundSession> {
     let mut config = Config::default();
     config.mount_options = vec![MountOption::FSName("flotilla-jepsen".into()), MountOption::DefaultPermissions];
-    config.n_threads = Some(THREADS);
+    config.n_threads = Some(if client.keeps_order { 1 } else { THREADS });
     if client.admits_all_users {
         config.acl = SessionACL::All;
     }

@@ -29,12 +29,15 @@ pub struct Client {
     pub protocol: Protocol,
     /// Lets other users than the one who mounts use the share.
     pub admits_all_users: bool,
+    /// Serves one request at a time. FUSE reports a `close` only after it has returned, so on several threads a later
+    /// request can find the file still open.
+    pub keeps_order: bool,
 }
 
 impl Client {
     /// Returns a mount of this protocol without caches.
     pub fn like(protocol: Protocol) -> Client {
-        Client { protocol, plain: protocol == Protocol::Nfs, ..Client::default() }
+        Client { protocol, plain: protocol == Protocol::Nfs, keeps_order: true, ..Client::default() }
     }
 }
 

@@ -22,7 +22,11 @@ struct Home {
 
 impl Home {
     async fn on(protocol: Protocol) -> Home {
-        let share = Share::new(vec![Client::like(protocol); 2]);
+        Home::through(Client::like(protocol)).await
+    }
+
+    async fn through(client: Client) -> Home {
+        let share = Share::new(vec![client; 2]);
         let storages = share.storages().await;
         let root = storages[0].open_root("home", 7).await.unwrap();
         Home { root, storages, share }
@@ -50,6 +54,19 @@ impl Home {
 
 fn names_in(folder: &Path) -> Vec<String> {
     std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+}
+
+#[test]
+fn the_simulated_share_never_takes_a_closed_file_for_open() {
+    let share = Share::new(vec![Client::like(Protocol::Nfs)]);
+    let folder = share.path(1).join("folder");
+
+    for _ in 0..1000 {
+        std::fs::create_dir(&folder).unwrap();
+        std::fs::write(folder.join("file"), "").unwrap();
+        std::fs::remove_file(folder.join("file")).unwrap();
+        std::fs::remove_dir(&folder).unwrap();
+    }
 }
 
 /// Fails each request of a replacement in turn: alone, and with all that follow it.
@@ -167,7 +184,8 @@ async fn a_file_is_renamed_although_it_cannot_be_linked_or_the_share_is_full() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_health_check_does_not_wait_for_a_lost_machines_delegation_on_the_marker() {
-    let home = Home::on(Protocol::Nfs).await;
+    // The request that waits for the delegation must not hold up the others.
+    let home = Home::through(Client { keeps_order: false, ..Client::like(Protocol::Nfs) }).await;
     let line = &home.share.lines[0];
     let marker = std::fs::File::open(home.share.path(2).join(".flotilla/marker")).unwrap();
     let long_ago = SystemTime::now() - Duration::from_secs(3_600);
