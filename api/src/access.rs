@@ -24,6 +24,8 @@ pub enum Verb {
     GetUser,
     ListUsers,
     UpdateUser,
+    /// Replaces a user's password, and nothing else.
+    ResetPassword,
     DeleteUser,
     /// Hands a user that admins have edited back to its directory, or links it to another entry there.
     ResetDirectoryUser,
@@ -112,6 +114,7 @@ impl Verb {
             Verb::ResendActions | Verb::DismissActions => Some("*"),
             Verb::ListUploads | Verb::ListLinks => Some("view_users"),
             Verb::RemoveUpload | Verb::RevokeLink => Some("edit_users"),
+            Verb::ResetPassword => Some("reset_passwords"),
             Verb::DeleteUser => Some("del_users"),
             Verb::SetUserTotp => Some("edit_users"),
             Verb::SetAdminTotp => Some("*"),
@@ -140,6 +143,16 @@ impl Verb {
             | Verb::RestoreMarker
             | Verb::RemoveNode
             | Verb::RotateHostKeys => Some("*"),
+        }
+    }
+
+    /// Returns whether the permission `held` is enough for this operation. `has_role` describes its holder.
+    pub fn is_allowed_by(self, held: &str, has_role: bool) -> bool {
+        match (self, held) {
+            (_, "*") | (Verb::ResetPassword, "edit_users") => true,
+            // Such an admin sees no role but its own.
+            (Verb::Record(RecordAction::Get, RecordKind::Role), "view_users") => has_role,
+            _ => self.permission().is_none_or(|needed| needed == held),
         }
     }
 
@@ -184,7 +197,7 @@ impl Verb {
 
 /// All valid admin permissions, named as in SFTPGo where it has them. Some control nothing here, and exist only so that SFTPGo's admins
 /// can be imported.
-pub const PERMISSIONS: [&str; 16] = [
+pub const PERMISSIONS: [&str; 17] = [
     "*",
     "add_users",
     "edit_users",
@@ -201,6 +214,7 @@ pub const PERMISSIONS: [&str; 16] = [
     "view_events",
     "disable_mfa",
     "manage_automations",
+    "reset_passwords",
 ];
 
 /// Maps each gRPC method path to the admin operation that it performs.
@@ -211,6 +225,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Users/FindUsers", Verb::ListUsers),
     ("/flotilla.admin.v1.Users/GetWatchlist", Verb::ListUsers),
     ("/flotilla.admin.v1.Users/UpdateUser", Verb::UpdateUser),
+    ("/flotilla.admin.v1.Users/ResetPassword", Verb::ResetPassword),
     ("/flotilla.admin.v1.Users/DeleteUser", Verb::DeleteUser),
     ("/flotilla.admin.v1.Users/MakeFolders", Verb::UpdateUser),
     ("/flotilla.admin.v1.Users/PreviewUpdate", Verb::UpdateUser),

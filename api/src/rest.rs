@@ -88,6 +88,7 @@ fn route_table() -> Routes {
         .route(Get, "/users/{username}", GetUser, "A user", users::get)
         .route(Put, "/users/{username}", UpdateUser, "Replaces a user", users::replace)
         .route(Delete, "/users/{username}", DeleteUser, "Deletes a user and ends its sessions", users::delete)
+        .route(Put, "/users/{username}/password", ResetPassword, "Replaces a user's password", users::reset_password)
         .route(Delete, "/users/{username}/password", UpdateUser, "Removes a user's password", users::remove_password)
         .route(Post, "/users/{username}/folders", UpdateUser, "Makes its permissions' folders", users::make_folders)
         .route(Post, "/users/{username}/preview", UpdateUser, "What a PUT would do", dry_runs::preview)

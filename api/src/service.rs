@@ -41,6 +41,7 @@ pub mod preview;
 pub mod progress;
 mod quorum;
 pub mod quotas;
+mod reach;
 pub mod record_input;
 pub mod records;
 pub mod request_context;
@@ -60,6 +61,7 @@ pub mod tokens;
 pub mod totp;
 pub(crate) mod unsupported;
 pub mod uploads;
+mod user_names;
 pub mod user_search;
 pub mod users;
 pub mod vault;
@@ -419,7 +421,12 @@ impl Service {
     /// already a hash is not hashed again.
     pub(crate) async fn hash(&self, password: String, kind: PasswordKind) -> Result<String, ApiError> {
         let password = match checks::password(password, kind)? {
-            Password::Hashed(hash) => return Ok(hash),
+            Password::Hashed(hash) => {
+                if flotilla_auth::foreign::is_newer_form(&hash) {
+                    self.require_feature_level(flotilla_model::level::MORE_HASHES, "this kind of password hash")?;
+                }
+                return Ok(hash);
+            }
             Password::ToHash(password) => password,
         };
         checks::password_length(&password, self.min_password_length)?;

@@ -652,6 +652,45 @@ tests:
     input_series:
       - {series: 'flotilla_automation_jobs_given_up{instance="n1",job="flotilla"}', values: '0x9 3x20'}
       - {series: 'flotilla_automation_deadlines_missed{instance="n1",job="flotilla"}', values: '0x9 2x9 0x10'}
+  - name: automations name removed users until they are changed (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaAutomationUserRemoved, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaAutomationUserRemoved
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: Automations name 2 users that were removed
+              description: See `flotilla automation list`. Adopt the new user of that name, or change or remove the automation.
+    input_series:
+      - {series: 'flotilla_automation_users_removed{instance="n1",job="flotilla"}', values: '2x9 0x9'}
+  - name: an import stops briefly, and later for good (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 11m, alertname: FlotillaImportStopped, exp_alerts: []}
+      - eval_time: 30m
+        alertname: FlotillaImportStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: The imports from 2 sources have stopped
+              description: No revocation arrives. Start the import again, or retire it with `flotilla import unfollow`.
+    input_series:
+      - {series: 'flotilla_imports_stopped{instance="n1",job="flotilla"}', values: '0x9 1x1 0x8 2x20'}
+  - name: an import suspends users briefly, and later for good (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 11m, alertname: FlotillaImportSuspendedUsers, exp_alerts: []}
+      - eval_time: 30m
+        alertname: FlotillaImportSuspendedUsers
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: Imports have suspended 2 users
+              description: A revocation cannot be applied, so they cannot log in. The console and the plan name them and say why.
+    input_series:
+      - {series: 'flotilla_import_suspended_users{instance="n1",job="flotilla"}', values: '0x9 1x1 0x8 2x20'}
   - name: an import fails once, and later for good (written series)
     interval: 1m
     alert_rule_test:

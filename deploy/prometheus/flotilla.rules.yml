@@ -173,6 +173,12 @@ groups:
         annotations:
           summary: "{{ $value }} jobs of automations were given up"
           description: See `flotilla automation list` and `show`, then resend or dismiss them.
+      - alert: FlotillaAutomationUserRemoved
+        expr: max by (job) (flotilla_automation_users_removed{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Automations name {{ $value }} users that were removed
+          description: See `flotilla automation list`. Adopt the new user of that name, or change or remove the automation.
       - alert: FlotillaExpectedFileMissing
         expr: max by (job) (flotilla_automation_deadlines_missed{job="flotilla"}) > 0
         labels: {severity: warning}
@@ -182,6 +188,20 @@ groups:
 
   - name: flotilla-imports
     rules:
+      - alert: FlotillaImportStopped
+        expr: max by (job) (flotilla_imports_stopped{job="flotilla"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The imports from {{ $value }} sources have stopped"
+          description: No revocation arrives. Start the import again, or retire it with `flotilla import unfollow`.
+      - alert: FlotillaImportSuspendedUsers
+        expr: max by (job) (flotilla_import_suspended_users{job="flotilla"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Imports have suspended {{ $value }} users"
+          description: A revocation cannot be applied, so they cannot log in. The console and the plan name them and say why.
       - alert: FlotillaImportFailing
         expr: max by (job) (flotilla_imports_failing{job="flotilla"}) > 0
         for: 5m

@@ -153,7 +153,7 @@ def test_rights_that_cannot_be_kept_are_refused_by_name(old):
     assert {plan[name] for name in ["different quotas", "tls_username", "blank-keys"]} == {"create: "}
 
 
-def test_a_group_follows_the_source_until_an_admin_edits_it(cluster, old):
+def test_a_group_follows_the_source_and_keeps_an_admins_edits(cluster, old):
     staff = old.group("staff", permissions={"/": ["*"]})
     ann = old.user("ann", staff)
     old.move_in()
@@ -172,8 +172,8 @@ def test_a_group_follows_the_source_until_an_admin_edits_it(cluster, old):
         old.apply()
     assert old.stored() == [f"users/{ann}", f"groups/{staff['name']}"]
     plan = old.plan()
-    assert plan["group:staff"].startswith("conflict: edited here")
-    assert plan["bob"].startswith("refused: groups")
+    assert "keeps what was edited here: user_settings.max_sessions" in plan["group:staff"]
+    assert plan["bob"].startswith("create")
     old.move_in("--overwrite", f"group:{staff['name']}")
     old.undo("--all")
     assert old.stored() == []

@@ -9,6 +9,7 @@ pub mod directory;
 mod ftp;
 mod history;
 mod layers;
+mod literal_values;
 mod outlets;
 mod parse;
 mod port_range;

@@ -16,9 +16,11 @@ use anyhow::{Context, Result, anyhow};
 use async_trait::async_trait;
 use flotilla_api::Service;
 use flotilla_api::service::directories::{Answer, AnswerOutcome, DirectoryBounds};
+use flotilla_api::service::preview::flaws_of_settings;
 use flotilla_auth::password::MAX_PASSWORD_BYTES;
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{Directory, DirectoryVerdict, Finding, LoginUnavailable, Question};
+use flotilla_session::credentials::recheck::RecheckPolicy;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -32,11 +34,13 @@ use crate::stores::UserStores;
 /// The number of questions that one directory gets at once. Further ones wait, within their timeout.
 const MAX_QUESTIONS: usize = 64;
 const MAX_NAME_BYTES: usize = 255;
+const DEFAULT_RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 
 struct Configured {
     source: Box<dyn Source>,
     bounds: DirectoryBounds,
     timeout: Duration,
+    recheck_policy: RecheckPolicy,
     permits: Semaphore,
     accepted: AcceptedLogins,
     /// The reference is weak because the service holds the session core, which holds the directories.
@@ -54,6 +58,7 @@ pub fn open(config: &Config, service: &Arc<Service>, stores: &Arc<UserStores>) -
             source: source(section).with_context(|| format!("directory {}", section.name))?,
             bounds: bounds(section),
             timeout: Duration::from_secs(section.timeout_seconds),
+            recheck_policy: recheck_policy(section),
             permits: Semaphore::new(MAX_QUESTIONS),
             accepted: AcceptedLogins::new(),
             service: Arc::downgrade(service),
@@ -79,6 +84,20 @@ fn source(section: &DirectorySection) -> Result<Box<dyn Source>> {
         DirectoryKind::Tahoe => Box::new(tahoe::AccountServer::new(section)?),
         DirectoryKind::Ldap => Box::new(ldap::LdapServer::new(section)?),
     })
+}
+
+fn recheck_policy(section: &DirectorySection) -> RecheckPolicy {
+    let chosen = section.recheck_seconds.map(Duration::from_secs);
+    let interval = chosen.or(Some(DEFAULT_RECHECK_INTERVAL));
+    match section.kind {
+        DirectoryKind::Ldap => RecheckPolicy { passes: interval, sessions: interval, ticket_lifetime: None },
+        DirectoryKind::PreLogin if section.new_users_only => RecheckPolicy::default(),
+        // A hook may refuse a second login, or give each login another home. A recheck would then break transfers.
+        DirectoryKind::PreLogin => RecheckPolicy { passes: interval, sessions: chosen, ticket_lifetime: None },
+        DirectoryKind::ExternalAuth | DirectoryKind::Tahoe => {
+            RecheckPolicy { passes: None, sessions: None, ticket_lifetime: chosen }
+        }
+    }
 }
 
 fn bounds(section: &DirectorySection) -> DirectoryBounds {
@@ -108,6 +127,10 @@ impl Directory for Configured {
         self.source.replaces_passwords()
     }
 
+    fn recheck_policy(&self) -> RecheckPolicy {
+        self.recheck_policy
+    }
+
     async fn look_up(&self, question: &Question<'_>) -> Option<Finding> {
         if !self.takes(question) {
             return None;
@@ -130,11 +153,15 @@ impl Directory for Configured {
         }
         let mut answer = None;
         let verdict = self.decide(question, &mut answer).await.map_err(|error| self.unavailable(question, &error))?;
-        if let (DirectoryVerdict::Accepted(user), Some(answer)) = (&verdict, answer) {
+        if let (DirectoryVerdict::Accepted(user), Some(mut answer)) = (&verdict, answer) {
             if self.source.may_cache(&answer) {
                 self.accepted.insert(question, user);
             }
-            if !answer.warnings.is_empty() && !matches!(question.credential, Credential::PublicKeyOffer(_)) {
+            if let Some(service) = self.service.upgrade() {
+                answer.warnings.extend(flaws_of_settings(&user.username, &user.spec(), service.storage_folders()));
+            }
+            let is_login = !matches!(question.credential, Credential::PublicKeyOffer(_) | Credential::Pass);
+            if is_login && !answer.warnings.is_empty() {
                 let (username, warning) = (user.username.as_str(), answer.warnings.join("; "));
                 tracing::warn!(sender = "directory", directory = self.name(), username, warning, "doubtful answer");
             }

@@ -85,6 +85,10 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_raft_is_leader").set(f64::from(u8::from(status.leader == Some(status.node))));
     let state = cluster.state();
     gauge!("flotilla_imports_failing").set(state.import_failures().count() as f64);
+    let wall = flotilla_model::WallTime(flotilla_api::service::wall_ms());
+    let stopped = state.sources().filter(|source| state.import_has_stopped(&source.name, wall)).count();
+    gauge!("flotilla_imports_stopped").set(stopped as f64);
+    gauge!("flotilla_import_suspended_users").set(state.suspended_users().count() as f64);
     gauge!("flotilla_users").set(state.user_count() as f64);
     let owed = state.pending_actions().len() as u64 + state.action_count(ActionSet::Backlog);
     gauge!("flotilla_actions_owed").set(owed as f64);
@@ -94,6 +98,7 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_automation_jobs_owed").set(total(&|row| state.job_count(&row.id(), JobState::Owed)));
     gauge!("flotilla_automation_jobs_given_up").set(total(&|row| state.job_count(&row.id(), JobState::GivenUp)));
     gauge!("flotilla_automation_deadlines_missed").set(total(&|row| state.missed_deadlines(row)));
+    gauge!("flotilla_automation_users_removed").set(total(&|row| state.removed_users(&row.spec).count() as u64));
     let refused = |storage: &flotilla_session::StorageStatus| f64::from(u8::from(storage.refused.is_some()));
     for storage in readiness.core.storages() {
         gauge!("flotilla_storage_refused", "storage" => storage.name.to_string()).set(refused(&storage));

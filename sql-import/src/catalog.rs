@@ -29,17 +29,32 @@ impl Kind {
     pub(crate) const ALL: [Kind; 4] = [Kind::Role, Kind::Folder, Kind::Group, Kind::IpListEntry];
 
     pub fn word(self) -> &'static str {
-        ["role", "folder", "group", "ip_list_entry"][self as usize]
+        match self {
+            Kind::Role => "role",
+            Kind::Folder => "folder",
+            Kind::Group => "group",
+            Kind::IpListEntry => "ip_list_entry",
+        }
     }
 
     /// Returns the name of the dump's section and of the database's table.
     pub(crate) fn table(self) -> &'static str {
-        ["roles", "folders", "groups", "ip_lists"][self as usize]
+        match self {
+            Kind::Role => "roles",
+            Kind::Folder => "folders",
+            Kind::Group => "groups",
+            Kind::IpListEntry => "ip_lists",
+        }
     }
 
     /// Returns the name by which `--without` leaves the kind out. A user refers to the kind in this field.
     pub fn field(self) -> &'static str {
-        ["role", "virtual_folders", "groups", "ip_lists"][self as usize]
+        match self {
+            Kind::Role => "role",
+            Kind::Folder => "virtual_folders",
+            Kind::Group => "groups",
+            Kind::IpListEntry => "ip_lists",
+        }
     }
 }
 
@@ -98,6 +113,8 @@ pub struct Catalog {
     pub is_own: bool,
     /// Whether only users were read. Their groups and folders must be in the cluster.
     pub(crate) has_only_users: bool,
+    /// Whether only listed addresses may use SFTPGo over HTTP.
+    pub(crate) has_http_allow_list: bool,
 }
 
 impl fmt::Debug for Catalog {
@@ -114,6 +131,7 @@ impl Catalog {
             return Ok(());
         }
         let [list, protocols] = ["type", "protocols"].map(|name| given[name].as_i64().unwrap_or_default());
+        self.has_http_allow_list |= kind == Kind::IpListEntry && crate::web_access::is_http_allow_list(list, protocols);
         if kind == Kind::IpListEntry && flotilla_model::BanSpec::is_for_other_services(list, protocols) {
             return Ok(());
         }

@@ -5,11 +5,13 @@
 pub(crate) enum CellType {
     Name,
     Deleted,
+    Salt,
     Password,
     Keys,
     Home,
     Enabled,
     Disabled,
+    DisabledUntil,
     Shell,
     Date,
     Count,
@@ -40,9 +42,10 @@ const fn field(name: &'static str, read_as: CellType, other_names: &'static str)
 }
 
 /// All user fields that an import can fill, in the order in which each row's cells are parsed.
-pub(crate) static FIELDS: [Field; 35] = [
+pub(crate) static FIELDS: [Field; 37] = [
     field("username", CellType::Name, "login loginname user userid account name"),
     field("deleted", CellType::Deleted, "deletedat isdeleted"),
+    field("password_salt", CellType::Salt, "salt"),
     field(
         "password",
         CellType::Password,
@@ -52,6 +55,7 @@ pub(crate) static FIELDS: [Field; 35] = [
     field("home_dir", CellType::Home, "homedirectory home dir directory folder"),
     field("status", CellType::Enabled, "enabled isenabled active isactive loginallowed loginenabled enableflag"),
     field("disabled", CellType::Disabled, "isdisabled locked islocked blocked suspended"),
+    field("disabled_until", CellType::DisabledUntil, ""),
     field("expiration_date", CellType::Date, "expiresat expires expiry expirydate expiration validuntil"),
     field("shell", CellType::Shell, "loginshell"),
     field("password_expires", CellType::Date, ""),
@@ -87,7 +91,7 @@ impl Field {
     /// the password expiry, because they disable an account only under some settings of the old server.
     /// It also applies to fields whose names mean something else in other products.
     pub fn is_never_guessed(&self) -> bool {
-        matches!(self.name, "shell" | "password_expires")
+        matches!(self.name, "shell" | "password_expires" | "password_salt" | "disabled_until")
             || self.name.ends_with("_data_transfer")
             || matches!(self.read_as, CellType::Groups | CellType::Mounts | CellType::Created | CellType::Directory)
     }

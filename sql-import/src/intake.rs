@@ -2,12 +2,14 @@
 //! passes it to a callback.
 
 use anyhow::{Context, Result, bail, ensure};
+use flotilla_auth::stored;
 
 use crate::catalog::Catalog;
 use crate::fields::{self, CellType, FIELDS, Field};
-use crate::mapping::{Mapping, Rule};
-use crate::row::{BoundField, Mapper, Outcome, Row};
+use crate::mapping::{Mapping, PasswordFormat, Rule};
+use crate::row::{BoundField, Mapper, Outcome, Password, Row};
 use crate::unused::UnusedColumn;
+use crate::unused::values::{ColumnValues, ValueCounter};
 use crate::value::{keys, number};
 
 /// The result of reading an import source, apart from its rows: the column mapping used, the unused columns, and
@@ -17,6 +19,10 @@ pub struct Layout {
     /// The effective mapping, including guessed columns.
     pub mapping: Mapping,
     pub unused_columns: Vec<String>,
+    /// Each unused column that has a value, and that the mapping does not exclude. The operator is warned of these.
+    pub unused_values: Vec<ColumnValues>,
+    /// Warnings that passwords may be misread.
+    pub password_doubts: Vec<String>,
     /// A message for each unused column that seems to restrict users. The operator must map or exclude these columns
     /// before an import can be planned.
     pub questions: Vec<String>,
@@ -40,26 +46,43 @@ pub struct ClusterFacts {
     pub settles: bool,
 }
 
-/// The error returned if no column is recognized as the user name. It holds the names of all columns.
+/// The error returned if no column is recognized as the user name.
 #[derive(Debug)]
-pub(crate) struct MissingUsernameColumn(pub Vec<String>);
+pub(crate) struct MissingUsernameColumn {
+    pub columns: Vec<String>,
+    /// What the message says of the columns.
+    choices: String,
+}
 
 impl std::fmt::Display for MissingUsernameColumn {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "which column holds the names? Say --field username=COLUMN, with one of: {}", self.0.join(", "))
+        write!(f, "which column holds the names? Say --field username=COLUMN, with one of: {}", self.choices)
     }
 }
 
 pub(crate) struct Intake<'a> {
     pub layout: Layout,
+    /// Whether the column names may be a user's row, with its password. Errors then do not repeat them.
+    pub may_lack_header: bool,
     mapper: Mapper,
     unused: Vec<UnusedColumn>,
+    counters: Vec<ValueCounter>,
+    /// The number of clear-text passwords that may be hashes, and the first user with one.
+    possible_hashes: Option<(u64, String)>,
     take: &'a mut dyn FnMut(Row) -> Result<()>,
 }
 
 impl<'a> Intake<'a> {
     pub fn new(mapping: Mapping, take: &'a mut dyn FnMut(Row) -> Result<()>) -> Self {
-        Intake { layout: Layout { mapping, ..Layout::default() }, mapper: Mapper::default(), unused: Vec::new(), take }
+        Intake {
+            layout: Layout { mapping, ..Layout::default() },
+            may_lack_header: false,
+            mapper: Mapper::default(),
+            unused: Vec::new(),
+            counters: Vec::new(),
+            possible_hashes: None,
+            take,
+        }
     }
 
     /// Determines which column supplies each user field. `known` is the default mapping for this kind of source, and
@@ -71,6 +94,9 @@ impl<'a> Intake<'a> {
             bail!("{unknown:?} is not a field: {}", FIELDS.each_ref().map(|field| field.name).join(", "));
         }
         check_exclusions(&mapping, &columns)?;
+        if mapping.salt_order.is_some() {
+            mapping.fields.entry("password_salt".into()).or_default();
+        }
         mapping.keys.as_deref().map_or(Ok(()), keys::check_template)?;
         let is_named = |column: &String| mapping.fields.values().any(|rule| rule.column.as_ref() == Some(column));
         let free: Vec<String> = columns
@@ -78,20 +104,36 @@ impl<'a> Intake<'a> {
             .filter(|column| !is_named(column) && !is_listed(&mapping.without, column))
             .cloned()
             .collect();
+        let choices = if self.may_lack_header {
+            "the names in the file's header (add a header if it has none)".to_owned()
+        } else {
+            columns.join(", ")
+        };
         for field in FIELDS.iter().filter(|field| !mapping.excludes(field.name)) {
             let Some(rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
-            let at = rule.column.as_ref().map(|name| position(&columns, name).context(field.name)).transpose()?;
+            let at =
+                rule.column.as_ref().map(|name| position(&columns, name, &choices).context(field.name)).transpose()?;
             self.mapper.fields.push(BoundField { field, rule, at });
         }
         mapping.fields =
             self.mapper.fields.iter().map(|bound| (bound.field.name.to_owned(), bound.rule.clone())).collect();
-        ensure!(mapping.fields.contains_key("username"), MissingUsernameColumn(columns));
+        ensure!(mapping.fields.contains_key("username"), MissingUsernameColumn { columns, choices });
+        ensure!(
+            mapping.salt_order.is_some() == mapping.fields.contains_key("password_salt"),
+            "a salt needs both --field password_salt=COLUMN and --salt-order"
+        );
         let unserved = mapping.unserved.iter().filter(|name| !mapping.excludes(name));
         self.mapper.unserved =
-            unserved.filter_map(|name| Some((name.clone(), position(&columns, name).ok()?))).collect();
+            unserved.filter_map(|name| Some((name.clone(), position(&columns, name, &choices).ok()?))).collect();
         for (at, name) in columns.iter().enumerate().filter(|(at, name)| !self.mapper.reads(*at) && !name.is_empty()) {
             self.layout.unused_columns.push(name.clone());
             self.unused.extend(UnusedColumn::new(at, name).filter(|_| !is_excluded(&mapping, &columns, name)));
+        }
+        for (at, name) in columns.iter().enumerate() {
+            let name = if name.is_empty() { format!("#{}", at + 1) } else { name.clone() };
+            if !self.mapper.reads(at) && !is_excluded(&mapping, &columns, &name) {
+                self.counters.push(ValueCounter::new(at, name));
+            }
         }
         self.layout.mapping = mapping;
         Ok(())
@@ -112,17 +154,38 @@ impl<'a> Intake<'a> {
         let cells: Vec<&[u8]> = cells.iter().map(AsRef::as_ref).collect();
         let mut row = self.mapper.row(&self.layout.mapping, number, &cells);
         self.unused.iter_mut().for_each(|column| column.note(cells[column.at], &row.username));
+        for counter in &mut self.counters {
+            counter.note(&cells);
+        }
         if self.mapper.quota_without_unit(&cells).is_some_and(number::is_doubtful_size) {
             self.layout.doubtful_quota.get_or_insert(number);
         }
         if let Outcome::User(user) = &mut row.outcome {
             user.notes.extend(notes);
+            if matches!(&user.password, Some(Password::Clear(text)) if stored::may_be_hash(text)) {
+                self.possible_hashes.get_or_insert_with(|| (0, row.username.clone())).0 += 1;
+            }
         }
         (self.take)(row)
     }
 
     pub fn finish(self) -> Layout {
-        Layout { questions: self.unused.iter().filter_map(UnusedColumn::question).collect(), ..self.layout }
+        let mut layout = self.layout;
+        layout.questions = self.unused.iter().filter_map(|column| column.question(&layout.mapping)).collect();
+        layout.unused_values = self.counters.into_iter().filter_map(ValueCounter::finish).collect();
+        layout.password_doubts = Vec::from_iter(unused_salt(&layout));
+
+        if let Some((count, user)) = self.possible_hashes {
+            let doubt =
+                format!("{count} of the clear passwords may be hashes, as for user {user}: each logs in as it is");
+            let formats = &layout.mapping.password_formats;
+            if formats.contains(&PasswordFormat::Clear) && !formats.contains(&PasswordFormat::AllClear) {
+                layout.password_doubts.push(format!("{doubt}; `--password-format all-clear` says that none is a hash"));
+            } else {
+                layout.notes.push(doubt);
+            }
+        }
+        layout
     }
 
     /// Reports a source row as refused or skipped, according to `outcome`, without converting it to a user. Only the
@@ -132,6 +195,11 @@ impl<'a> Intake<'a> {
         let name = self.mapper.fields[0].at.and_then(|at| cells.get(at)).filter(|_| cells.len() > 1);
         (self.take)(Row::new(number, name.map_or(&[], AsRef::as_ref), outcome))
     }
+}
+
+fn unused_salt(layout: &Layout) -> Option<String> {
+    let name = &layout.unused_values.iter().find(|column| fields::normalize(&column.name).contains("salt"))?.name;
+    Some(format!("column {name:?} may hold salts: no salted digest matches its password without --salt-order"))
 }
 
 fn is_listed(names: &[String], column: &str) -> bool {
@@ -182,12 +250,12 @@ fn complete_rule(field: &Field, explicit: Option<&Rule>, columns: &[String]) -> 
     Some(rule)
 }
 
-fn position(columns: &[String], name: &str) -> Result<usize> {
+fn position(columns: &[String], name: &str, choices: &str) -> Result<usize> {
     let found: Vec<usize> =
         (0..columns.len()).filter(|at| fields::normalize(&columns[*at]) == fields::normalize(name)).collect();
     match found[..] {
         [at] => Ok(at),
-        [] => bail!("there is no column {name:?}, only: {}", columns.join(", ")),
+        [] => bail!("there is no column {name:?}, only: {choices}"),
         _ => bail!("several columns are called {name:?}: rename all but one"),
     }
 }

@@ -17,5 +17,7 @@ pub mod summary;
 pub mod survey;
 mod unused;
 mod value;
+mod web_access;
 
 pub use intake::{ClusterFacts, Layout};
+pub use unused::values::ColumnValues;

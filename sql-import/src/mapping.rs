@@ -22,6 +22,8 @@ pub struct Mapping {
     pub keys: Option<String>,
     /// The formats to assume for stored passwords that have no identifying prefix such as `$2y$`.
     pub password_formats: Vec<PasswordFormat>,
+    /// How the field `password_salt` enters a digest.
+    pub salt_order: Option<SaltOrder>,
     /// Whether to import a user without a password if the password cannot be imported.
     pub no_password_for_unknown: bool,
     pub blank_keys: Option<BlankKeys>,
@@ -37,6 +39,9 @@ pub struct Mapping {
     /// Whether users who are here already get retention and monthly resets from SFTPGo's event rules.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub event_rules_for_existing: bool,
+    /// Whether SFTPGo's users get the portal in place of its web client.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub web_access: bool,
     /// The source columns that hold settings which Flotilla does not support. A row is refused if it uses such a
     /// setting.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -78,11 +83,23 @@ pub enum PasswordFormat {
     Clear,
     /// Every value that contains no known hash is a clear-text password
     AllClear,
-    /// Unsalted digests in hexadecimal, base64 or raw bytes; likewise the formats below
+    /// Digests in hexadecimal, base64 or raw bytes; likewise the formats below
     Md5,
     Sha1,
     Sha256,
     Sha512,
+}
+
+/// What the old server hashed, if the salt has its own column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+pub enum SaltOrder {
+    /// The salt, then the password
+    SaltPassword,
+    /// The password, then the salt
+    PasswordSalt,
+    /// The password, then the salt in uppercase hexadecimal
+    Guacamole,
 }
 
 /// What an S3 store without keys uses instead.
@@ -123,6 +140,8 @@ impl Mapping {
             query,
             encoding: self.encoding.or(defaults.encoding),
             date_order: self.date_order.or(defaults.date_order),
+            salt_order: self.salt_order.or(defaults.salt_order),
+            web_access: self.web_access || defaults.web_access,
             keys: self.keys.or(defaults.keys),
             blank_keys: self.blank_keys.or(defaults.blank_keys),
             gateway: self.gateway.or(defaults.gateway),
@@ -146,7 +165,7 @@ impl Mapping {
             "filters" => &["filters", "allowed_ip", "denied_ip"][..],
             "permissions" => &["permissions", "writable", "read_only"],
             "expiration_date" => &["expiration_date", "password_expires"],
-            "status" => &["status", "disabled", "shell"],
+            "status" => &["status", "disabled", "disabled_until", "shell"],
             "data_transfer" => &["upload_data_transfer", "download_data_transfer", "total_data_transfer"],
             _ if crate::fields::FIELDS.iter().any(|known| known.name == field) => &[field],
             // The other rules are filters.

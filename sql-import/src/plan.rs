@@ -19,9 +19,9 @@ use crate::catalog::Kind;
 use crate::summary::Summary;
 
 /// The first line of every plan file. It holds the format version.
-const MAGIC_LINE: &str = "{\"flotilla_plan\":3}\n";
-/// The first lines of plans from before the entries had kinds, and before they had merges. Such plans are still valid.
-const OLDER_LINES: [&str; 2] = ["{\"flotilla_plan\":1}\n", "{\"flotilla_plan\":2}\n"];
+const MAGIC_LINE: &str = "{\"flotilla_plan\":4}\n";
+/// The first lines of plans from before the entries had kinds, merges and suspensions. Such plans are still valid.
+const OLDER_LINES: [&str; 3] = ["{\"flotilla_plan\":1}\n", "{\"flotilla_plan\":2}\n", "{\"flotilla_plan\":3}\n"];
 /// The prefix that identifies a line of the plan file as an [`Entry`].
 const ENTRY_PREFIX: &str = "{\"row\":";
 
@@ -39,11 +39,17 @@ pub struct PlanHeader {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Verdict {
+    /// Should be suspended, but --disable-at-most forbids it
+    Overdue,
+    /// Cannot log in, because a revocation cannot be applied
+    Suspend,
     Refused,
     /// Created or deleted by hand, changed on both sides, or imported from another source; left unchanged
     Conflict,
     /// No longer at the source
     Disable,
+    /// No longer suspended
+    Resume,
     Change,
     Create,
     Skipped,
@@ -76,6 +82,12 @@ pub struct Entry {
     /// The credentials that a user loses although its row is not imported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocation: Option<LostCredentials>,
+    /// The rights that a refused user or group still has at the source, as a node has encoded them.
+    #[serde(default, with = "hex", skip_serializing_if = "Vec::is_empty")]
+    pub narrowing: Vec<u8>,
+    /// Whether the entry only reports a suspension or an overdue revocation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub writes_nothing: bool,
 }
 
 impl Entry {
@@ -92,6 +104,8 @@ impl Entry {
             user: None,
             merges: false,
             revocation: None,
+            narrowing: Vec::new(),
+            writes_nothing: false,
         }
     }
 }

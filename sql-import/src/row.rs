@@ -3,6 +3,7 @@
 mod access;
 mod builder;
 mod credentials;
+mod rights;
 
 use anyhow::{Context, Result, ensure};
 use flotilla_auth::name;
@@ -18,6 +19,7 @@ use crate::value::{self, number};
 
 pub use self::access::Access;
 pub use self::credentials::Credentials;
+pub use self::rights::Rights;
 
 /// The maximum size of one cell, and of one user's JSON record. It is small enough for several users to fit into one
 /// request to a node.
@@ -34,6 +36,9 @@ pub struct Row {
     /// What a refused row says about its user's credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub credentials: Option<Credentials>,
+    /// What a refused row says about its user's rights, if they can be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rights: Option<Rights>,
 }
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -54,6 +59,9 @@ pub struct User {
     pub needs: Vec<Key>,
     /// The place of a home in an object store.
     pub(crate) store: Option<String>,
+    /// The places of its own mounts, and of those of its groups.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) mounts: Vec<MountedPlace>,
     /// Unix milliseconds.
     pub(crate) created_at: Option<u64>,
     pub password: Option<Password>,
@@ -68,6 +76,13 @@ pub struct User {
     pub(crate) is_limited: bool,
     /// Notes for the operator, such as values that were not imported.
     pub notes: Vec<String>,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct MountedPlace {
+    pub path: String,
+    /// Whether files of the user, or files for the user alone, lie there.
+    pub has_own_files: bool,
 }
 
 #[derive(PartialEq, Serialize, Deserialize)]
@@ -126,13 +141,14 @@ impl Row {
     pub(crate) fn new(number: u64, name: &[u8], outcome: Outcome) -> Row {
         let typed = String::from_utf8_lossy(name);
         let username = name::username(typed.trim()).map_or_else(|_| typed.chars().take(64).collect(), String::from);
-        Row { number, username, outcome, access: Access::Open, credentials: None }
+        Row { number, username, outcome, access: Access::Open, credentials: None, rights: None }
     }
 
-    /// Refuses the row, and keeps its credentials for their revocations.
+    /// Refuses the row, and keeps its credentials and rights for their revocations.
     pub fn refuse(&mut self, why: String) {
         if let Outcome::User(user) = std::mem::replace(&mut self.outcome, Outcome::Refused(why)) {
             self.credentials = Some(Credentials::of(&user));
+            self.rights = Some(Rights::of(&user));
         }
     }
 }
@@ -169,7 +185,8 @@ impl Mapper {
         let row = Row::new(number, self.fields[0].cell(cells), outcome);
         let is_refused = matches!(row.outcome, Outcome::Refused(_));
         let credentials = is_refused.then(|| self.credentials(mapping, &row.username, cells));
-        Row { access: self.access(mapping, cells), credentials, ..row }
+        let rights = if is_refused { self.rights(mapping, cells) } else { None };
+        Row { access: self.access(mapping, cells), credentials, rights, ..row }
     }
 
     /// Returns the text of the row's size quota, if the mapping defines no unit for the quota column.

@@ -23,7 +23,7 @@ pub async fn mapping(source: &Source, mut explicit: Mapping) -> Result<String> {
         Err(error) => error,
     };
     let is_number = |column: &&String| ["id", "nr", "no", "number"].iter().any(|end| normalize(column).ends_with(end));
-    let columns = error.downcast_ref().map_or(&[][..], |MissingUsernameColumn(columns)| columns);
+    let columns = error.downcast_ref().map_or(&[][..], |MissingUsernameColumn { columns, .. }| columns);
     let Some(first) = columns.iter().find(|column| !is_number(column)).or(columns.first()) else { return Err(error) };
     explicit.fields.insert("username".into(), Rule { column: Some(first.clone()), ..Rule::default() });
     Ok(comment(&format!("No column has a usual name for `username`, so {first} is a guess."))
@@ -52,7 +52,7 @@ async fn try_mapping(source: &Source, explicit: Mapping) -> Result<String> {
         seen.rows_read
     ));
     text.extend(reasons.values().map(|(rows, why)| comment(&format!("{rows} refused so far: {why}"))));
-    text.extend(layout.questions.iter().map(|question| comment(question)));
+    text.extend(layout.questions.iter().chain(&layout.password_doubts).map(|question| comment(question)));
     text += &toml::to_string(&layout.mapping)?;
     text.extend(
         seen.homes.iter().map(|(parent, homes)| {
@@ -64,6 +64,7 @@ async fn try_mapping(source: &Source, explicit: Mapping) -> Result<String> {
         writeln!(text, "{field} = {}", toml::Value::try_from(rule)?)?;
     }
     text.extend(layout.unused_columns.iter().map(|column| comment(&format!("not used: {column}"))));
+    text.extend(layout.unused_values.iter().map(|column| comment(&column.to_string())));
     Ok(text)
 }
 

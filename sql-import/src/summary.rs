@@ -8,6 +8,7 @@ use flotilla_auth::password::check_hash;
 use flotilla_auth::stored::{self, HashKind, PasswordForm};
 use serde::{Deserialize, Serialize};
 
+use crate::ColumnValues;
 use crate::catalog::Kind;
 use crate::fields::normalize;
 use crate::mapping::Mapping;
@@ -56,6 +57,9 @@ pub struct Summary {
     /// The column or constant that provides each field.
     pub fields: BTreeMap<String, String>,
     pub unused_columns: Vec<String>,
+    /// The unused columns that have values, and that the mapping does not exclude.
+    #[serde(default)]
+    pub unused_values: Vec<ColumnValues>,
     pub notes: Vec<String>,
     /// Why the plan leaves new users out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -121,7 +125,8 @@ impl Summary {
             counts,
             fields: fields.collect(),
             unused_columns: layout.unused_columns,
-            notes: layout.notes,
+            unused_values: layout.unused_values,
+            notes: [layout.notes, layout.password_doubts].concat(),
             assumed,
             ..Summary::default()
         }

@@ -7,6 +7,7 @@
 //! users, so rows that pass both checks can be imported in any order.
 
 mod folders;
+mod overlaps;
 mod spool;
 
 use std::collections::HashMap;
@@ -16,11 +17,12 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use flotilla_auth::name;
 
+pub use self::overlaps::Overlaps;
 use self::spool::Spool;
 use crate::catalog::Kind;
 use crate::row::{Outcome, Row, User};
 use crate::value::number::UNIT_HINT;
-use crate::{ClusterFacts, Layout};
+use crate::{ClusterFacts, Layout, web_access};
 
 /// The maximum number of rows in an import source. A node could not hold this many users in memory anyway.
 const MAX_ROWS: u64 = 20_000_000;
@@ -40,6 +42,7 @@ pub struct Survey {
 #[derive(Default)]
 pub struct RowIndex {
     pub rows: u64,
+    pub overlaps: Overlaps,
     digests: RandomState,
     /// The hash of each user name, with its row number. The list is sorted once all rows have been read.
     names: Vec<NameDigest>,
@@ -120,12 +123,22 @@ impl Survey {
 
     /// Surveys the rows again with the homes that their groups give them. A dump has its groups after its users.
     fn resolved(mut self, layout: &mut Layout, cluster: &ClusterFacts) -> Result<Survey> {
-        let Some(catalog) = &mut layout.catalog else { return Ok(self) };
+        let Some(catalog) = &mut layout.catalog else {
+            ensure!(!layout.mapping.web_access, "--web-access is only for SFTPGo's users");
+            return Ok(self);
+        };
+        let mut portal = Vec::new();
+        if !catalog.is_own {
+            let (rights, note) = web_access::rights(catalog, &layout.mapping);
+            portal = rights;
+            layout.notes.push(note);
+        }
         let mut installation = catalog.fit_groups(&layout.mapping, cluster);
-        if self.has_references || installation.concerns_every_user() {
+        if self.has_references || installation.concerns_every_user() || !portal.is_empty() {
             let again = Survey::new(&self.folder, self.default_parent.clone())?;
             for row in std::mem::replace(&mut self, again).spool.into_rows()? {
                 let mut row = row?;
+                web_access::grant(&mut row, &portal)?;
                 catalog.fit_row(&mut installation, &mut row, cluster);
                 self.take(row)?;
             }
@@ -148,6 +161,7 @@ impl RowIndex {
             self.names.push(self.name_digest(username, row));
         }
         let Outcome::User(user @ User { has_quota, writes, .. }) = outcome else { return };
+        self.overlaps.add(row, user);
         let Some(home) = user.place() else { return };
         self.homes.push(Home {
             path: self.digests.hash_one(Path::new(home)),

@@ -1,9 +1,15 @@
 //! Detects source columns that the import would ignore although their names or values suggest a restriction on users,
-//! such as a status, an expiry or a limit.
+//! such as a status, an expiry or a limit. Such a column stops the plan. No list of names is complete, so [`values`]
+//! reports every unused column.
+
+mod date_names;
+pub(crate) mod values;
 
 use flotilla_sftpgo::quoted;
 
+use self::date_names::DateMeaning;
 use crate::fields::normalize;
+use crate::mapping::Mapping;
 use crate::value::{self, date, number};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -18,8 +24,7 @@ enum RestrictionKind {
     Status,
 }
 
-/// The fragments of a column name that suggest each kind of user restriction. A fragment of up to three letters must
-/// match a whole word of the name, and a fragment of four or five the start of a word. Longer fragments match anywhere.
+/// The fragments of a column name that suggest each kind of user restriction.
 const NAMES: [(RestrictionKind, &str); 8] = [
     (RestrictionKind::Shell, "shell loginshell"),
     (RestrictionKind::Ageing, "passwordexpir"),
@@ -70,12 +75,7 @@ impl UnusedColumn {
     /// or a statistic, which cannot restrict a user.
     pub fn new(at: usize, name: &str) -> Option<UnusedColumn> {
         let (words, whole) = (words(name), normalize(name));
-        let has = |part: &str| match part.len() {
-            ..=3 => words.iter().any(|word| word == part),
-            4..=5 => words.iter().any(|word| word.starts_with(part)),
-            _ => whole.contains(part),
-        };
-        let by_name = NAMES.iter().find(|(_, parts)| parts.split(' ').any(has)).map(|(kind, _)| *kind);
+        let by_name = NAMES.iter().find(|(_, parts)| name_has(name, parts)).map(|(kind, _)| *kind);
         // `max_file_count` is a limit, but `used_quota` is not.
         let is_record = match by_name {
             Some(_) => {
@@ -99,8 +99,7 @@ impl UnusedColumn {
         if text.is_empty() || self.by_value.is_some() {
             return;
         }
-        self.has_other_than_flags =
-            self.has_other_than_flags || !STATES.contains(&text) && value::is_enabled(text, &[]).is_err();
+        self.has_other_than_flags = self.has_other_than_flags || !is_flag(text);
         self.by_value = match self.by_name {
             Some(RestrictionKind::Status | RestrictionKind::Permission) => self.by_name,
             Some(RestrictionKind::Shell) => self.by_name.filter(|_| !value::is_login_shell(text, &[])),
@@ -118,7 +117,7 @@ impl UnusedColumn {
     }
 
     /// Returns a message that asks the operator to map or exclude this column, if the column seems to restrict users.
-    pub fn question(&self) -> Option<String> {
+    pub fn question(&self, mapping: &Mapping) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;
         let (what, fields, effect) = match self.by_value.or(is_flag.then_some(RestrictionKind::Status))? {
             // If no user has a real shell, the old server does not require one.
@@ -128,7 +127,13 @@ impl UnusedColumn {
             }
             RestrictionKind::Ageing => ("password ageing", "password_expires", "ends each account on that day"),
             RestrictionKind::SecondFactor => ("a second factor", "", ""),
-            RestrictionKind::Expiry => ("an expiry", "expiration_date", "ends each account on that day"),
+            RestrictionKind::Expiry => match date_names::meaning(&self.name) {
+                DateMeaning::Ends => ("an expiry", "expiration_date", "ends each account on that day"),
+                DateMeaning::Opens => {
+                    ("a start or a lockout's end", "disabled_until", "disables each user until a run after that date")
+                }
+                DateMeaning::Unknown => ("a date that may end accounts or open them (--field says which)", "", ""),
+            },
             RestrictionKind::Limit => {
                 ("a limit", "quota_size quota_files max_sessions upload_bandwidth download_bandwidth", "enforces it")
             }
@@ -140,11 +145,29 @@ impl UnusedColumn {
         let options = Vec::from_iter(fields.split_whitespace().map(|field| format!("`--field {field}={column}`")));
         let mapped =
             if options.is_empty() { String::new() } else { format!("{} {effect}, and ", options.join(" or ")) };
+        // `--without` would also drop a field of this name, which another column fills.
+        let ignore = if mapping.fields.contains_key(&self.name) { "--harmless" } else { "--without" };
         Some(format!(
-            "column {:?} looks like {what}, as for user {}: {mapped}`--without {column}` lets the users in without it",
+            "column {:?} looks like {what}, as for user {}: {mapped}`{ignore} {column}` lets the users in without it",
             self.name, self.example
         ))
     }
+}
+
+/// Returns whether a column's name has one of the fragments in `parts`. A fragment of up to three bytes must match a
+/// whole word of the name, and a fragment of four or five the start of a word. Longer fragments match anywhere.
+fn name_has(name: &str, parts: &str) -> bool {
+    let words = words(name);
+    let whole = normalize(name);
+    parts.split(' ').any(|part| match part.len() {
+        ..=3 => words.iter().any(|word| word == part),
+        4..=5 => words.iter().any(|word| word.starts_with(part)),
+        _ => whole.contains(part),
+    })
+}
+
+fn is_flag(lowercase: &str) -> bool {
+    STATES.contains(&lowercase) || value::is_enabled(lowercase, &[]).is_ok()
 }
 
 fn is_size(text: &str) -> bool {

@@ -6,6 +6,7 @@ pub(crate) mod home;
 pub(crate) mod keys;
 pub(crate) mod number;
 pub(crate) mod password;
+pub(crate) mod salt;
 pub(crate) mod sftpgo;
 pub(crate) mod store;
 

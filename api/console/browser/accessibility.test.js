@@ -61,6 +61,7 @@ const PAGES = [
   ["account", "account"],
   ["account-totp", "account/totp"],
   ["admin-totp", "admins/totp?name=helpdesk"],
+  ["user-password", "user/password?name=acme-logistics"],
   ["user-totp", "user/totp?name=acme-logistics"],
   ["authorities", "logins/authorities"],
   ["maintenance", "maintenance"],

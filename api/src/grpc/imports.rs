@@ -1,13 +1,14 @@
 //! The gRPC service `Imports`, which plans, runs and undoes imports of users from other servers.
 
+mod revocations;
 mod verdicts;
 
 use std::sync::Arc;
 
 use flotilla_auth::name;
 use flotilla_model::command::{ImportedUser, LostCredentials, RunStep, UserSecrets};
-use flotilla_model::level::{ACCOUNTS, MERGES_IMPORTS};
-use flotilla_model::{Name, Origin, Phase, Source, State, User, check_plain_name};
+use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS};
+use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime, check_plain_name, codec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::advance_run_request::Step;
 use flotilla_proto::admin::v1::imports_server::Imports;
@@ -18,6 +19,7 @@ use super::reply::{answer, caller, page_after, page_token};
 use crate::error::ApiError;
 use crate::service::imports::{PlanBase, StepsOutcome, stale};
 use crate::service::logins::numbers;
+use crate::service::wall_ms;
 
 /// The prefix that ties a page token to the list of imported users.
 const LIST: &str = "imported";
@@ -48,12 +50,21 @@ impl Imports for GrpcAdapter {
         // A directory with the source's name looks up its new rows.
         let login_hooks = Vec::from_iter(self.service.login_hooks().into_iter().filter(|name| name != source.as_str()));
         let merges = state.feature_level() >= MERGES_IMPORTS;
+        let revokes_rights = state.feature_level() >= IMPORT_REVOCATIONS;
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
         let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
         Ok(answer(
             log_index,
-            v1::PreparePlanResponse { base, default_parent, takes_records, log_index, merges, login_hooks },
+            v1::PreparePlanResponse {
+                base,
+                default_parent,
+                takes_records,
+                log_index,
+                merges,
+                revokes_rights,
+                login_hooks,
+            },
         ))
     }
 
@@ -135,6 +146,10 @@ impl Imports for GrpcAdapter {
             Step::Report => {
                 self.service.report_round(&caller, &source, &request.failure).await.map(|()| StepsOutcome::default())?
             }
+            Step::Follow => {
+                self.service.expect_rounds(&caller, &source, request.period_ms).await?;
+                StepsOutcome::default()
+            }
             _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
         };
         Ok(self.run(&source, advanced))
@@ -150,7 +165,10 @@ impl GrpcAdapter {
                 self.service.staging_steps(source, try_join_all(rows.iter().map(|row| self.planned_user(row))).await?)
             }
             Step::Check | Step::Change => try_join_all(rows.iter().map(|row| self.change(row))).await?,
-            Step::Records | Step::Report => Vec::new(),
+            Step::Suspend | Step::NoteOverdue | Step::Resume => {
+                rows.into_iter().map(|row| suspension_step(step, row)).collect::<Result<_, _>>()?
+            }
+            Step::Records | Step::Report | Step::Follow => Vec::new(),
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
@@ -159,9 +177,13 @@ impl GrpcAdapter {
 
     async fn change(&self, row: &v1::PlannedRow) -> Result<RunStep, ApiError> {
         let revision = row.revision;
-        if let Some(v1::ImportRevocation { public_keys: keys, password, .. }) = row.revocation.clone() {
+        if let Some(v1::ImportRevocation { public_keys: keys, password, narrowing, .. }) = row.revocation.clone() {
             let (username, revoked) = (name::username(&row.username)?, LostCredentials { keys, password });
-            return Ok(RunStep::Revoke { username, revision, revoked });
+            if narrowing.is_empty() {
+                return Ok(RunStep::Revoke { username, revision, revoked });
+            }
+            let row = codec::decode(&narrowing).map_err(|error| ApiError::field("narrowing", error))?;
+            return Ok(RunStep::Narrow { username, revision, revoked, row });
         }
         if row.user_json.is_empty() {
             return Ok(RunStep::Disable { username: name::username(&row.username)?, revision });
@@ -183,6 +205,14 @@ impl GrpcAdapter {
         let (unconfirmed_nodes, log_index) = (numbers(&advanced.unconfirmed), state.applied_index());
         answer(log_index, v1::RunResponse { source, misfits: advanced.misfits, unconfirmed_nodes, log_index })
     }
+}
+
+fn suspension_step(step: Step, row: v1::PlannedRow) -> Result<RunStep, ApiError> {
+    let username = name::username(&row.username)?;
+    if step == Step::Resume {
+        return Ok(RunStep::Resume { username });
+    }
+    Ok(RunStep::Suspend { username, reason: row.failure, locks_out: step == Step::Suspend })
 }
 
 fn source(text: &str) -> Result<Name, ApiError> {
@@ -212,6 +242,8 @@ fn source_message(state: &State, source: &Source) -> v1::ImportSource {
     v1::ImportSource {
         failure: failure.map(|failure| failure.reason.clone()).unwrap_or_default(),
         failing_since: failure.map_or(0, |failure| failure.since),
+        suspended: state.suspended_users().filter(|row| row.source == source.name).count() as u64,
+        has_stopped: state.import_has_stopped(&source.name, WallTime(wall_ms())),
         name: source.name.to_string(),
         users: state.imported_count(&source.name).into(),
         records: state.imported_record_count(&source.name) as u64,

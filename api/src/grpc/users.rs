@@ -19,7 +19,7 @@ use crate::service::presets::Preset;
 use crate::service::preview::flaws_of_user;
 use crate::service::rule_input::folder_name;
 use crate::service::user_search::{UserQuery, UserSummary};
-use crate::service::{AppliedChange, Caller};
+use crate::service::{AppliedChange, Caller, request_context};
 
 /// The prefix that ties a page token to the list of users.
 const LIST: &str = "users";
@@ -46,7 +46,8 @@ impl Users for GrpcAdapter {
         let v1::GetUserRequest { username, consistency } = request.into_inner();
         let (state, user) = self.service.user(&caller, &username, is_stale(consistency)?).await?;
         let log_index = state.applied_index();
-        let user = v1::User { warnings: flaws_of_user(&state, &user), ..self.user_message(&state, &user) };
+        let warnings = flaws_of_user(&state, &user, self.service.storage_folders());
+        let user = v1::User { warnings, ..self.user_message(&state, &user) };
         Ok(answer(log_index, v1::GetUserResponse { user: Some(user), log_index }))
     }
 
@@ -119,6 +120,19 @@ impl Users for GrpcAdapter {
         Ok(self.user_changed(&caller, &username, &changed))
     }
 
+    async fn reset_password(
+        &self,
+        request: Request<v1::ResetPasswordRequest>,
+    ) -> Result<Response<v1::ResetPasswordResponse>, Status> {
+        let caller = caller(&request)?;
+        let request = request.into_inner();
+        let id = request_id(&request.request_id)?;
+        let kind = password_kind(request.password_kind)?;
+
+        let changed = self.service.reset_password(&caller, id, &request.username, request.password, kind).await?;
+        Ok(answer(changed.index, v1::ResetPasswordResponse { result: Some(result(&changed)) }))
+    }
+
     async fn preview_update(
         &self,
         request: Request<v1::UpdateUserRequest>,
@@ -155,7 +169,10 @@ impl Users for GrpcAdapter {
         request: Request<v1::MakeFoldersRequest>,
     ) -> Result<Response<v1::MakeFoldersResponse>, Status> {
         let made = self.service.make_folders(&caller(&request)?, &request.get_ref().username).await?;
-        Ok(answer(self.service.applied_index(), v1::MakeFoldersResponse { made }))
+        Ok(answer(
+            self.service.applied_index(),
+            v1::MakeFoldersResponse { made, warnings: request_context::warnings() },
+        ))
     }
 
     async fn delete_user(

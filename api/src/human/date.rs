@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use flotilla_auth::text::check_length;
 use flotilla_proto::Timestamp;
 
 /// The smallest number accepted as milliseconds. A smaller one is probably seconds, or a date without hyphens.
@@ -11,6 +12,7 @@ const DAY_MS: u64 = 86_400_000;
 /// Parses `2027-01-31` (the end of that day), `2027-01-31 18:00` (UTC) or `2027-01-31T18:00:00+01:00` into milliseconds
 /// since 1970. `never` is 0.
 pub fn parse(text: &str) -> Result<u64, String> {
+    check_length(text)?;
     let text = text.trim();
     if text.eq_ignore_ascii_case("never") || text == "0" {
         return Ok(0);
@@ -59,6 +61,7 @@ pub fn check_range(from: u64, until: u64) -> Result<(), String> {
 
 /// Returns the span that a text names: a whole day, or an empty span at one moment.
 fn parse_past(text: &str, now: u64) -> Result<Range<u64>, String> {
+    check_length(text)?;
     let today = now - now % DAY_MS;
     let word = text.trim().to_ascii_lowercase();
     if let Some(age) = age_ms(text.trim()) {
@@ -88,6 +91,7 @@ pub(crate) fn age_ms(text: &str) -> Option<u64> {
 
 /// Parses a duration such as `30s`, `5m` or `12h` into a count of `unit` seconds. A bare number is that count.
 pub fn parse_span(text: &str, unit: u64) -> Result<u32, String> {
+    check_length(text)?;
     let whole = age_ms(&text.replace(' ', "")).filter(|ms| ms % (unit * 1_000) == 0).map(|ms| ms / (unit * 1_000));
     let count = whole.and_then(|count| count.try_into().ok()).or_else(|| text.trim().parse().ok());
     count.ok_or_else(|| {

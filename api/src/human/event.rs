@@ -1,6 +1,6 @@
 //! The words for events, which the console and the command line share.
 
-use flotilla_model::{AutomationSpec, RetentionRun};
+use flotilla_model::{AutomationSpec, Outcome, RetentionRun};
 
 /// The sentence for each kind. The caller fills in the words in braces.
 const TEMPLATES: &[(&str, &str)] = &[
@@ -83,8 +83,11 @@ const VERBS: [(&str, &str, &str); 10] = [
     ("ssh_cmd", "ran", "could not run"),
 ];
 
-/// Returns the sentence for an event that concerns neither a file nor a session.
-pub fn template(kind: &str) -> &'static str {
+/// Returns the sentence for an event that concerns neither a file nor a session. `outcome` is its detail of that name.
+pub fn template(kind: &str, outcome: &str) -> &'static str {
+    if kind == "automation_fired" && outcome == Outcome::Moved.word() {
+        return "The automation {object} moved {path} of {user} to {moved_to}";
+    }
     match (TEMPLATES.iter().find(|(known, _)| *known == kind), kind.rsplit('_').next()) {
         (Some((_, template)), _) => template,
         (_, Some("created")) => "{actor} added the {type} {object}",
@@ -110,6 +113,17 @@ pub fn verb(kind: &str) -> &str {
         ("session_closed", _) => "disconnected",
         _ => kind,
     }
+}
+
+/// Returns whether a file event is an automation's move out of the user's view. The history records that as a `delete`,
+/// and an automation deletes nothing else.
+pub fn is_move_to_folder(kind: &str, protocol: &str) -> bool {
+    kind == "delete" && protocol == AutomationSpec::PROTOCOL
+}
+
+/// Returns the verb for an event of a file, and the words that follow its path.
+pub fn file_words<'a>(kind: &'a str, protocol: &str) -> (&'a str, &'static str) {
+    if is_move_to_folder(kind, protocol) { ("moved", " to a virtual folder") } else { (verb(kind), "") }
 }
 
 /// Returns the verb for an event of a session. A job's session is no login.

@@ -1,27 +1,40 @@
-//! Reads lists of file patterns as other programs spell them, and finds stored patterns that cannot do their job.
+//! Reads lists of file patterns as other programs spell them.
 
 use super::rules::{split, trim};
 
-/// Names that look like a bare ending, but are usual as whole names.
-const DOT_NAMES: [&str; 7] = [".aws", ".env", ".git", ".hg", ".ssh", ".svn", ".vim"];
-/// Usual endings that are rare as whole names.
-const ENDINGS: [&str; 14] =
-    ["bat", "cmd", "csv", "dll", "docx", "exe", "gz", "json", "msi", "pdf", "txt", "xlsx", "xml", "zip"];
+/// The most patterns in one list. Both bounds leave room for every entry that can be stored, with its escapes.
+const MAX_PATTERNS: usize = 1_024;
+/// The most bytes of a list, before and after its braces are expanded.
+const MAX_BYTES: usize = 264 << 10;
 
 /// Splits a list into its patterns, each with whether a `!` denies it. Their escapes stay.
 ///
 /// Commas separate patterns. `*.exe;*.bat`, `*.exe *.bat`, `*.exe|*.bat` and `*.{exe,bat}` are two patterns each, and a
 /// `!` before the first applies to both.
-pub fn spell_out(list: &str) -> Vec<(bool, String)> {
+pub fn spell_out(list: &str) -> Result<Vec<(bool, String)>, String> {
+    let too_long = || format!("a list may have at most {MAX_PATTERNS} patterns and {} KiB", MAX_BYTES >> 10);
+    if list.len() > MAX_BYTES {
+        return Err(too_long());
+    }
+
     let mut patterns = Vec::new();
+    let mut bytes = 0;
     for item in items(list) {
         let (is_denied, item) = without_mark(&item);
         for (has_mark, pattern) in alternatives(item).into_iter().map(without_mark) {
-            let choices = expand_braces(pattern.strip_prefix("**/").unwrap_or(pattern));
-            patterns.extend(choices.into_iter().filter(|one| !one.is_empty()).map(|one| (is_denied || has_mark, one)));
+            let (before, choices, after) = split_braces(pattern.strip_prefix("**/").unwrap_or(pattern));
+            for choice in choices {
+                bytes += before.len() + choice.len() + after.len();
+                if bytes > MAX_BYTES || patterns.len() == MAX_PATTERNS {
+                    return Err(too_long());
+                }
+                patterns.push((is_denied || has_mark, [before, choice, after].concat()));
+            }
         }
     }
-    patterns
+
+    patterns.retain(|(_, pattern)| !pattern.is_empty());
+    Ok(patterns)
 }
 
 fn without_mark(pattern: &str) -> (bool, &str) {
@@ -31,12 +44,16 @@ fn without_mark(pattern: &str) -> (bool, &str) {
 /// Splits at the commas outside braces.
 fn items(list: &str) -> Vec<String> {
     let count = |text: &str, brace| split(text, brace).count();
-    let (mut items, pairs_up) = (Vec::<String>::new(), count(list, '{') == count(list, '}'));
+    let pairs_up = count(list, '{') == count(list, '}');
+
+    let mut items = Vec::<String>::new();
+    let mut open_braces: usize = 0;
     for piece in split(list, ',') {
-        match items.last_mut().filter(|open| pairs_up && count(open, '{') > count(open, '}')) {
+        match items.last_mut().filter(|_| pairs_up && open_braces > 0) {
             Some(open) => open.extend([",", piece]),
             None => items.push(piece.to_owned()),
         }
+        open_braces = (open_braces + count(piece, '{')).saturating_sub(count(piece, '}'));
     }
     items
 }
@@ -50,35 +67,13 @@ fn alternatives(item: &str) -> Vec<&str> {
     if is_list { parts } else { vec![item] }
 }
 
-/// Expands one pair of braces with commas in it.
-fn expand_braces(pattern: &str) -> Vec<String> {
+/// Returns the text before one pair of braces, the choices in it, and the text after it. Any other pattern is one choice.
+fn split_braces(pattern: &str) -> (&str, Vec<&str>, &str) {
     if let [before, rest] = Vec::from_iter(split(pattern, '{'))[..]
         && let [choices, after] = Vec::from_iter(split(rest, '}'))[..]
         && split(choices, ',').count() > 1
     {
-        return split(choices, ',').map(|choice| [before, trim(choice), after].concat()).collect();
+        return (before, split(choices, ',').map(trim).collect(), after);
     }
-    vec![pattern.to_owned()]
-}
-
-/// Says why a stored pattern matches no name, or hardly the meant ones.
-pub fn flaw(pattern: &str) -> Option<String> {
-    let ending = pattern.strip_prefix('.').filter(|rest| rest.len() <= 4 && rest.chars().all(char::is_alphanumeric));
-    Some(match pattern {
-        _ if pattern.contains('/') => "matches nothing, because a name has no /".to_owned(),
-        _ if spell_out(&pattern.replace(',', "\\,")).len() > 1 || pattern.contains(",*") || has_choices(pattern) => {
-            "is one pattern, not a list: give each pattern by itself".to_owned()
-        }
-        _ if pattern.trim() != pattern => "matches only names that begin or end with a space".to_owned(),
-        _ if pattern.starts_with("!*") => "matches only names that begin with !".to_owned(),
-        _ if ending.is_some() && !DOT_NAMES.contains(&pattern) => {
-            format!("matches only that whole name: write *{pattern} for the ending")
-        }
-        _ if ENDINGS.contains(&pattern) => format!("matches only that whole name: write *.{pattern} for the ending"),
-        _ => return None,
-    })
-}
-
-fn has_choices(pattern: &str) -> bool {
-    expand_braces(pattern).len() > 1
+    ("", vec![pattern], "")
 }

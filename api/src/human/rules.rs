@@ -3,6 +3,7 @@
 //! A backslash makes the next character literal, so every stored value has a text that parses back to it.
 
 use flotilla_auth::name;
+use flotilla_auth::text::check_length;
 use flotilla_model::{AccessTime, FilePatterns, Mount, Retention};
 
 const DAYS: [&str; 7] = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
@@ -10,6 +11,7 @@ const LAST_MINUTE: u16 = 24 * 60 - 1;
 
 /// Parses `FOLDER[/SUBPATH]=/PATH[:ro]`.
 pub fn parse_mount(text: &str) -> Result<Mount, String> {
+    check_length(text)?;
     let (source, path, read_only) = parts(text, "ro")
         .filter(|(_, path, _)| path.starts_with('/'))
         .ok_or_else(|| expected(text, "FOLDER=/PATH, FOLDER=/PATH:ro or FOLDER/SUBPATH=/PATH"))?;
@@ -27,7 +29,7 @@ pub fn display_mount(mount: &Mount) -> String {
 pub fn parse_patterns(text: &str) -> Result<FilePatterns, String> {
     let (path, list, hides) = parts(text, "hide").ok_or_else(|| expected(text, "/in=*.csv,*.xml or /=!*.exe:hide"))?;
     let mut patterns = FilePatterns { path, hides, ..FilePatterns::default() };
-    for (is_denied, pattern) in super::patterns::spell_out(list) {
+    for (is_denied, pattern) in super::patterns::spell_out(list)? {
         if is_denied { &mut patterns.denied } else { &mut patterns.allowed }.push(unescape(&pattern));
     }
     Ok(patterns)
@@ -42,6 +44,7 @@ pub fn display_patterns(patterns: &FilePatterns) -> String {
 
 /// Parses `/PATH=30d[:dirs]`. The age is in days or hours (`12h`), and `keep` exempts the folder.
 pub fn parse_retention(text: &str) -> Result<Retention, String> {
+    check_length(text)?;
     let parsed = parts(text, "dirs").and_then(|(path, age, delete_empty_dirs)| {
         let in_unit = |unit, hours| age.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(hours);
         let hours = if age == "keep" { 0 } else { in_unit('h', 1).or(in_unit('d', 24)).filter(|hours| *hours > 0)? };
@@ -61,6 +64,7 @@ pub fn display_retention(rule: &Retention) -> String {
 
 /// Parses `mon-fri,sun=08:00-18:00` into one period for each day. Hours that pass midnight go on into the next day.
 pub fn parse_access_times(text: &str) -> Result<Vec<AccessTime>, String> {
+    check_length(text)?;
     let parsed = text.replace('–', "-").split_once('=').and_then(|(days, hours)| {
         let (from, to) = hours.split_once('-')?;
         let (from_minute, to_minute) = (parse_clock(from)?, parse_end(to)?);
@@ -92,6 +96,7 @@ pub fn display_access_times(periods: &[AccessTime]) -> Vec<String> {
 
 /// Parses `mon-fri=06:00` into one minute for each day. A time alone stands for every day.
 pub fn parse_due(text: &str) -> Result<Vec<AccessTime>, String> {
+    check_length(text)?;
     let (days, time) = text.split_once('=').unwrap_or(("mon-sun", text));
     let parsed = parse_access_times(&format!("{days}={time}-{time}")).ok().filter(|_| parse_clock(time).is_some());
     parsed.ok_or_else(|| expected(text, "mon-fri=06:00 or 18:30"))

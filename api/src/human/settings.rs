@@ -1,10 +1,10 @@
 //! The settings of a user, a group or a folder as rows of text, and the labels of their fields.
 
-use flotilla_model::{Filters, KeyFingerprint, LoginMethods, Membership, Rule, Status, UserSpec};
+use flotilla_model::{Filters, KeyFingerprint, LoginMethods, Membership, Protocol, Rule, Status, UserSpec};
 
 use super::rules::{display_access_times, display_mount, display_patterns, display_retention};
 use super::value::{format_number, sanitize};
-use super::{permissions, size};
+use super::{permissions, protocols, size};
 
 /// The kinds of membership, in the order of their numbers in the API.
 pub const MEMBERSHIPS: [&str; 3] = ["Primary", "Secondary", "No effect"];
@@ -22,7 +22,7 @@ pub const LABELS: [(&str, &str); 48] = [
     ("max_sessions", "Sessions"),
     ("status", "State"),
     ("expiration_date", "Last day"),
-    ("denied_login_methods", "Logs in with"),
+    ("denied_login_methods", "Login methods"),
     ("denied_protocols", "Protocols"),
     ("allowed_ip", "Allowed addresses"),
     ("denied_ip", "Denied addresses"),
@@ -147,9 +147,11 @@ impl Rows {
         self.size("max_upload_file_size", filters.max_upload_file_size);
         self.list("allowed_ip", &filters.allowed_ip);
         self.list("denied_ip", &filters.denied_ip);
-        let (methods, protocols) = (&filters.denied_login_methods, &filters.denied_protocols);
-        self.flag("denied_login_methods", !methods.is_empty(), &login_methods(methods));
-        self.flag("denied_protocols", !protocols.is_empty(), &format!("{} denied", protocols.join(" and ")));
+
+        // The command line prints these texts after "denied_…", so each has a verb of its own.
+        let methods = &filters.denied_login_methods;
+        self.flag("denied_login_methods", !methods.is_empty(), &format!("allows {}", login_methods(methods)));
+        self.text("denied_protocols", &protocols::denied(&filters.denied_protocols));
     }
 
     fn rule(&mut self, rule: &Rule) {
@@ -194,10 +196,18 @@ pub fn login_methods(denied: &[String]) -> String {
         _ if ssh.has_two_steps() => "key, then password",
         _ => "only behind sshd",
     };
-    let exception = match denied.iter().all(|method| method != "password") {
-        true if !ssh.password => ", but a password over FTP",
-        true if !ssh.prompt => ", without a prompt",
-        _ => "",
-    };
-    [over_ssh, exception].concat()
+
+    let denies_password = denied.iter().any(|method| method == "password");
+    if denies_password || ssh.prompt {
+        return over_ssh.to_owned();
+    }
+    if ssh.password {
+        return format!("{over_ssh}, without a prompt");
+    }
+
+    let others = protocols::list("or", |protocol| match protocol {
+        Protocol::Ssh => false,
+        Protocol::Ftp | Protocol::Http => true,
+    });
+    format!("{over_ssh} over SSH, and a password where {others} is open")
 }

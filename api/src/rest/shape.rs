@@ -18,7 +18,8 @@ use super::json::known;
 use crate::error::ApiError;
 use crate::service::omitted::OmittedFields;
 use crate::service::records::RecordPolicy;
-use crate::service::visibility::visible_referrers;
+use crate::service::rule_input::portal_rights;
+use crate::service::visibility::{visible_description, visible_referrers};
 use crate::service::{AppliedChange, Caller, Service};
 
 /// The JSON representation of a kind of record.
@@ -110,8 +111,12 @@ pub(crate) struct RoleBody {
     total_sessions: Option<u64>,
     /// The ceiling in bytes for the sum of the users' `total_data_transfer`.
     total_transfer_size: Option<u64>,
+    /// The parts of the portal that the role's admins may grant to its users: some of `files`, `links`, `password`,
+    /// `keys` and `codes`, or `all`. A PUT that omits the list keeps it.
+    may_grant_portal: Option<Vec<String>>,
 }
 
+const MAY_GRANT_PORTAL: &str = "may_grant_portal";
 const CEILINGS: [&str; 3] = ["total_quota_size", "total_sessions", "total_transfer_size"];
 
 impl RoleBody {
@@ -149,6 +154,9 @@ pub(crate) struct RoleShown {
     /// The ceiling in bytes for the sum of the users' `total_data_transfer`.
     #[serde(skip_serializing_if = "Option::is_none")]
     total_transfer_size: Option<u64>,
+    /// The parts of the portal that the role's admins may grant to its users.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    may_grant_portal: Vec<String>,
     /// The names of the admins that have this role.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     admins: Vec<String>,
@@ -169,12 +177,17 @@ impl JsonRecord for RoleSpec {
 
     async fn spec(_service: &Service, _name: &Name, body: RoleBody) -> Result<Self, ApiError> {
         let [quota_size, sessions, transfer_size] = body.ceilings().map(Option::unwrap_or_default);
-        Ok(RoleSpec { description: body.description, ceilings: Ceilings { quota_size, sessions, transfer_size } })
+        Ok(RoleSpec {
+            description: body.description,
+            ceilings: Ceilings { quota_size, sessions, transfer_size },
+            may_grant_portal: portal_rights(MAY_GRANT_PORTAL, &body.may_grant_portal.unwrap_or_default())?,
+        })
     }
 
     fn omitted(body: &RoleBody) -> OmittedFields {
         let given = CEILINGS.into_iter().zip(body.ceilings());
-        let names = given.filter_map(|(name, ceiling)| ceiling.is_none().then_some(name)).collect();
+        let ceilings = given.filter_map(|(name, ceiling)| ceiling.is_none().then_some(name));
+        let names = ceilings.chain(body.may_grant_portal.is_none().then_some(MAY_GRANT_PORTAL)).collect();
         OmittedFields { names, ..OmittedFields::default() }
     }
 
@@ -182,6 +195,9 @@ impl JsonRecord for RoleSpec {
         let source = |at: usize| if omitted.names.contains(&CEILINGS[at]) { stored.ceilings } else { self.ceilings };
         let [quota_size, sessions, transfer_size] = std::array::from_fn(|at| source(at).amounts()[at]);
         self.ceilings = Ceilings { quota_size, sessions, transfer_size };
+        if omitted.names.contains(&MAY_GRANT_PORTAL) {
+            self.may_grant_portal.clone_from(&stored.may_grant_portal);
+        }
     }
 
     fn show(_service: &Service, caller: &Caller, state: &State, row: &Record<Self>) -> RoleShown {
@@ -194,7 +210,8 @@ impl JsonRecord for RoleSpec {
             total_transfer_size,
             base: Base::of(row),
             name: row.name.to_string(),
-            description: row.spec.description.clone(),
+            description: visible_description(caller, &row.spec),
+            may_grant_portal: row.spec.may_grant_portal.clone(),
             admins: by.admins,
             users: by.users,
         }

@@ -9,11 +9,12 @@ use flotilla_model::{User, UserPatch, UserSpec, Username};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::extract::{JsonBody, Page, QueryParams};
+use super::extract::{FromJsonBody, JsonBody, Page, QueryParams, deserialize_body};
 use super::json::{UserBody, UserShown};
 use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::ApiError;
+use crate::service::checks::PasswordKind;
 use crate::service::filesystem::WithSecret;
 use crate::service::input::UserInput;
 use crate::service::omitted::OmittedFields;
@@ -150,6 +151,34 @@ pub(super) async fn delete(
     let changed =
         service.delete_user(&caller, change_headers.request_id, username, change_headers.expected_revision).await?;
     Ok(done(&changed, "User deleted"))
+}
+
+/// A user's new password.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct PasswordReset {
+    password: String,
+    /// Whether `password` is `clear` text or a `hash`. The default, `auto`, detects it.
+    #[serde(default)]
+    password_kind: PasswordKind,
+}
+
+impl FromJsonBody for PasswordReset {
+    fn from_json(body: serde_json::Value) -> Result<Self, ApiError> {
+        deserialize_body(body)
+    }
+}
+
+pub(super) async fn reset_password(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    id_header: RequestIdHeader,
+    Path(username): Path<String>,
+    JsonBody(body): JsonBody<PasswordReset>,
+) -> Result<JsonResponse<Message>, ErrorResponse> {
+    let PasswordReset { password, password_kind } = body;
+    let changed = service.reset_password(&caller, id_header.request_id, &username, password, password_kind).await?;
+    Ok(done(&changed, "Password updated"))
 }
 
 /// Removes a user's password. A PUT cannot do this, because it keeps a password that is omitted or empty.

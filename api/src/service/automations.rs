@@ -14,6 +14,7 @@ use flotilla_proto::admin::v1;
 pub(super) use self::expected::EarlyArrivals;
 pub use self::trial::TestRequest;
 use super::actions::{ActionChange, ActionSelection};
+use super::reach::Changed;
 use super::records::{RecordPolicy, visible_record};
 use super::rows::PageRequest;
 use super::{AppliedChange, Caller, Service};
@@ -60,8 +61,12 @@ impl Service {
         let name = parse_name(&given.name)?;
         let put =
             |state: &State| Ok(Command::PutAutomation(Box::new(self.checked_put(caller, state, given, expected)?)));
+        let before = self.local_state();
         let changed = self.change_on(caller, id, put).await?;
-        self.warn_of_automation(&self.local_state(), &name);
+
+        let after = self.local_state();
+        self.warn_of_reach(caller, &before, &after, Changed::Automation(name.clone())).await;
+        self.warn_of_automation(&after, &name);
         Ok(changed)
     }
 
@@ -82,7 +87,10 @@ impl Service {
             return Err(ApiError::field("on", "it cannot change: add a new automation"));
         }
         let own_zone = self.core.as_ref().and_then(|core| core.config().time_zone.iana_name());
-        let spec = AutomationSpec { owner, ..fields::parse(given, own_zone.unwrap_or("UTC"))? };
+        let adopted = fields::names("adopt_users", &given.adopt_users, name::username)?;
+        let mut spec = AutomationSpec { owner, ..fields::parse(given, own_zone.unwrap_or("UTC"))? };
+        spec.replaced_users = before.as_ref().map(|row| row.spec.replaced_users.clone()).unwrap_or_default();
+        checks::adopt_users(state, &mut spec, &adopted)?;
         self.check_automation(caller, state, before.as_ref().map(|row| &row.spec), &spec)?;
         // The owner and the checks hold only for the record that was read.
         let expected = match (expected, before) {

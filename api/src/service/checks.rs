@@ -17,7 +17,6 @@ pub(crate) use password::{Password, is_lock, password, password_length};
 
 /// The largest uid or gid, as in SFTPGo.
 const MAX_ID: u32 = i32::MAX as u32;
-const PROTOCOLS: [&str; 3] = ["SSH", "FTP", "HTTP"];
 
 pub(crate) fn status(number: u32) -> Result<Status, ApiError> {
     match number {
@@ -88,7 +87,7 @@ pub(crate) fn filters(mut filters: Filters, feature_level: u32) -> Result<Filter
     let allowed_ip = networks("filters.allowed_ip", &filters.allowed_ip)?;
     let denied_ip = networks("filters.denied_ip", &filters.denied_ip)?;
     let denied_login_methods = super::login_methods::normalize(filters.denied_login_methods, feature_level)?;
-    one_of("filters.denied_protocols", &filters.denied_protocols, &PROTOCOLS)?;
+    one_of("filters.denied_protocols", &filters.denied_protocols, &crate::Protocol::FILTER_NAMES)?;
     Ok(Filters { allowed_ip, denied_ip, denied_login_methods, ..filters })
 }
 

@@ -18,6 +18,7 @@ use flotilla_session::credentials::directory::MonitoredDirectory;
 pub use self::answer::{Answer, Entry};
 pub use self::bounds::DirectoryBounds;
 pub use self::round::AnswerOutcome;
+pub(super) use self::user_json::denials_for_limits;
 use super::{AppliedChange, Caller, Service};
 use crate::access::Verb;
 use crate::error::{ApiError, Code};

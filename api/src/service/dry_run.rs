@@ -3,6 +3,7 @@
 mod access;
 mod address;
 mod limits;
+mod upload;
 
 use flotilla_model::{Command, CommandId, Entry, Envelope, Refusal, State, WallTime};
 

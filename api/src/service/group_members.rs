@@ -20,10 +20,10 @@ pub(super) async fn try_on_members(state: &State, put: Put<GroupSpec>) -> Result
     Ok(tried.map_err(|error| ApiError::new(Code::Internal, error.to_string()))??)
 }
 
-/// Warns of members who overlap with others or are locked out.
+/// Warns of members who are locked out.
 pub(super) async fn warn_of_members(state: &State, group: &Name) {
     let (state, group) = (state.clone(), group.clone());
-    let warnings = tokio::task::spawn_blocking(move || foreign_homes::warnings_for_group(&state, &group)).await;
+    let warnings = tokio::task::spawn_blocking(move || foreign_homes::lockout_warning(&state, &group)).await;
     warnings.into_iter().flatten().for_each(request_context::warn);
 }
 

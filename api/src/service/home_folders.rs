@@ -36,10 +36,17 @@ impl Service {
     }
 
     async fn make_folders_of(&self, caller: &Caller, user: &Arc<User>) -> Result<Vec<String>, ApiError> {
-        let FolderReport { made, problems } = match &self.core {
-            Some(core) => core.make_folders(user, Instant::now() + request_context::cap_timeout(TIMEOUT)).await,
-            None => FolderReport { made: Vec::new(), problems: vec!["this node serves no files".into()] },
+        // A tenant chooses the paths of its users' permissions, and a mounted folder may hold the files of others.
+        let in_mounts = caller.role.is_none();
+        let deadline = Instant::now() + request_context::cap_timeout(TIMEOUT);
+        let FolderReport { made, skipped, problems } = match &self.core {
+            Some(core) => core.make_folders(user, in_mounts, deadline).await,
+            None => FolderReport { problems: vec!["this node serves no files".into()], ..FolderReport::default() },
         };
+        for mount in skipped {
+            let why = if in_mounts { "it is read-only" } else { "only an admin without a role makes folders there" };
+            request_context::warn(format!("folders: the mount {} is left out, because {why}", sanitize(&mount)));
+        }
         if !made.is_empty() {
             let (by, username) = (caller.actor(), user.username.as_str());
             tracing::info!(sender = "admin", by, username, folders = made.join(", "), "folders were made");

@@ -16,7 +16,7 @@ pub use self::caller::Caller;
 pub(crate) use self::caller::split_actor;
 use self::caller::{local, of_admin};
 pub(super) use self::credentials::by_token;
-use self::credentials::{allows_source, by_api_key, by_certificate, caller_of_token};
+use self::credentials::{allows_source, by_api_key, by_bearer, by_certificate, caller_of_token};
 use self::password::basic;
 use super::{DEADLINE, STATUS_BARRIER, Service, request_context};
 use crate::access::{self, Credential, Verb};
@@ -96,7 +96,7 @@ impl Service {
             (Credential::Bearer(token), verb) => {
                 let auth = self.auth_state(verb).await?;
                 let state = self.founded_state().await?;
-                self.finish_authentication(&auth, by_token(&state, token, source))
+                self.finish_authentication(&auth, by_bearer(&state, token, source))
             }
             (Credential::ApiKey(text), verb) => {
                 let auth = self.auth_state(verb).await?;

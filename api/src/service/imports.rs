@@ -4,6 +4,7 @@
 mod folders;
 mod plan;
 mod records;
+mod refused;
 mod run;
 mod secrets;
 pub(crate) mod settle;

@@ -6,6 +6,7 @@
 mod bans;
 mod compare;
 mod flaws;
+mod links;
 mod wider;
 
 use flotilla_model::command::{
@@ -19,11 +20,12 @@ use flotilla_proto::admin::v1;
 use self::compare::Comparison;
 pub use self::compare::inherited_rows;
 pub(super) use self::flaws::range_meaning;
-pub use self::flaws::{flaws_of_settings, flaws_of_user};
+pub use self::flaws::{flaws_of_automation, flaws_of_folder, flaws_of_group, flaws_of_settings, flaws_of_user};
 use super::dry_run::apply_to_clone;
 use super::filesystem::WithSecret;
 use super::group_members::{idle_departures, try_on_members};
 use super::mounts::{mounts_of, take_quotas};
+use super::reach::Changed;
 use super::records::{RecordPolicy, delete_command, missing};
 use super::users::{MAX_PAGE, keep_role};
 use super::{Caller, Service, request_context, unsupported};
@@ -117,6 +119,29 @@ impl Service {
         self.preview_user(caller, UserChange::Update(UpdateUser { username, expected_revision, patch }), sealed).await
     }
 
+    /// Warns of the files that several updates make reachable together. A preview of one does not see the others.
+    pub async fn warn_of_joint_reach(
+        &self,
+        caller: &Caller,
+        updates: Vec<(Username, UserPatch)>,
+    ) -> Result<(), ApiError> {
+        caller.authorize(Verb::UpdateUser)?;
+        let before = self.state(false).await?;
+        let mut after = State::clone(&before);
+        let mut names = Vec::new();
+
+        for (username, mut patch) in updates {
+            patch.role.as_mut().map_or(Ok(()), |role| keep_role(caller, role))?;
+            names.push(username.clone());
+
+            let change = UserChange::Update(UpdateUser { username, expected_revision: None, patch });
+            after = self.try_user_change(caller, &after, change, None).await?;
+        }
+
+        self.warn_of_reach(caller, &before, &after, Changed::Users(names)).await;
+        Ok(())
+    }
+
     /// Like [`Self::preview_creation`], for [`Service::delete_user`].
     pub async fn preview_deletion(&self, caller: &Caller, deletion: DeleteUser) -> Result<Preview, ApiError> {
         caller.authorize(Verb::DeleteUser)?;
@@ -126,21 +151,37 @@ impl Service {
     async fn preview_user(
         &self,
         caller: &Caller,
-        mut change: UserChange,
+        change: UserChange,
         sealed: Option<Vec<u8>>,
     ) -> Result<Preview, ApiError> {
-        let (before, username) = (self.state(false).await?, change.username().clone());
-        unsupported::check_change(&before, &change)?;
-        if sealed.is_none() {
-            self.warn_of_dropped_store(&change);
-        }
-        let (owner, mounts) = (Referrer::User(username.clone()), take_quotas(mounts_of(&mut change)));
-        let command = self.user_command(caller, change, sealed).await?;
-        let (_, prepared) = self.plan_folders(caller, &before, &owner, &mounts)?;
-        let after = self.try_out(prepared, command).await?;
+        let before = self.state(false).await?;
+        let username = change.username().clone();
+        let after = self.try_user_change(caller, &before, change, sealed).await?;
+
+        self.warn_of_reach(caller, &before, &after, Changed::User(username.clone())).await;
         self.warn_of_user(caller, &before, &after, &username);
         let retention = self.preview_removals(&before, &after, &username).await;
         Ok(Preview { retention, ..self.preview(&before, after, Subject::User(username)).await? })
+    }
+
+    /// Returns the state after a change of a user that has passed all of the real change's guards.
+    pub(super) async fn try_user_change(
+        &self,
+        caller: &Caller,
+        before: &State,
+        mut change: UserChange,
+        sealed: Option<Vec<u8>>,
+    ) -> Result<State, ApiError> {
+        unsupported::check_change(before, &change)?;
+        if sealed.is_none() {
+            self.warn_of_dropped_store(&change);
+        }
+
+        let owner = Referrer::User(change.username().clone());
+        let mounts = take_quotas(mounts_of(&mut change));
+        let command = self.user_command(caller, change, sealed).await?;
+        let (_, prepared) = self.plan_folders(caller, before, &owner, &mounts)?;
+        self.try_out(prepared, command).await
     }
 
     /// Returns what the creation of a group or a folder would do.
@@ -200,6 +241,7 @@ impl Service {
         let after = self.try_out(prepared, S::put(put)).await?;
         S::warn_between(before, &after, &name);
         if let Subject::Group(name) = &subject {
+            self.warn_of_reach(caller, before, &after, Changed::Group(name.clone())).await;
             super::group_members::warn_of_members(&after, name).await;
         }
         self.preview(before, after, subject).await

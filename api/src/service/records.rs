@@ -298,6 +298,9 @@ impl Service {
         changed: &AppliedChange,
     ) {
         let after = self.local_state();
+        if S::KIND == RecordKind::Group {
+            self.warn_of_reach(caller, before, &after, super::reach::Changed::Group(name.clone())).await;
+        }
         S::warn_between(before, &after, name);
         // The report must not count a later change of somebody else.
         let is_latest = after.record::<S>(name).is_some_and(|row| row.revision <= changed.index);

@@ -140,8 +140,14 @@ const MAX_WARNINGS: usize = 10;
 pub(crate) fn warn(text: String) {
     let _ = CONTEXT.try_with(|context| {
         let mut all = context.warnings.borrow_mut();
-        if all.len() < MAX_WARNINGS && !all.contains(&text) {
+        if all.contains(&text) {
+            return;
+        }
+
+        if all.len() < MAX_WARNINGS {
             all.push(text);
+        } else {
+            all[MAX_WARNINGS - 1] = "more warnings are left out".into();
         }
     });
 }

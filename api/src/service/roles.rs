@@ -1,4 +1,4 @@
-//! Lists the overlaps between roles, and warns of ceilings that a role's users exceed already.
+//! Lists the overlaps between roles, and warns of what a role's users keep when the role is narrowed.
 
 use std::sync::Arc;
 
@@ -37,6 +37,8 @@ impl Service {
 
 impl RecordPolicy for RoleSpec {
     fn warn(state: &State, name: &Name, before: &Self, after: &Self) {
+        warn_of_kept_portal(state, name, before, after);
+
         let (was, is, allotted) = (before.ceilings.amounts(), after.ceilings.amounts(), state.allotted(name));
         for (at, field) in ["total_quota_size", "total_sessions", "total_transfer_size"].into_iter().enumerate() {
             if is[at] == 0 || is[at] == was[at] {
@@ -52,6 +54,26 @@ impl RecordPolicy for RoleSpec {
             if allotted[at] > u128::from(is[at]) {
                 request_context::warn(format!("{field}: the users have {} already, and keep it", allotted[at]));
             }
+        }
+    }
+}
+
+/// Names the users who have a part of the portal that their role may no longer grant.
+fn warn_of_kept_portal(state: &State, role: &Name, before: &RoleSpec, after: &RoleSpec) {
+    const MAX_NAMED: usize = 10;
+
+    for right in before.may_grant_portal.iter().filter(|right| !after.may_grant_portal.contains(right)) {
+        let mut holders = state.referrers(RecordKind::Role, role).filter_map(|referrer| match referrer {
+            Referrer::User(username) => state.user(username).filter(|user| user.own_rules().portal.contains(right)),
+            _ => None,
+        });
+        let names = Vec::from_iter(holders.by_ref().take(MAX_NAMED).map(|user| user.username.as_str())).join(", ");
+        let more = if holders.next().is_some() { " and more" } else { "" };
+
+        if !names.is_empty() {
+            request_context::warn(format!(
+                "may_grant_portal: these users keep the right {right} until an admin changes them: {names}{more}"
+            ));
         }
     }
 }

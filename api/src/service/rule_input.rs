@@ -41,6 +41,15 @@ pub(crate) fn folder_name(text: &str) -> Result<Name, ApiError> {
     name::record_name(text).map_err(|error| ApiError::field("virtual_folders", format_args!("{text:?}: {error}")))
 }
 
+/// Reads a list of the portal's parts, and returns them in their usual order. `all` stands for each.
+pub(crate) fn portal_rights(field: &'static str, rights: &[String]) -> Result<Vec<String>, ApiError> {
+    let given = Vec::from_iter(rights.iter().map(|right| right.trim().to_lowercase()));
+    checks::one_of(field, &given, &[&PortalRight::NAMES[..], &["all"]].concat())?;
+
+    let is_given = |name: &&str| given.iter().any(|right| right == name || right == "all");
+    Ok(PortalRight::NAMES.into_iter().filter(is_given).map(String::from).collect())
+}
+
 fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
     match &mut rule {
         Rule::Mounts(mounts) => {
@@ -60,19 +69,14 @@ fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {
         }
         Rule::TransferQuota(quota) => normalize_transfer(quota),
         Rule::TwoFactorProtocols(protocols) => {
-            checks::one_of("filters.two_factor_protocols", protocols, &["SSH", "FTP", "HTTP"])?;
+            checks::one_of("filters.two_factor_protocols", protocols, &crate::Protocol::FILTER_NAMES)?;
             *protocols = distinct(protocols.iter().cloned());
         }
         Rule::FtpUploadEnd(word) | Rule::FtpAscii(word) => *word = word.trim().to_lowercase(),
         Rule::FtpDataAddresses(ranges) => {
             *ranges = distinct(checks::networks("filters.ftp_data_addresses", ranges)?.into_iter());
         }
-        Rule::Portal(rights) => {
-            let given = Vec::from_iter(rights.iter().map(|right| right.trim().to_lowercase()));
-            checks::one_of("filters.portal", &given, &[&PortalRight::NAMES[..], &["all"]].concat())?;
-            let is_given = |name: &&str| given.iter().any(|right| right == name || right == "all");
-            *rights = PortalRight::NAMES.into_iter().filter(is_given).map(String::from).collect();
-        }
+        Rule::Portal(rights) => *rights = portal_rights("filters.portal", rights)?,
         Rule::WebClient(denials) => {
             checks::one_of("filters.web_client", denials, &flotilla_model::WEB_CLIENT_DENIALS)?;
             *denials = distinct(denials.iter().cloned());

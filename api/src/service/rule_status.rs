@@ -6,9 +6,9 @@ use std::time::Duration;
 use flotilla_archive::text;
 use flotilla_auth::name;
 use flotilla_model::RetentionStage::{Finished, Open};
-use flotilla_model::command::{RulesCommand, RulesStep};
+use flotilla_model::command::{RulesCommand, RulesStep, UpdateUser, UserChange};
 use flotilla_model::{
-    Command, RequestId, Retention, RetentionCounts, State, TransferQuota, Transferred, User, WallTime,
+    Command, RequestId, Retention, RetentionCounts, Rule, State, TransferQuota, Transferred, User, UserPatch, WallTime,
 };
 use flotilla_proto::admin::v1;
 use flotilla_session::VPath;
@@ -61,12 +61,20 @@ impl Service {
         request: &v1::PreviewRetentionRunRequest,
     ) -> Result<v1::PreviewRetentionRunResponse, ApiError> {
         caller.authorize(Verb::UpdateUser)?;
-        let (state, user) = self.find(caller, &request.username, false).await?;
-        let user = with_trial_rule(user, request)?;
+        let (state, mut user) = self.find(caller, &request.username, false).await?;
+        if !request.path.is_empty() || request.hours > 0 {
+            let after = self.try_user_change(caller, &state, rule_change(&user, request)?, None).await?;
+            user = after.user(&user.username).cloned().unwrap_or(user);
+        }
+
         if !user.has_retention() {
             return Err(ApiError::field("retention", format_args!("{} has no rule in force", user.username)));
         }
-        self.expired_files(&state, user).await
+
+        let mut preview = self.expired_files(&state, Arc::clone(&user)).await?;
+        let flaws = super::preview::flaws_of_user(&state, &user, self.storage_folders());
+        preview.skipped.extend(flaws.iter().filter_map(|flaw| flaw.strip_prefix("retention: ")).map(String::from));
+        Ok(preview)
     }
 
     /// Lists what a run would remove for `user`, whose record need not be stored.
@@ -95,18 +103,18 @@ impl Service {
     }
 }
 
-/// Returns the user with the request's rule, if it has one.
-fn with_trial_rule(mut user: Arc<User>, request: &v1::PreviewRetentionRunRequest) -> Result<Arc<User>, ApiError> {
-    if request.path.is_empty() && request.hours == 0 {
-        return Ok(user);
-    }
+/// Returns the change that would store the request's rule.
+fn rule_change(user: &User, request: &v1::PreviewRetentionRunRequest) -> Result<UserChange, ApiError> {
     let folder = VPath::parse(request.path.as_bytes()).ok().filter(|_| request.path.starts_with('/'));
     let folder = folder.ok_or_else(|| ApiError::field("path", "must be an absolute path"))?;
     let path = String::from_utf8_lossy(&folder.absolute()).into_owned();
-    let rules = &mut Arc::make_mut(&mut user).rules.retention;
+
+    let mut rules = user.own_rules().retention.clone();
     rules.retain(|rule| rule.path != path);
     rules.push(Retention { path, hours: request.hours, delete_empty_dirs: request.delete_empty_dirs });
-    Ok(user)
+
+    let patch = UserPatch { rules: vec![Rule::Retention(rules)], ..UserPatch::default() };
+    Ok(UserChange::Update(UpdateUser { username: user.username.clone(), expected_revision: None, patch }))
 }
 
 pub fn transfer_usage(state: &State, user: &User) -> v1::GetTransferUsageResponse {

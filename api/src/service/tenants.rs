@@ -61,6 +61,10 @@ impl Service {
 
     /// Adds whether a claimed home is empty, because the log knows nothing of files that other programs put there.
     async fn tenant_command(&self, change: TenantChange) -> Result<Command, ApiError> {
+        if let UserChange::Create(create) = &change.change {
+            super::user_names::check_for_tenant(&*self.state(false).await?, create)?;
+        }
+
         let state = self.local_state();
         let home = claimed_home(&state, &change.change).filter(|_| state.feature_level() >= REMEMBERS);
         let Some((home, core)) = home.zip(self.core.as_ref()) else { return Ok(Command::ChangeOfRole(change)) };

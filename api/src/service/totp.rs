@@ -32,7 +32,7 @@ impl Service {
         Service { codes: Some(codes), ..self }
     }
 
-    /// Sets or removes a user's secret. Empty `protocols` stand for SSH and FTP.
+    /// Sets or removes a user's secret. Empty `protocols` stand for all.
     pub async fn set_user_totp(
         &self,
         caller: &Caller,
@@ -42,9 +42,11 @@ impl Service {
         protocols: Vec<String>,
     ) -> Result<AppliedChange, ApiError> {
         caller.authorize(Verb::SetUserTotp)?;
-        let (username, all) = (name::username(username)?, ["SSH", "FTP"]);
-        checks::one_of("protocols", &protocols, &["SSH", "FTP", "HTTP"])?;
-        let protocols = if protocols.is_empty() { all.map(String::from).into() } else { protocols };
+        let username = name::username(username)?;
+        checks::one_of("protocols", &protocols, &crate::Protocol::FILTER_NAMES)?;
+        // Any other protocol implies the portal, which older nodes do not know.
+        let all = crate::Protocol::FILTER_NAMES.into_iter().filter(|name| *name != flotilla_model::HTTP);
+        let protocols = if protocols.is_empty() { all.map(String::from).collect() } else { protocols };
         let owner = TotpOwner::User(username.clone());
         let command = |state: &State| {
             let user =

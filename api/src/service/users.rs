@@ -9,10 +9,12 @@ use flotilla_model::{
     AccountId, LogIndex, Name, Referrer, RequestId, SealedSecret, State, User, UserPatch, UserSpec, Username, WallTime,
 };
 
+use super::checks::PasswordKind;
 use super::filesystem::WithSecret;
 use super::mounts::{mounts_of, take_quotas};
 use super::omitted::OmittedFields;
 use super::preview::Subject;
+use super::reach::Changed;
 use super::retry::retry_on_mismatch;
 use super::rows::PageRequest;
 use super::{AppliedChange, Caller, Service, request_context, wall_ms};
@@ -141,6 +143,43 @@ impl Service {
         self.change_user(caller, id, change, sealed).await
     }
 
+    /// Replaces a user's password. A first password opens a new way in, so it needs the permission to change users.
+    pub async fn reset_password(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        username: &str,
+        password: String,
+        kind: PasswordKind,
+    ) -> Result<AppliedChange, ApiError> {
+        caller.authorize(Verb::ResetPassword)?;
+        if password.is_empty() {
+            return Err(ApiError::field("password", "it must not be empty"));
+        }
+
+        let hash = self.hash(password, kind).await?;
+        let patch = UserPatch { password_hash: Some(Some(hash)), ..UserPatch::default() };
+        retry_on_mismatch(id, None, |id| self.try_reset(caller, id, username, patch.clone())).await
+    }
+
+    async fn try_reset(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        username: &str,
+        patch: UserPatch,
+    ) -> Result<AppliedChange, ApiError> {
+        let (_, user) = self.find(caller, username, false).await?;
+        self.refuse_unused_password(caller, &user.username, &patch)?;
+        if user.password_hash.is_none() && caller.authorize(Verb::UpdateUser).is_err() {
+            let text = format!("{} has no password, and a first one needs the permission edit_users", user.username);
+            return Err(ApiError::new(Code::Forbidden, text));
+        }
+
+        let update = UpdateUser { username: user.username.clone(), expected_revision: Some(user.revision), patch };
+        self.change_user(caller, id, UserChange::Update(update), None).await
+    }
+
     pub async fn delete_user(
         &self,
         caller: &Caller,
@@ -179,6 +218,7 @@ impl Service {
         self.prepare_folders(caller, id, &owner, &mounts, &command).await?;
         let changed = self.change(caller, id, command).await?;
         let after = self.local_state();
+        self.warn_of_reach(caller, &before, &after, Changed::User(username.clone())).await;
         self.warn_of_user(caller, &before, &after, &username);
         // The report must not count a later change of somebody else.
         if after.user(&username).is_none_or(|user| user.revision <= changed.index) {
@@ -187,17 +227,14 @@ impl Service {
         Ok(changed)
     }
 
-    /// Adds the warnings about a user's retention, places and void values to the response.
+    /// Adds the warnings about a user's name, retention and void values to the response.
     pub(super) fn warn_of_user(&self, caller: &Caller, before: &State, state: &State, username: &Username) {
+        super::user_names::warn(caller, before, state, username);
         let before = before.user(username);
         if let Some(before) = before {
             super::retention_changes::warn_of_user(state, before, state.user(username).map(|after| &**after));
         }
         let Some(after) = state.user(username) else { return };
-        // The warning may name another tenant's user.
-        if caller.role.is_none() && before.is_none_or(|before| has_new_places(before, after)) {
-            super::foreign_homes::warn_of_member(state, after);
-        }
         if before.and_then(|user| user.password_hash.as_ref()) != after.password_hash.as_ref()
             && let Some(why) = self.unused_password(after)
         {
@@ -215,11 +252,6 @@ impl Service {
             _ => {}
         }
     }
-}
-
-fn has_new_places(before: &User, after: &User) -> bool {
-    let has_new_mount = after.rules.mounts.iter().any(|mount| !before.rules.mounts.contains(mount));
-    before.home != after.home || before.role != after.role || has_new_mount
 }
 
 /// Adds a warning to the response if a changed value has no effect, because the user's primary group replaces it.

@@ -1,6 +1,8 @@
-//! Decides which groups, folders and automations an admin with a role sees, and which of their users.
+//! Decides which groups, folders, roles and automations an admin with a role sees, and which of their users.
 
-use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Membership, Name, RecordKind, Referrer, State, User};
+use flotilla_model::{
+    AutomationSpec, FolderSpec, GroupSpec, Membership, Name, RecordKind, Referrer, RoleSpec, State, User,
+};
 
 use super::Caller;
 
@@ -26,9 +28,15 @@ pub fn sees_record(caller: &Caller, state: &State, kind: RecordKind, name: &Name
             let row = state.record::<AutomationSpec>(name);
             return caller.role.is_none() || row.is_some_and(|row| row.spec.owner == caller.role);
         }
+        RecordKind::Role => return caller.role.as_ref().is_none_or(|own| own == name),
         _ => return true,
     };
     caller.role.is_none() || is_only_a_name || applies_to_own_user(caller, state, kind, name)
+}
+
+/// Returns a role's description. The role's own admins get none, because it may hold the operator's notes on them.
+pub(crate) fn visible_description(caller: &Caller, role: &RoleSpec) -> String {
+    if caller.role.is_none() { role.description.clone() } else { String::new() }
 }
 
 fn applies_to_own_user(caller: &Caller, state: &State, kind: RecordKind, name: &Name) -> bool {

@@ -399,7 +399,7 @@ async fn an_admin_with_a_role_gives_no_home_beyond_it() {
 
 #[tokio::test]
 async fn what_concerns_the_users_of_all_roles_is_not_for_an_admin_with_a_role() {
-    use flotilla_api::access::{CALLS, PERMISSIONS, Verb};
+    use flotilla_api::access::{CALLS, PERMISSIONS, RecordAction, Verb};
     use flotilla_api::rest::ROUTES;
     let server = Server::start().await;
     assert_eq!(server.send(Method::POST, "/roles", &json!({"name": "east"})).await.status, StatusCode::CREATED);
@@ -407,13 +407,14 @@ async fn what_concerns_the_users_of_all_roles_is_not_for_an_admin_with_a_role() 
     server.add_admin("ann", json!({"role": "east", "permissions": held})).await;
     let token = server.admin_token("ann").await;
     let judged = |verb: Verb| !matches!(verb, Verb::Login | Verb::Logout);
+    let get_role = Verb::Record(RecordAction::Get, flotilla_model::RecordKind::Role);
     for (path, verb) in CALLS.iter().filter(|(_, verb)| judged(*verb)) {
-        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*");
+        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*") && *verb != get_role;
         let code = crate::access::verb_of_call(&server, path, Some(&token)).await;
         assert_eq!(code == tonic::Code::PermissionDenied, forbidden, "{path}: {code:?}");
     }
     for (method, path, verb) in ROUTES.iter().filter(|(.., verb)| judged(*verb)) {
-        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*");
+        let forbidden = verb.concerns_all_users() || verb.permission() == Some("*") && *verb != get_role;
         let status = crate::access::route(&server, method, path, Some(&token)).await;
         assert_eq!(status == StatusCode::FORBIDDEN, forbidden, "{method} {path}: {status}");
     }

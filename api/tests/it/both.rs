@@ -60,7 +60,7 @@ fn changes(verb: Verb) -> bool {
         ListBans | CheckDirectories => false,
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
         ListAuthorities => false,
-        ResendActions | DismissActions | RemoveUpload | RevokeLink | ChangePassword => true,
+        ResendActions | DismissActions | RemoveUpload | RevokeLink | ChangePassword | ResetPassword => true,
         ListActions | ListUploads | ListLinks => false,
         CreateUser | UpdateUser | DeleteUser | KillSession | ScanQuota | CreateToken | DeleteToken | Login | Logout
         | ReleaseAddress | Load | CreateJoinToken | TransferLeadership | DrainNode | RemoveNode | RotateHostKeys

@@ -46,4 +46,5 @@ mod tls;
 mod unserved;
 mod uploads;
 mod user_search;
+mod wider_access;
 mod without_quorum;

@@ -65,11 +65,13 @@ impl History {
         search.numbers = crate::run::overlap(&search.numbers, &(1..=state.last_event_number()));
         let (mut sources, mut found) = (Sources::window_first(self, state), Found::default());
         let (limit, end) = (search.limit, Instant::now() + self.cap_timeout(PAGE_TIME));
+        let role_since = state.role_since(&search.filter.role);
         while !search.numbers.is_empty() && limit > 0 {
             search.limit = limit - found.events.len();
             let (through, answer) = sources.read_next(&search, Request::Events).await;
             let events = if let Some(Answer::Events(events)) = answer { events } else { Vec::new() };
-            let mut numbered = events.into_iter().map(|event| (event.number, event));
+            let of_this_role = events.into_iter().filter(|event| event.index >= role_since);
+            let mut numbered = of_this_role.map(|event| (event.number, event));
             let full_at = numbered.find_map(|(number, event)| (!found.add(event, limit)).then_some(number));
             search.numbers = search.beyond(full_at.unwrap_or(through));
             if full_at.is_some() || Instant::now() >= end {
@@ -114,6 +116,7 @@ impl History {
     /// Only the filter's user, role and times count. The times are widened to whole days in UTC.
     pub async fn totals(&self, state: &Arc<State>, filter: EventFilter) -> Result<(Totals, Vec<Gap>), TooManyTotals> {
         let EventFilter { username, role, from_time, until_time, .. } = filter;
+        let from_time = from_time.max(role_created_at(state, &role));
         let (from_time, until_time) =
             (from_time - from_time % DAY_MS, until_time.div_ceil(DAY_MS).saturating_mul(DAY_MS));
         let filter = EventFilter { username, role, from_time, until_time, ..EventFilter::default() };
@@ -136,4 +139,10 @@ impl History {
     fn cap_timeout(&self, longest: Duration) -> Duration {
         self.deadline.map_or(longest, |deadline| deadline.saturating_duration_since(Instant::now()).min(longest))
     }
+}
+
+/// Returns the time before which a role's name may have been another role's, or 0.
+fn role_created_at(state: &State, role: &str) -> u64 {
+    let name = flotilla_model::Name::parse(role).ok();
+    name.and_then(|name| state.record::<flotilla_model::RoleSpec>(&name)).map_or(0, |row| row.created_at)
 }

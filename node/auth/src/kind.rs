@@ -53,6 +53,7 @@ pub(crate) fn parse(text: &str) -> Result<Hash, HashError> {
         HashKind::Yescrypt => yescrypt::parse(text),
         HashKind::Scrypt => scrypt::parse(text),
         HashKind::Pbkdf2 => pbkdf2::parse(text),
+        HashKind::Digest if text.starts_with("$salted-") => digest::parse_salted(text),
         HashKind::Digest if text.starts_with('$') => phpass::parse(text),
         HashKind::Digest => digest::parse(text),
     };

@@ -4,6 +4,7 @@
 pub mod algorithms;
 pub mod certificate;
 pub mod decoy;
+pub mod foreign;
 pub mod key;
 mod kind;
 pub mod name;

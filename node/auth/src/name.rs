@@ -47,5 +47,6 @@ pub fn cases(username: &Username) -> Vec<[char; 2]> {
 }
 
 fn composed(typed: &str) -> Cow<'_, str> {
-    if typed.is_ascii() { typed.into() } else { typed.nfc().collect() }
+    // Normalization sorts accents, and cannot make a valid name of so long a text.
+    if typed.len() > crate::text::MAX_VALUE_BYTES || typed.is_ascii() { typed.into() } else { typed.nfc().collect() }
 }

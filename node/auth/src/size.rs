@@ -1,6 +1,7 @@
 //! Parses and formats sizes and rates, with binary or decimal units.
 
 use crate::number::{MIN_BARE_BYTES, ungrouped};
+use crate::text::check_length;
 
 /// The divisor of a rate with a unit. Limits count 1,000 bytes, but released commands must store the same numbers.
 const KILOBYTE: u64 = 1024;
@@ -15,6 +16,7 @@ pub struct Reading {
 
 /// Reads a size in bytes: `10MiB`, `10M` (the same), `1.5 GiB`, `1,5 GiB`, `10MB` (10,000,000) or `10 485 760`.
 pub fn read(text: &str) -> Result<Reading, String> {
+    check_length(text)?;
     let (number, unit) = split(text);
     let factor = factor(unit).ok_or_else(|| format!("{unit:?} is not a unit: use KiB MiB GiB TiB or KB MB GB TB"))?;
     let Reading { value, doubt } = multiply(text, number, factor)?;
@@ -30,6 +32,7 @@ pub fn parse(text: &str) -> Result<u64, String> {
 
 /// Reads a rate in kilobytes per second: `500` and `4 Mbit/s` are 500, `10MiB/s` is 10240, and `128KB` is 125.
 pub fn read_rate(text: &str) -> Result<Reading, String> {
+    check_length(text)?;
     let text = text.trim();
     let size = text.strip_suffix("/s").unwrap_or(text);
     let (number, unit) = split(size);

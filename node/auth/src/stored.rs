@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use crate::foreign;
+
 /// The algorithm of a password hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HashKind {
@@ -62,7 +64,7 @@ pub enum PasswordForm {
 }
 
 /// The prefixes of the known kinds. Schemes in braces are case-insensitive.
-const PREFIXES: [(&str, HashKind); 34] = [
+const PREFIXES: [(&str, HashKind); 36] = [
     ("$argon2id$", HashKind::Argon2id),
     ("$argon2i$", HashKind::Argon2),
     ("$argon2d$", HashKind::Argon2),
@@ -71,6 +73,7 @@ const PREFIXES: [(&str, HashKind); 34] = [
     ("$2b$", HashKind::Bcrypt),
     ("$2x$", HashKind::Bcrypt),
     ("$2y$", HashKind::Bcrypt),
+    ("$wp$2y$", HashKind::Bcrypt),
     ("$1$", HashKind::Md5Crypt),
     ("$apr1$", HashKind::Md5Crypt),
     ("$5$", HashKind::ShaCrypt),
@@ -83,6 +86,7 @@ const PREFIXES: [(&str, HashKind); 34] = [
     ("$pbkdf2-", HashKind::Pbkdf2),
     ("$P$", HashKind::Digest),
     ("$H$", HashKind::Digest),
+    ("$salted-", HashKind::Digest),
     // Django's.
     ("argon2$argon2id$", HashKind::Argon2id),
     ("argon2$", HashKind::Argon2),
@@ -134,15 +138,28 @@ pub fn contains_hash(text: &str) -> bool {
     let is_of_hash = |c: char| c.is_ascii() && (is_digest(c as u8) || ",${}".contains(c));
     let is_mysql = |rest: &str| rest.get(..40).is_some_and(is_hex);
     text.split('*').skip(1).any(is_mysql)
+        || text.split(|c| !is_of_hash(c) && c != '@').filter_map(foreign::convert).any(|hash| native(&hash).is_some())
         || text.split(|c| !is_of_hash(c)).map(|run| run.trim_end_matches([',', '$', '}'])).any(|run| {
             run.contains(['$', '{'])
-                && (0..run.len().saturating_sub(MIN_TRUNCATED_LEN)).any(|at| known(&run[at..]).is_some())
+                && (0..run.len().saturating_sub(MIN_TRUNCATED_LEN)).any(|at| native(&run[at..]).is_some())
         })
 }
 
-/// Returns a known hash in its stored form, without LDAP's or Django's wrapper prefix and with its scheme in uppercase.
+/// Returns whether a text that [`read`] does not take for a hash could still be one. Every digest needs a long run of
+/// encoded bytes, but so do generated passwords.
+pub fn may_be_hash(text: &str) -> bool {
+    let is_of_words = |byte: &u8| byte.is_ascii_lowercase() || b"-_.".contains(byte);
+    let is_encoded = |run: &[u8]| run.len() >= MIN_DIGEST_LEN && !run.iter().all(is_of_words);
+    let has_digest = text.as_bytes().split(|byte| !is_digest(*byte)).any(is_encoded);
+    has_digest || foreign::split_scheme(text).is_some() || text.contains(char::is_control)
+}
+
+/// Returns a known hash in its stored form, without another product's wrapper and with its scheme in uppercase.
 pub fn canonical(hash: &str) -> Cow<'_, str> {
     let hash = trimmed(hash);
+    if let Some(converted) = foreign::convert(hash) {
+        return converted.into();
+    }
     let within = |head| strip_scheme(head, hash).filter(|rest| rest.starts_with('$'));
     let hash = ["{CRYPT}", "argon2", "bcrypt$"].into_iter().find_map(within).unwrap_or(hash);
     match hash.split_once('}').filter(|_| hash.starts_with('{')) {
@@ -158,6 +175,9 @@ pub fn kind_by_prefix(text: &str) -> Option<HashKind> {
 
 /// Returns whether SFTPGo can verify this hash. SFTPGo treats most other hashes as plaintext passwords.
 pub fn is_known_to_sftpgo(hash: &str) -> bool {
+    if foreign::is_newer_form(hash) {
+        return false;
+    }
     let crypts = ["$argon2id$", "$2a$", "$1$", "$apr1$", "$5$", "$6$", "$y$", "$pbkdf2-"];
     let in_small_hex = |digest: &str| is_hex(digest) && !digest.bytes().any(|digit| digit.is_ascii_uppercase());
     crypts.iter().any(|head| hash.starts_with(head)) && !crate::kind::pbkdf2::is_passlib_format(hash)
@@ -165,12 +185,21 @@ pub fn is_known_to_sftpgo(hash: &str) -> bool {
 }
 
 fn known(text: &str) -> Option<HashKind> {
+    native(foreign::convert(text).as_deref().unwrap_or(text))
+}
+
+/// Returns the kind of a hash that needs no conversion.
+fn native(text: &str) -> Option<HashKind> {
     if text.strip_prefix('*').is_some_and(|rest| rest.len() == 40 && is_hex(rest)) {
         return Some(HashKind::Digest);
     }
-    if let Some(rest) = strip_scheme("{CRYPT}", text) {
+    if let Some(mut rest) = strip_scheme("{CRYPT}", text) {
+        // One call for each repeated scheme would overflow the stack.
+        while let Some(inner) = strip_scheme("{CRYPT}", rest) {
+            rest = inner;
+        }
         let is_des = rest.len() == 13 && rest.bytes().all(is_crypt);
-        return known(rest).or(is_des.then_some(HashKind::DesCrypt));
+        return native(rest).or(is_des.then_some(HashKind::DesCrypt));
     }
     let kind = kind_by_prefix(text)?;
     let digest = text.rsplit(['$', '}']).next().unwrap_or_default();

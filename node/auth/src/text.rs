@@ -8,6 +8,9 @@ use std::path::Path;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 pub use flotilla_model::is_hidden;
 
+/// The most bytes of one typed value, such as a size, a date or a mount. The longest mount fits with all its escapes.
+pub const MAX_VALUE_BYTES: usize = 8 << 10;
+
 /// An error from decoding text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TextError {
@@ -47,6 +50,14 @@ pub fn read_small(file: &Path) -> io::Result<String> {
         return Err(io::Error::other("it is longer than 1 MiB"));
     }
     decode_commented(&bytes).map(Cow::into_owned).map_err(io::Error::other)
+}
+
+/// Refuses a typed value that is too long to be read.
+pub fn check_length(text: &str) -> Result<(), String> {
+    if text.len() > MAX_VALUE_BYTES {
+        return Err(format!("it is longer than {MAX_VALUE_BYTES} bytes"));
+    }
+    Ok(())
 }
 
 /// Splits text at LF, CR LF or CR. Each CR LF yields an extra empty line.

@@ -33,6 +33,7 @@ pub fn enrolment_uri(name: &str, secret: &str) -> String {
 
 /// Decodes a secret, or the `otpauth:` address that holds one. Case, spaces, dashes and padding do not matter.
 pub fn decode(text: &str) -> Result<Secret, InvalidSecret> {
+    crate::text::check_length(text).map_err(|_| InvalidSecret::Length)?;
     let text = text.trim().to_ascii_uppercase();
     let text = if text.starts_with("OTPAUTH:") { secret_in_address(&text)? } else { &text };
     let letters = text.replace("%3D", "").replace(|c: char| c.is_whitespace() || c == '-', "");

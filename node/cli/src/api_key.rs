@@ -13,7 +13,7 @@ use super::output::{Data, Output};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum ApiKeyCommand {
-    /// Creates a key and prints it once. Clients send it in the header `X-SFTPGO-API-KEY`.
+    /// Creates a key and prints it once. Clients send it like a token, or in the header `X-SFTPGO-API-KEY`.
     #[command(alias = "create")]
     Add {
         /// The key's id.

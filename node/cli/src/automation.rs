@@ -148,7 +148,16 @@ async fn list(client: &Client) -> Result<Output, CliError> {
         row["steps"] = json!(flotilla_api::human::automation::steps(one));
         row
     };
-    Ok(Output::preformatted(to_json(&all), table(COLUMNS, &Vec::from_iter(all.iter().map(row)))))
+
+    let mut warnings = Vec::new();
+    for one in &all {
+        for user in one.status.iter().flat_map(|status| &status.removed_users) {
+            warnings.push(format!("{} names the removed user {user}", one.name));
+        }
+    }
+
+    let text = table(COLUMNS, &Vec::from_iter(all.iter().map(row)));
+    Ok(Output::preformatted(to_json(&all), text).with_warnings(&warnings))
 }
 
 fn show(automation: v1::Automation) -> Output {

@@ -1,6 +1,7 @@
 //! `flotilla import …`: plans, applies and undoes imports of users.
 
 mod apply;
+mod doubts;
 mod follow;
 mod link;
 mod lookup;
@@ -13,6 +14,7 @@ mod revocations;
 mod round;
 mod secrets;
 mod spot_checks;
+mod suspensions;
 mod undo;
 mod verdicts;
 
@@ -89,6 +91,11 @@ pub enum ImportCommand {
         #[arg(long)]
         all: bool,
     },
+    /// Ends the alerts about a source whose import with --every was stopped on purpose. Its users stay.
+    Unfollow {
+        /// The source's name, as shown by `import list`.
+        source: String,
+    },
     /// Lists the sources and the state of their last runs.
     List,
 }
@@ -107,6 +114,9 @@ pub(super) async fn run(command: ImportCommand, globals: &Globals) -> Result<Out
         }
         ImportCommand::Undo { source, all } => {
             return undo::run(&mut RetryingClient::connect(globals).await?, &source, all).await;
+        }
+        ImportCommand::Unfollow { source } => {
+            return follow::end(&mut RetryingClient::connect(globals).await?, &source).await;
         }
         ImportCommand::List => return Ok(report::sources(&RetryingClient::connect(globals).await?.sources().await?)),
         ImportCommand::Sql(sql) => return from_sql(sql, globals).await,
@@ -146,7 +156,7 @@ async fn from_source(
     }
     let name = options.source.clone().unwrap_or(name);
     let path = options.plan.clone().unwrap_or_else(|| format!("{name}.plan").into());
-    let job = Job { name, path, source, mapping, options };
+    let job = Job { name, path, source, mapping, options, doubts: doubts::Doubts::default() };
     if let Some(pause) = options.every {
         follow::run(&job, pause, globals).await;
     }

@@ -1,5 +1,6 @@
 //! Prints what a change would do, for `--dry-run`.
 
+use flotilla_api::human::examples::example_of_setting;
 use flotilla_proto::admin::v1;
 use serde_json::json;
 use tonic::{Response, Status};
@@ -11,11 +12,12 @@ pub(crate) type Answer = Result<Response<v1::UpdatePreview>, Status>;
 
 /// Describes one changed value, such as `  quota_size: 1 GiB -> 2 GiB`.
 pub(crate) fn change_line(v1::ValueChange { field, before, after, group, members }: &v1::ValueChange) -> String {
-    let values = match (before.as_str(), after.as_str()) {
+    let mut values = match (before.as_str(), after.as_str()) {
         ("", after) => after.to_owned(),
         (before, "") => format!("{before} -> (none)"),
         (before, after) => format!("{before} -> {after}"),
     };
+    values.extend(example_of_setting(field, after).map(|example| format!(" (for example, it {example})")));
     let origin = if group.is_empty() { String::new() } else { format!(" (from group {group})") };
     match members {
         0 => format!("  {field}: {values}{origin}"),

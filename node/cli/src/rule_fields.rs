@@ -46,8 +46,10 @@ pub(super) struct RuleFields {
     /// Download speed over all connections and nodes, in KB/s or with a unit: 10MiB; 0 = unlimited.
     #[arg(long, value_parser = crate::values::rate, value_name = "RATE")]
     total_download_bandwidth: Option<u64>,
-    /// Protocol that needs a one-time code: SSH or FTP. Can be repeated. Replaces the current list. "" clears it.
-    #[arg(long, value_name = "PROTOCOL")]
+    #[arg(long, value_name = "PROTOCOL", help = flotilla_api::human::protocols::help(
+        "Protocol that needs a one-time code",
+        r#"The portal then asks too. Can be repeated. Replaces the current list. "" clears it"#,
+    ))]
     two_factor_protocol: Vec<String>,
     /// Allows logins with a certificate of a trusted SSH authority.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]

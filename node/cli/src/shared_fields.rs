@@ -59,8 +59,10 @@ struct FilterFields {
     /// Allows only logins behind sshd, by denying all login methods. --denied-login-method "" ends that.
     #[arg(long, conflicts_with = "denied_login_method")]
     sshd_only: bool,
-    /// Protocol to deny: SSH, FTP or HTTP. Can be repeated. Replaces the current list. "" clears it.
-    #[arg(long)]
+    #[arg(long, help = flotilla_api::human::protocols::help(
+        "Protocol to deny",
+        r#"HTTP is the portal. Can be repeated. Replaces the current list. "" clears it"#,
+    ))]
     denied_protocol: Vec<String>,
     /// Maximum size of an uploaded file, in bytes or with a unit; 0 = unlimited.
     #[arg(long, value_parser = crate::values::size)]

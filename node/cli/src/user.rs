@@ -126,7 +126,7 @@ pub enum UserCommand {
         #[command(flatten)]
         arguments: super::totp::TotpArgs,
         /// Asks for a code only over this protocol, and always in the portal (HTTP). Default: all.
-        #[arg(long, value_parser = ["SSH", "FTP", "HTTP"], conflicts_with = "remove")]
+        #[arg(long, value_parser = flotilla_model::Protocol::FILTER_NAMES, conflicts_with = "remove")]
         protocol: Vec<String>,
     },
 }
@@ -256,7 +256,26 @@ async fn passwd(
     let outcome = format!("password of {username} is {}", if password.is_some() { "changed" } else { "removed" });
     let mut change = UserEdit { mask: vec!["password".to_owned()], password, ..UserEdit::of(username) };
     change.user.password_kind = kind.wire();
-    update(client, change, &outcome).await
+    let request = change.request(client);
+
+    // Nodes of all versions serve UpdateUser, so only a caller without edit_users gets the narrower call.
+    let answer = client.users().update_user(request.clone()).await;
+    let is_forbidden = answer.as_ref().is_err_and(|status| status.code() == tonic::Code::PermissionDenied);
+    if is_forbidden && let Some(password) = request.password {
+        let reset = v1::ResetPasswordRequest {
+            username: username.to_owned(),
+            password,
+            password_kind: kind.wire(),
+            request_id: request.request_id,
+        };
+        match client.users().reset_password(reset).await {
+            Err(status) if status.code() == tonic::Code::Unimplemented => {}
+            answer => return Ok(Output::changed(&outcome, client.changed(answer)?.result)),
+        }
+    }
+
+    let answer = client.changed(answer)?;
+    Ok(with_user(Output::changed(&outcome, answer.result), answer.user))
 }
 
 fn creation(

@@ -60,9 +60,18 @@ impl Call {
         Ok(self.core().check_ticket(&self.connection, token).await.inspect(|_| self.client.note_login())?)
     }
 
-    pub async fn bearer(&self) -> Outcome<Holder> {
+    pub fn bearer_token(&self) -> Outcome<&str> {
         let missing = || Failure::new(StatusCode::UNAUTHORIZED, "this needs a bearer token from /api/v2/user/token");
-        self.holder_of(self.credential("Bearer").ok_or_else(missing)?).await
+        self.credential("Bearer").ok_or_else(missing)
+    }
+
+    pub async fn bearer(&self) -> Outcome<Holder> {
+        self.holder_of(self.bearer_token()?).await
+    }
+
+    /// Returns the holder of a token for its logout, which must work while the user's directory is down.
+    pub async fn leaving(&self, token: &str) -> Outcome<Holder> {
+        Ok(self.core().find_ticket(token).await.inspect(|_| self.client.note_login())?)
     }
 
     /// Returns the user whom the browser's cookie names. The caller must change nothing for it.

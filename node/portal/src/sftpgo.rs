@@ -28,7 +28,8 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
             Ok(Json(json!({ "access_token": token, "expires_at": expires_at })).into_response())
         }
         ("GET", "logout") => {
-            call.core().end_ticket(&call.connection, &call.bearer().await?).await?;
+            let holder = call.leaving(call.bearer_token()?).await?;
+            call.core().end_ticket(&call.connection, &holder).await?;
             done(StatusCode::OK, "the login has ended")
         }
         ("PUT", "changepwd") => {

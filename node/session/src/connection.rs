@@ -10,8 +10,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use flotilla_cluster::login_monitor::{FTP_CLIENT, HTTP_CLIENT};
+pub use flotilla_model::Protocol;
 use flotilla_model::level::RECORDS_TLS;
-use flotilla_model::{HTTP, Link, State, StoredProtocol};
+use flotilla_model::{Link, State, StoredProtocol};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -32,50 +33,6 @@ pub enum ClientLiveness {
     Alive,
     /// The client is silent and must be probed.
     NeedsProbe,
-}
-
-/// The protocol over which a client has connected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Protocol {
-    /// SFTP, SCP and SSH commands.
-    Ssh,
-    Ftp,
-    /// The portal.
-    Http,
-}
-
-impl Protocol {
-    /// Returns the protocol of a name that [`Self::name`] has given. SCP and SSH commands count as SSH.
-    pub fn of_name(name: &str) -> Protocol {
-        [Protocol::Ftp, Protocol::Http].into_iter().find(|one| one.name() == name).unwrap_or(Protocol::Ssh)
-    }
-
-    /// Returns the name that logs, events and session records show.
-    pub fn name(self) -> &'static str {
-        match self {
-            Protocol::Ssh => "SFTP",
-            Protocol::Ftp => "FTP",
-            Protocol::Http => HTTP,
-        }
-    }
-
-    /// Returns the description of a client that has not named itself.
-    pub fn unnamed_client(self) -> &'static str {
-        match self {
-            Protocol::Ssh => "",
-            Protocol::Ftp => FTP_CLIENT,
-            Protocol::Http => HTTP_CLIENT,
-        }
-    }
-
-    /// Returns the name in a user's `denied_protocols`, as SFTPGo spells it.
-    pub fn filter_name(self) -> &'static str {
-        match self {
-            Protocol::Ssh => "SSH",
-            Protocol::Ftp => "FTP",
-            Protocol::Http => HTTP,
-        }
-    }
 }
 
 /// The state of one accepted connection, shared by the front end and the session.

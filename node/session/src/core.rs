@@ -4,7 +4,9 @@ mod callbacks;
 mod directories;
 pub(crate) mod home_folders;
 mod lease_watch;
+mod look_up;
 pub(crate) mod monitor;
+mod recheck;
 pub(crate) mod registry;
 
 use std::net::SocketAddr;

@@ -2,6 +2,7 @@
 
 pub(crate) mod codes;
 pub mod directory;
+pub mod recheck;
 
 use flotilla_auth::certificate::Certificate;
 use flotilla_auth::{PublicKey, Secret};
@@ -19,7 +20,7 @@ pub enum Credential {
     Answer(Secret),
     /// The kernel reports that the peer of a local socket runs as this user.
     System,
-    /// A ticket or a link of the portal, which the core has found in the state.
+    /// A ticket or a link of the portal, which the core has found in the state. A recheck has it too.
     Pass,
 }
 

@@ -6,6 +6,7 @@ pub mod automations;
 mod hooks;
 mod moves;
 mod no_links;
+mod rechecks;
 pub mod retention;
 mod runner;
 mod slotless;
@@ -20,6 +21,7 @@ use crate::Core;
 pub async fn run(core: Arc<Core>, retention_interval: Duration) {
     tokio::join!(
         hooks::run(&core),
+        rechecks::run(&core),
         runner::run::<moves::Moves>(&core),
         retention::run_all(&core, retention_interval),
         runner::run::<automations::Lanes>(&core)

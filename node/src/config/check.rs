@@ -244,6 +244,7 @@ pub fn misread_values(config: &Config, layers: &Layers) -> Vec<Problem> {
     let mut found = ProblemCollector::new(layers);
     config.rules.warn(&mut found);
     config.actions.warn(&mut found);
+    super::literal_values::warn(config, &mut found);
     found.problems
 }
 

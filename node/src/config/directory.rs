@@ -41,6 +41,8 @@ pub struct DirectorySection {
     /// The time for an answer, from 1 to 5 seconds.
     #[serde(default = "max_timeout_seconds")]
     pub timeout_seconds: u64,
+    /// How long an answer counts for open sessions, links and logins to the portal, from 1 to 86,400 seconds.
+    pub recheck_seconds: Option<u64>,
     /// The folder inside which the homes must lie. Without it, only stores can be homes.
     #[serde(default)]
     pub home_below: String,
@@ -185,6 +187,7 @@ impl DirectorySection {
         let has_gateway = url_with(&self.gateway, ["http", "https"]).is_some();
         let requires_group = self.ldap.as_ref().is_some_and(|ldap| ldap.require_group);
         let uses_member_of = self.groups.iter().any(|group| group.member_of.is_some());
+        let is_interval = self.recheck_seconds.is_none_or(|seconds| (1..=86_400).contains(&seconds));
         vec![
             ("name", flotilla_model::StorageName::parse(&self.name).is_ok(), "use lower-case letters, digits, - and _"),
             ("hook", has_hook != (kind == Ldap), "give a URL, or a hook's absolute path; ldap takes neither"),
@@ -196,6 +199,8 @@ impl DirectorySection {
             ("groups", !uses_member_of || kind == Ldap, "only ldap takes member_of"),
             ("ldap.require_group", uses_member_of || !requires_group, "give groups with member_of"),
             ("timeout_seconds", (1..=max_timeout_seconds()).contains(&self.timeout_seconds), "give 1 to 5"),
+            ("recheck_seconds", is_interval, "give 1 to 86400"),
+            ("recheck_seconds", self.recheck_seconds.is_none() || !self.new_users_only, "new_users_only takes none"),
         ]
     }
 }

@@ -1,6 +1,7 @@
 //! An LDAP server. Each login searches for the user's entry, and binds as that entry to check a password.
 
 mod dn;
+mod filter;
 mod groups;
 mod replicas;
 
@@ -100,7 +101,7 @@ impl LdapServer {
         if !self.section.bind_dn.is_empty() {
             self.bind(ldap).await?;
         }
-        let Some(entry) = self.search(ldap, &self.section.filter, question.username).await? else {
+        let Some(entry) = self.find(ldap, question).await? else {
             let by_name = format!("({}=%username%)", self.section.username_attribute);
             let is_hidden =
                 question.is_trial && matches!(self.search(ldap, &by_name, question.username).await, Ok(Some(_)));
@@ -178,13 +179,32 @@ impl LdapServer {
         bound.and_then(|result| result.success()).map(drop).context("bind_dn cannot log in").context(Outage)
     }
 
+    /// Finds the entry of a login or a recheck. A recheck has only the record's name. The entry may have been renamed,
+    /// or the filter may take other names, such as mail addresses.
+    async fn find(&self, ldap: &mut Ldap, question: &Question<'_>) -> Result<Option<SearchEntry>> {
+        let named = self.search(ldap, &self.section.filter, question.username).await?;
+        let Some(recheck) = question.recheck else { return Ok(named) };
+        if named.as_ref().is_some_and(|entry| recheck.entry.is_none() || self.id(entry).as_deref() == recheck.entry) {
+            return Ok(named);
+        }
+
+        let (attributes, value) = match recheck.entry {
+            Some(id) => (self.id_attributes(), id),
+            None => (vec![self.section.username_attribute.as_str()], question.username),
+        };
+        self.search_one(ldap, &filter::of_entry(&self.section.filter, &attributes, value)).await
+    }
+
     async fn search(&self, ldap: &mut Ldap, filter: &str, username: &str) -> Result<Option<SearchEntry>> {
+        self.search_one(ldap, &filter.replace("%username%", &ldap_escape(username))).await
+    }
+
+    async fn search_one(&self, ldap: &mut Ldap, filter: &str) -> Result<Option<SearchEntry>> {
         let LdapSection { base_dn, username_attribute, key_attribute, .. } = &self.section;
-        let filter = filter.replace("%username%", &ldap_escape(username));
         let mut wanted = vec![username_attribute.clone(), MEMBER_OF.to_owned(), CREATED.to_owned()];
         wanted.extend(self.id_attributes().into_iter().map(String::from).chain(key_attribute.clone()));
         ldap.with_search_options(SearchOptions::new().sizelimit(2));
-        let (mut entries, _) = ldap.search(base_dn, Scope::Subtree, &filter, wanted).await?.success()?;
+        let (mut entries, _) = ldap.search(base_dn, Scope::Subtree, filter, wanted).await?.success()?;
         ensure!(entries.len() < 2, "the filter finds several entries");
         let Some(entry) = entries.pop().map(SearchEntry::construct) else { return Ok(None) };
         ensure!(!entry.dn.is_empty(), "the entry has no DN");

@@ -49,7 +49,8 @@ impl Source for PreLogin {
 
 impl PreLogin {
     async fn call(&self, question: &Question<'_>, user: String) -> Result<Output> {
-        let method = if is_password(question) { "password" } else { "publickey" };
+        let by_password = is_password(question) || question.recheck.is_some_and(|recheck| recheck.by_password);
+        let method = if by_password { "password" } else { "publickey" };
         let (ip, protocol) = (question.address.to_string(), question.protocol.filter_name());
         match &self.0 {
             Hook::Program(program) => {

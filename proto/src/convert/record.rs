@@ -60,6 +60,7 @@ pub fn role(state: &model::State, row: &model::Role, admins: Vec<String>, users:
         total_quota_size: row.spec.ceilings.quota_size,
         total_sessions: row.spec.ceilings.sessions,
         total_transfer_size: row.spec.ceilings.transfer_size,
+        may_grant_portal: row.spec.may_grant_portal.clone(),
         allotted_quota_size,
         allotted_sessions,
         allotted_transfer_size,

@@ -1671,7 +1671,7 @@ pub struct AccountRules {
     pub total_download_bandwidth: u64,
     #[prost(message, repeated, tag = "7")]
     pub retention: ::prost::alloc::vec::Vec<RetentionRule>,
-    /// The protocols over which a login needs a one-time code: "SSH", "FTP".
+    /// The protocols over which a login needs a one-time code: "SSH", "FTP", "HTTP". Each implies "HTTP".
     #[prost(string, repeated, tag = "8")]
     pub two_factor_protocols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Whether a certificate of a trusted SSH authority can log the user in.
@@ -2084,6 +2084,27 @@ pub struct MakeFoldersResponse {
     /// The folders that were missing, as the user sees them.
     #[prost(string, repeated, tag = "1")]
     pub made: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Names the mounts whose folders were left out.
+    #[prost(string, repeated, tag = "2")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResetPasswordRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// It must not be empty.
+    #[prost(string, tag = "2")]
+    pub password: ::prost::alloc::string::String,
+    #[prost(enumeration = "PasswordKind", tag = "3")]
+    pub password_kind: i32,
+    /// A UUIDv7. If it is empty, the node generates one.
+    #[prost(string, tag = "4")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResetPasswordResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
 }
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[schemars(rename = "UpdatePreview")]
@@ -2131,7 +2152,7 @@ pub struct CheckAccessRequest {
     /// The folder as the user sees it. The default is "/". Without folder and permission, only the login is checked.
     #[prost(string, tag = "5")]
     pub folder: ::prost::alloc::string::String,
-    /// "SSH" (the default) or "FTP".
+    /// "SSH" (the default), "FTP" or "HTTP".
     #[prost(string, tag = "6")]
     pub protocol: ::prost::alloc::string::String,
     /// A name in the folder, to check against the file patterns.
@@ -2156,8 +2177,8 @@ pub struct CheckAccessResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AccessFinding {
-    /// "listener", "ban", "login", "credential", "session", "storage", "mount", "permission", "pattern", "quota" or
-    /// "transfer".
+    /// "listener", "ban", "login", "credential", "session", "storage", "mount", "permission", "pattern", "name",
+    /// "size", "quota" or "transfer".
     #[prost(string, tag = "1")]
     pub check: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
@@ -2468,6 +2489,31 @@ pub mod users_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Users", "UpdateUser"));
             self.inner.unary(req, path, codec).await
         }
+        /// Replaces a user's password. Permission reset_passwords or edit_users. A first password needs edit_users.
+        pub async fn reset_password(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ResetPasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResetPasswordResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Users/ResetPassword",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("flotilla.admin.v1.Users", "ResetPassword"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Deletes a user and ends its sessions on all nodes. Its files are kept. Permission del_users.
         pub async fn delete_user(
             &mut self,
@@ -2619,6 +2665,14 @@ pub mod users_server {
             &self,
             request: tonic::Request<super::UpdateUserRequest>,
         ) -> std::result::Result<tonic::Response<super::UserChange>, tonic::Status>;
+        /// Replaces a user's password. Permission reset_passwords or edit_users. A first password needs edit_users.
+        async fn reset_password(
+            &self,
+            request: tonic::Request<super::ResetPasswordRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ResetPasswordResponse>,
+            tonic::Status,
+        >;
         /// Deletes a user and ends its sessions on all nodes. Its files are kept. Permission del_users.
         async fn delete_user(
             &self,
@@ -2970,6 +3024,51 @@ pub mod users_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = UpdateUserSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Users/ResetPassword" => {
+                    #[allow(non_camel_case_types)]
+                    struct ResetPasswordSvc<T: Users>(pub Arc<T>);
+                    impl<
+                        T: Users,
+                    > tonic::server::UnaryService<super::ResetPasswordRequest>
+                    for ResetPasswordSvc<T> {
+                        type Response = super::ResetPasswordResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ResetPasswordRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Users>::reset_password(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResetPasswordSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3980,6 +4079,9 @@ pub struct Automation {
     /// For expiry: how many days before it.
     #[prost(uint32, tag = "22")]
     pub days: u32,
+    /// Input only: names among users that mean their present holders from now on, instead of removed users.
+    #[prost(string, repeated, tag = "23")]
+    pub adopt_users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Output only: the role of its author.
     #[prost(string, tag = "32")]
     pub owner: ::prost::alloc::string::String,
@@ -4021,6 +4123,9 @@ pub struct AutomationStatus {
     /// When the digest interval of the last mail ends, if mails wait for that. Otherwise 0.
     #[prost(uint64, tag = "9")]
     pub next_mail_at: u64,
+    /// Those of its users that were removed. A new user of such a name does not match.
+    #[prost(string, repeated, tag = "10")]
+    pub removed_users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What an automation has reported, or would have.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -10876,6 +10981,12 @@ pub struct ImportSource {
     /// The time of the first of the failed rounds, in milliseconds since 1970-01-01 UTC.
     #[prost(uint64, tag = "14")]
     pub failing_since: u64,
+    /// The number of users who are suspended, because a revocation cannot be applied to them.
+    #[prost(uint64, tag = "15")]
+    pub suspended: u64,
+    /// Whether an import has followed the source, and its next round is overdue.
+    #[prost(bool, tag = "16")]
+    pub has_stopped: bool,
 }
 /// Nested message and enum types in `ImportSource`.
 pub mod import_source {
@@ -10973,6 +11084,9 @@ pub struct PreparePlanResponse {
     /// The node's directories that are SFTPGo's login hooks, except one with the source's name.
     #[prost(string, repeated, tag = "6")]
     pub login_hooks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the cluster merges edited groups, takes rights away by refused rows and records, and suspends users.
+    #[prost(bool, tag = "9")]
+    pub revokes_rights: bool,
 }
 /// A role, folder, group or address list entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -10992,6 +11106,15 @@ pub struct ImportRecord {
     /// The revision from the record's verdict.
     #[prost(uint64, tag = "5")]
     pub revision: u64,
+    /// Merges the record into an edited group. A run takes this from the record's verdict.
+    #[prost(bool, tag = "6")]
+    pub merges: bool,
+    /// The name of a folder or a group that cannot be imported. Only its revocations count, and `json` may be empty.
+    #[prost(string, tag = "7")]
+    pub refused_name: ::prost::alloc::string::String,
+    /// As in the record's verdict. A run then ignores `json`.
+    #[prost(bytes = "vec", tag = "8")]
+    pub narrowing: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JudgeRowsRequest {
@@ -11042,6 +11165,13 @@ pub mod judge_rows_request {
         /// A digest as in Row for each way to read the password. Empty if there is no password.
         #[prost(bytes = "vec", repeated, tag = "5")]
         pub password_digests: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+        /// The user as in Row, as far as it can be read. Empty means that its rights are unknown. If it is absent, only
+        /// the credentials are compared.
+        #[prost(string, optional, tag = "6")]
+        pub user_json: ::core::option::Option<::prost::alloc::string::String>,
+        /// Those of "home_dir", "role", "groups" and "virtual_folders" for which the source has no column.
+        #[prost(string, repeated, tag = "7")]
+        pub untold_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     }
 }
 /// The credentials that an imported user has here, and no longer at the source.
@@ -11055,6 +11185,27 @@ pub struct ImportRevocation {
     pub public_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "4")]
     pub password: bool,
+    /// The rights that remain at the source, if the user also loses others. Only nodes read it.
+    #[prost(bytes = "vec", tag = "5")]
+    pub narrowing: ::prost::alloc::vec::Vec<u8>,
+}
+/// Says whether a run would leave a user with a right that its source has taken away.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevocationCheck {
+    /// Why the user must be suspended. Empty means that its suspension can end.
+    #[prost(string, tag = "1")]
+    pub failure: ::prost::alloc::string::String,
+    /// Whether the user's rights at the source are unknown.
+    #[prost(bool, tag = "2")]
+    pub is_doubt: bool,
+    /// Whether the cluster has already recorded this failure.
+    #[prost(bool, tag = "3")]
+    pub is_recorded: bool,
+    #[prost(bool, tag = "4")]
+    pub is_suspended: bool,
+    /// Whether the user is disabled or suspended now. A suspension then shuts nobody out.
+    #[prost(bool, tag = "5")]
+    pub is_closed: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RowVerdict {
@@ -11081,6 +11232,12 @@ pub struct RowVerdict {
     /// Whether the change keeps the fields that admins have edited.
     #[prost(bool, tag = "9")]
     pub merges: bool,
+    /// For the change of a refused group: the rights that remain at the source. Only nodes read it.
+    #[prost(bytes = "vec", tag = "10")]
+    pub narrowing: ::prost::alloc::vec::Vec<u8>,
+    /// Absent if the user neither has nor needs a suspension.
+    #[prost(message, optional, tag = "11")]
+    pub check: ::core::option::Option<RevocationCheck>,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -11142,6 +11299,12 @@ pub struct JudgeRowsResponse {
     /// One for each user of `credentials` who loses something.
     #[prost(message, repeated, tag = "3")]
     pub revocations: ::prost::alloc::vec::Vec<ImportRevocation>,
+    /// By name, for each user of `credentials` who has or needs a suspension.
+    #[prost(btree_map = "string, message", tag = "4")]
+    pub checks: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        RevocationCheck,
+    >,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImportedRequest {
@@ -11225,9 +11388,12 @@ pub struct PlannedRow {
     /// As in the row's verdict.
     #[prost(bool, tag = "5")]
     pub merges: bool,
-    /// If it is set, the user loses these credentials, and nothing else changes.
+    /// If it is set, the user loses these credentials and rights, and nothing else changes.
     #[prost(message, optional, tag = "6")]
     pub revocation: ::core::option::Option<ImportRevocation>,
+    /// For STEP_SUSPEND and STEP_NOTE_OVERDUE: the failure from the user's check.
+    #[prost(string, tag = "7")]
+    pub failure: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AdvanceRunRequest {
@@ -11246,6 +11412,9 @@ pub struct AdvanceRunRequest {
     /// For STEP_REPORT: why the round has failed. Empty if it has succeeded.
     #[prost(string, tag = "6")]
     pub failure: ::prost::alloc::string::String,
+    /// For STEP_FOLLOW: the milliseconds that a round and its pause take. 0 means that no round will follow.
+    #[prost(uint64, tag = "7")]
+    pub period_ms: u64,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -11280,6 +11449,14 @@ pub mod advance_run_request {
         Records = 8,
         /// Records the outcome of a round. It belongs to no run.
         Report = 9,
+        /// Suspends the rows' users. It precedes STEP_RECORDS.
+        Suspend = 10,
+        /// Like STEP_SUSPEND, but the users can still log in. Later plans find their revocations again.
+        NoteOverdue = 11,
+        /// Ends the suspensions of the rows' users. It follows STEP_CHANGE.
+        Resume = 12,
+        /// Records that an import follows the source. It belongs to no run.
+        Follow = 13,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -11298,6 +11475,10 @@ pub mod advance_run_request {
                 Self::UndoAll => "STEP_UNDO_ALL",
                 Self::Records => "STEP_RECORDS",
                 Self::Report => "STEP_REPORT",
+                Self::Suspend => "STEP_SUSPEND",
+                Self::NoteOverdue => "STEP_NOTE_OVERDUE",
+                Self::Resume => "STEP_RESUME",
+                Self::Follow => "STEP_FOLLOW",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11313,6 +11494,10 @@ pub mod advance_run_request {
                 "STEP_UNDO_ALL" => Some(Self::UndoAll),
                 "STEP_RECORDS" => Some(Self::Records),
                 "STEP_REPORT" => Some(Self::Report),
+                "STEP_SUSPEND" => Some(Self::Suspend),
+                "STEP_NOTE_OVERDUE" => Some(Self::NoteOverdue),
+                "STEP_RESUME" => Some(Self::Resume),
+                "STEP_FOLLOW" => Some(Self::Follow),
                 _ => None,
             }
         }
@@ -12644,7 +12829,7 @@ pub struct Ban {
     /// Whether the range is never banned. Otherwise it is blocked.
     #[prost(bool, tag = "2")]
     pub safe: bool,
-    /// SSH or FTP. Empty means both.
+    /// SSH, FTP or HTTP. Empty means all.
     #[prost(string, repeated, tag = "3")]
     pub protocols: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, tag = "4")]
@@ -16891,6 +17076,10 @@ pub struct Role {
     /// The ceiling for the sum of the users' total transfer quotas, in bytes.
     #[prost(uint64, tag = "5")]
     pub total_transfer_size: u64,
+    /// The parts of the portal that the role's admins may grant to its users: some of "files", "links", "password", "keys"
+    /// and "codes", or "all". Users keep their rights when a part is withdrawn.
+    #[prost(string, repeated, tag = "6")]
+    pub may_grant_portal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The remaining fields are set by the cluster and ignored in requests.
     #[prost(uint64, tag = "32")]
     pub incarnation: u64,
@@ -17130,6 +17319,7 @@ pub mod roles_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Roles", "CreateRole"));
             self.inner.unary(req, path, codec).await
         }
+        /// Permission "\*". An admin with a role and view_users reads its own role, without the description.
         pub async fn get_role(
             &mut self,
             request: impl tonic::IntoRequest<super::GetRoleRequest>,
@@ -17271,6 +17461,7 @@ pub mod roles_server {
             &self,
             request: tonic::Request<super::CreateRoleRequest>,
         ) -> std::result::Result<tonic::Response<super::RoleChange>, tonic::Status>;
+        /// Permission "\*". An admin with a role and view_users reads its own role, without the description.
         async fn get_role(
             &self,
             request: tonic::Request<super::GetRoleRequest>,

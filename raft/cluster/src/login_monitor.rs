@@ -11,9 +11,9 @@ pub const MAX_ROWS: usize = 10_000;
 
 /// The first word of an FTP client's description. It carries the protocol, because peers encode a [`RefusedLogin`] by
 /// position and so cannot read a further field.
-pub const FTP_CLIENT: &str = "FTP";
+pub const FTP_CLIENT: &str = flotilla_model::Protocol::Ftp.unnamed_client();
 /// The same for a client of the portal.
-pub const HTTP_CLIENT: &str = flotilla_model::HTTP;
+pub const HTTP_CLIENT: &str = flotilla_model::Protocol::Http.unnamed_client();
 
 /// An operator's query to a node's login monitor. Another node may forward it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

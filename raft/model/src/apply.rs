@@ -45,6 +45,7 @@ mod remove_node;
 mod renew;
 mod replace_user;
 mod reseal_secrets;
+mod reused_names;
 mod root;
 mod rules;
 mod scope;
@@ -59,7 +60,7 @@ mod validate;
 
 pub(crate) use account::MAX_ENDED;
 pub(crate) use admit_node::MAX_NODES;
-pub use import::{Difference, MergePreview};
+pub use import::{Difference, MergePreview, PlannedRound, Unapplied};
 pub(crate) use once::{MAX_ANSWERED, NUMBER_WINDOW};
 pub(crate) use reseal_secrets::MAX_RESEALED as MAX_SECRETS;
 use scope::Scope;

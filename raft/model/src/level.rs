@@ -4,7 +4,7 @@
 //! cluster's level once all members support it. So two versions decide alike, and old entries keep their meaning.
 
 /// The highest level that this program supports.
-pub const FEATURE_LEVEL: u32 = 13;
+pub const FEATURE_LEVEL: u32 = 14;
 
 /// The level of a new cluster.
 pub const INITIAL_LEVEL: u32 = 1;
@@ -93,3 +93,12 @@ pub const AUTOMATIONS: u32 = 13;
 pub const JOB_METHODS: u32 = 13;
 /// The log holds the portal's rules, tickets and links, and events record checksums.
 pub const PORTAL: u32 = 13;
+
+/// From this level on, a reference to a user ends with that user, and no tenant takes another's name in another case.
+pub const BOUND_NAMES: u32 = 14;
+/// An import takes away each right that its source has taken away, or suspends the user.
+pub const IMPORT_REVOCATIONS: u32 = 14;
+/// Users may have wrapped and salted hashes of more kinds.
+pub const MORE_HASHES: u32 = 14;
+/// A role may let its admins grant the portal, and a tenant cannot enable a user whom an operator has disabled.
+pub const DELEGATION: u32 = 14;

@@ -42,9 +42,10 @@ pub mod snapshot;
 pub mod state;
 mod table;
 
-pub use apply::{Difference, MergePreview, Overlap};
+pub use apply::{Difference, MergePreview, Overlap, PlannedRound, Unapplied};
 pub use cidr::{Cidr, InvalidCidr};
 pub use history::EventsError;
 pub use index::{Referrer, SlotCount};
+pub use query::Place;
 pub use snapshot::{Restore, SnapshotError};
 pub use state::{ApplyOutput, State};

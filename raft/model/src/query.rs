@@ -1,12 +1,17 @@
 //! Read-only queries on the state.
 
 mod bans;
+mod dumps;
 mod folders;
 mod groups;
 mod imports;
 mod mounts;
 mod moves;
+mod neighbours;
+mod places;
 mod users;
+
+pub use places::Place;
 
 use std::collections::BTreeSet;
 use std::ops::Bound;

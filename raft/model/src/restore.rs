@@ -27,7 +27,7 @@ impl State {
         first: PutNode,
         wall: WallTime,
     ) -> Result<State, Refusal> {
-        let mut state = self.clone();
+        let mut state = self.lasting_tables();
         let index = state.meta.applied_index;
         let settings = state.settings.as_deref().cloned();
         let settings = settings.map(|row| Settings {
@@ -38,16 +38,6 @@ impl State {
             ..row
         });
         state.settings = settings.map(Arc::new);
-        state.nodes = Table::default();
-        state.sessions = Table::default();
-        state.visits = Table::default();
-        state.uploads = Table::default();
-        state.pending_actions = Table::default();
-        state.moves = Table::default();
-        state.retention_runs = Table::default();
-        state.last_batches = Table::default();
-        state.portal_users = Table::default();
-        state.links = Table::default();
         state.stop_automations();
         state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
         state.indices.bans_by_end.clear();
@@ -59,9 +49,6 @@ impl State {
                 table::restore(&mut state, block);
             }
         }
-        state.storages = Table::default();
-        state.dead_epochs = Table::default();
-        state.answered_numbers = Table::default();
         state.accounts = self.accounts.rewritten(|row| Some(closed(row, index, wall)));
         state.secrets = self.secrets.rewritten(|row| {
             let lasts = row.name == row.sealed_as() || crate::SavedSecret::original(&row.name).is_some();
@@ -77,6 +64,71 @@ impl State {
         let applied = state.apply(index + 1, &Entry { time: state.meta.time, wall, commands });
         applied.replies.into_iter().collect::<Result<Vec<_>, _>>()?;
         Ok(state)
+    }
+
+    /// Returns a copy without the tables that end with the cluster. It names every table, so that a new one does not
+    /// compile without a decision.
+    fn lasting_tables(&self) -> State {
+        State {
+            // A restore drops these.
+            nodes: Table::default(),
+            sessions: Table::default(),
+            visits: Table::default(),
+            uploads: Table::default(),
+            pending_actions: Table::default(),
+            moves: Table::default(),
+            retention_runs: Table::default(),
+            last_batches: Table::default(),
+            portal_users: Table::default(),
+            links: Table::default(),
+            storages: Table::default(),
+            dead_epochs: Table::default(),
+            answered_numbers: Table::default(),
+
+            // `restored` goes on to change these.
+            meta: self.meta.clone(),
+            settings: self.settings.clone(),
+            accounts: self.accounts.clone(),
+            secrets: self.secrets.clone(),
+            bans: self.bans.clone(),
+            action_blocks: self.action_blocks.clone(),
+            automations: self.automations.clone(),
+            job_blocks: self.job_blocks.clone(),
+            lane_runs: self.lane_runs.clone(),
+            lost_periods: self.lost_periods.clone(),
+            history: self.history.clone(),
+            indices: self.indices.clone(),
+
+            // These stay as they were saved.
+            users: self.users.clone(),
+            tokens: self.tokens.clone(),
+            answered_requests: self.answered_requests.clone(),
+            marked_requests: self.marked_requests.clone(),
+            admins: self.admins.clone(),
+            groups: self.groups.clone(),
+            folders: self.folders.clone(),
+            roles: self.roles.clone(),
+            reserved_names: self.reserved_names.clone(),
+            status_locks: self.status_locks.clone(),
+            sources: self.sources.clone(),
+            origins: self.origins.clone(),
+            imported_values: self.imported_values.clone(),
+            import_failures: self.import_failures.clone(),
+            imported_groups: self.imported_groups.clone(),
+            suspensions: self.suspensions.clone(),
+            followed_sources: self.followed_sources.clone(),
+            activities: self.activities.clone(),
+            group_updates: self.group_updates.clone(),
+            directory_users: self.directory_users.clone(),
+            directory_links: self.directory_links.clone(),
+            totps: self.totps.clone(),
+            ssh_authorities: self.ssh_authorities.clone(),
+            transfer_usages: self.transfer_usages.clone(),
+            record_origins: self.record_origins.clone(),
+            authorships: self.authorships.clone(),
+            ssh_clients: self.ssh_clients.clone(),
+            automation_marks: self.automation_marks.clone(),
+        }
     }
 }
 

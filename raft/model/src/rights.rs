@@ -149,6 +149,12 @@ pub fn is_well_formed(mut pattern: &str) -> bool {
     pattern.is_empty()
 }
 
+/// Splits a pattern after its first character, wildcard, escape or class. Returns `None` if that is malformed.
+pub fn split_element(pattern: &str) -> Option<(&str, &str)> {
+    let (_, rest) = match_element(pattern, ' ')?;
+    Some(pattern.split_at(pattern.len() - rest.len()))
+}
+
 /// Decodes a name. Each byte that is not valid UTF-8 counts as one character.
 fn characters(name: &[u8]) -> Vec<char> {
     let chunks = name.utf8_chunks();

@@ -81,6 +81,11 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::AutomationMark>(),
     section::<crate::record::portal::PortalUser>(),
     section::<crate::Link>(),
+    section::<crate::ImportedGroup>(),
+    section::<crate::Suspension>(),
+    section::<crate::FollowedSource>(),
+    section::<crate::record::tenancy::ReservedName>(),
+    section::<crate::record::tenancy::StatusLock>(),
 ];
 
 /// An error in reading a snapshot.

@@ -223,3 +223,8 @@ row!(crate::AutomationMark, 52, automation_marks, (crate::AutomationId, String),
 ));
 row!(crate::record::portal::PortalUser, 53, portal_users, Username, |row| row.username.clone());
 row!(crate::Link, 54, links, crate::LinkId, |row| row.id());
+row!(crate::ImportedGroup, 57, imported_groups, Name, |row| row.name.clone());
+row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
+row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());
+row!(crate::record::tenancy::ReservedName, 60, reserved_names, Username, |row| row.username.clone());
+row!(crate::record::tenancy::StatusLock, 61, status_locks, Username, |row| row.username.clone());

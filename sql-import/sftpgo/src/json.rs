@@ -18,6 +18,18 @@ pub(crate) fn entries(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
+/// Returns whether a value holds anything but empty parts. SFTPGo writes such parts for settings that are not set.
+pub fn has_content(value: &Value) -> bool {
+    match value {
+        Value::Null => false,
+        Value::Bool(is_set) => *is_set,
+        Value::Number(number) => number.as_u64() != Some(0),
+        Value::String(text) => !text.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => fields.values().any(has_content),
+    }
+}
+
 /// Returns the limits on bytes and files. −1 gives 0.
 pub(crate) fn quota(record: &Value) -> [u64; 2] {
     QUOTAS.map(|field| number(&record[field]))

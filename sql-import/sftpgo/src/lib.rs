@@ -25,6 +25,7 @@ use self::event_rules::EventRules;
 use self::folders::Folders;
 pub use self::folders::check_mount;
 pub use self::group_order::GroupOrder;
+pub use self::json::has_content;
 pub use self::member::{CACHE_TIME, FittedUser};
 pub use self::unsettled::{Stored, settle};
 

@@ -14,7 +14,7 @@ pub(super) fn key(kind: Kind, given: &Value) -> Key {
     match kind {
         Kind::IpListEntry if given["type"] == BanSpec::SFTPGO_TYPE => Key::new(kind, &given["ipornet"]),
         Kind::IpListEntry => Key { kind, name: format!("{} (type {})", cell(&given["ipornet"]), given["type"]) },
-        _ => Key::new(kind, &given["name"]),
+        Kind::Role | Kind::Folder | Kind::Group => Key::new(kind, &given["name"]),
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{Catalog, Key, Kind, Record};
 use crate::ClusterFacts;
 use crate::mapping::Mapping;
-use crate::row::{Outcome, Row, User};
+use crate::row::{MountedPlace, Outcome, Row, User};
 use crate::value::date;
 use crate::value::sftpgo::entries;
 
@@ -86,16 +86,39 @@ impl Catalog {
         (user.has_quota, user.writes) = (fitted.has_quota, fitted.writes);
         user.is_limited |= fitted.has_quota;
         user.is_expired = json["expiration_date"].as_u64().is_some_and(date::has_passed);
+        user.mounts = self.mounted_places(&json);
         user.json = json.to_string();
         Ok(())
     }
+
+    fn mounted_places(&self, user: &Value) -> Vec<MountedPlace> {
+        let groups = entries(&user["groups"]).filter_map(|one| self.records.get(&Key::new(Kind::Group, &one["name"])));
+        let inherited = groups.flat_map(|group| entries(&group.json["virtual_folders"]));
+
+        let mounts = entries(&user["virtual_folders"]).chain(inherited);
+        mounts.filter_map(|mount| self.mounted_place(user, mount)).collect()
+    }
+
+    fn mounted_place(&self, user: &Value, mount: &Value) -> Option<MountedPlace> {
+        let folder = self.records.get(&Key::new(Kind::Folder, &mount["name"]))?.place.as_deref()?;
+        let subpath = mount["subpath"].as_str().unwrap_or_default().trim_matches('/');
+        let template = if subpath.is_empty() { folder.to_owned() } else { format!("{folder}/{subpath}") };
+
+        let path = fill(&template, user);
+        let is_part = path != folder;
+        Some(MountedPlace { path, has_own_files: is_part || mount["read_only"] != true })
+    }
+}
+
+fn fill(template: &str, user: &Value) -> String {
+    let [role, username] = ["role", "username"].map(|field| user[field].as_str().unwrap_or_default());
+    template.replace("%role%", role).replace("%username%", username)
 }
 
 /// Gives a member the place of its primary group's home, where the survey looks for nested homes.
 fn inherit_place(user: &mut User, json: &Value, group: &Record) {
     let Some(template) = &group.place else { return };
-    let [role, username] = ["role", "username"].map(|field| json[field].as_str().unwrap_or_default());
-    let place = template.replace("%role%", role).replace("%username%", username);
+    let place = fill(template, json);
     if json["filesystem"].is_object() {
         return;
     }

@@ -28,6 +28,9 @@ impl Mapper {
                 CellType::Date => {
                     date::read(text.trim(), bound.rule.unit.as_deref(), mapping.date_order).map(date::has_passed)
                 }
+                CellType::DisabledUntil => {
+                    date::is_pending(text.trim(), bound.rule.unit.as_deref(), mapping.date_order)
+                }
                 CellType::Password => Ok(!has_keys && password::is_locked(&text)),
                 _ => bound.disables(text.trim()),
             };

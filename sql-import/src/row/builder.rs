@@ -8,6 +8,7 @@ use super::{BoundField, MAX_USER_BYTES, User};
 use crate::catalog::Key;
 use crate::fields::{CellType, Field};
 use crate::mapping::Mapping;
+use crate::value::salt::Salt;
 use crate::value::{self, date, home, keys, number, password, sftpgo, store};
 
 pub(super) struct UserBuilder<'a> {
@@ -15,6 +16,7 @@ pub(super) struct UserBuilder<'a> {
     name: String,
     record: Value,
     keys: Vec<String>,
+    salt: Salt,
     pub is_deleted: bool,
     pub user: User,
 }
@@ -22,7 +24,15 @@ pub(super) struct UserBuilder<'a> {
 impl<'a> UserBuilder<'a> {
     pub fn new(mapping: &'a Mapping) -> Self {
         let record = json!({"permissions": {"/": ["*"]}});
-        UserBuilder { mapping, name: String::new(), record, keys: Vec::new(), is_deleted: false, user: User::default() }
+        UserBuilder {
+            mapping,
+            name: String::new(),
+            record,
+            keys: Vec::new(),
+            salt: Salt::default(),
+            is_deleted: false,
+            user: User::default(),
+        }
     }
 
     pub fn take(&mut self, bound @ BoundField { field, rule, .. }: &BoundField, cell: &[u8]) -> Result<()> {
@@ -35,6 +45,7 @@ impl<'a> UserBuilder<'a> {
             }
             CellType::Deleted if rule.yes.is_empty() => self.is_deleted = value::is_set(text()?),
             CellType::Deleted => self.is_deleted = value::is_yes(text()?, &rule.yes)?,
+            CellType::Salt => self.salt = Salt::read(cell, unit, self.mapping.salt_order)?,
             CellType::Password => self.password(cell)?,
             CellType::Keys => self.keys = keys::split_cell(text()?)?,
             CellType::Home => self.user.home = home::read(text()?, &self.name, &self.mapping.homes)?,
@@ -43,6 +54,7 @@ impl<'a> UserBuilder<'a> {
                 self.disable_if(true);
             }
             CellType::Enabled | CellType::Disabled | CellType::Shell => self.disable_if(bound.disables(text()?)?),
+            CellType::DisabledUntil => self.disable_if(date::is_pending(text()?, unit, self.mapping.date_order)?),
             CellType::Date => self.expire_by(date::read(text()?, unit, self.mapping.date_order)?),
             CellType::Count => self.set(field, number::count(text()?)?),
             CellType::Size => self.set(field, number::size(text()?, unit)?),
@@ -113,7 +125,7 @@ impl<'a> UserBuilder<'a> {
     }
 
     fn password(&mut self, cell: &[u8]) -> Result<()> {
-        match password::read(cell, &self.mapping.password_formats) {
+        match password::read(cell, &self.mapping.password_formats, &self.salt) {
             Ok(password) => self.user.password = password,
             Err(why) if self.mapping.no_password_for_unknown => {
                 self.user.notes.push(format!("password left behind: {why}"))

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{Mapper, Password, User};
 use crate::fields::CellType;
 use crate::mapping::{Mapping, PasswordFormat};
+use crate::value::salt::Salt;
 use crate::value::{keys, password, sftpgo};
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -46,11 +47,16 @@ impl Mapper {
             None => Some(Vec::new()),
         };
         let keys = of_files.map(|of_files| keys::usable(&[of_cell, of_files].concat(), &mut Vec::new()));
-        if let Ok(password) = password::read(of_password, &mapping.password_formats) {
+        let salt = match bound(CellType::Salt) {
+            Some(salt) => Salt::read(salt.cell(cells), salt.rule.unit.as_deref(), mapping.salt_order),
+            None => Ok(Salt::default()),
+        };
+        let Ok(salt) = salt else { return Credentials { keys, digests: String::new(), is_unreadable: true } };
+        if let Ok(password) = password::read(of_password, &mapping.password_formats, &salt) {
             return Credentials { keys, digests: joined(&password), is_unreadable: false };
         }
         // The password may be the same as before, with an option that is missing now.
-        let read_as = |format: &PasswordFormat| password::read(of_password, &[*format]).ok()?;
+        let read_as = |format: &PasswordFormat| password::read(of_password, &[*format], &salt).ok()?;
         let readings = Vec::from_iter(PasswordFormat::value_variants().iter().filter_map(read_as));
         Credentials { keys, digests: joined(&readings), is_unreadable: true }
     }

@@ -22,6 +22,7 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
         .map(|line| line.and_then(|(number, line)| Ok((number, file::utf8(number, line)?))));
     let head: Vec<(u64, String)> = lines.by_ref().take(HEAD_LINES).collect::<Result<_>>()?;
     let (at, separator, header) = header(&head, &intake.layout.mapping).context("it is empty")?;
+    intake.may_lack_header = !has_username_column(&header, &intake.layout.mapping);
     intake.begin(&header, Mapping::default())?;
     let named = header.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
     let mut lines = head.into_iter().skip(at + 1).map(Ok).chain(lines);
@@ -39,6 +40,13 @@ pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+fn has_username_column(header: &[String], mapping: &Mapping) -> bool {
+    match mapping.fields.get("username").and_then(|rule| rule.column.as_deref()) {
+        Some(column) => header.iter().any(|name| normalize(name) == normalize(column)),
+        None => FIELDS[0].guess(header).is_some(),
+    }
 }
 
 /// Finds the CSV header in `head`, the file's first lines. Returns the header's index, its separator and its column

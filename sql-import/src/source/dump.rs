@@ -1,5 +1,7 @@
 //! Streams SFTPGo's JSON dump, holding only one user in memory at a time.
 
+mod section;
+
 use std::cell::Cell;
 use std::fmt;
 use std::io::{self, BufReader, Read};
@@ -7,9 +9,10 @@ use std::path::Path;
 use std::rc::Rc;
 
 use anyhow::{Result, ensure};
-use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
+use self::section::Section;
 use super::{Preset, file};
 use crate::catalog::{Catalog, Kind};
 use crate::fields::FIELDS;
@@ -17,7 +20,9 @@ use crate::intake::Intake;
 use crate::value::sftpgo::cell;
 
 /// The importable user fields that do not occur in an SFTPGo dump.
-const NON_SFTPGO_FIELDS: [&str; 9] = [
+const NON_SFTPGO_FIELDS: [&str; 11] = [
+    "password_salt",
+    "disabled_until",
     "deleted",
     "disabled",
     "shell",
@@ -29,6 +34,8 @@ const NON_SFTPGO_FIELDS: [&str; 9] = [
     "checked_by",
 ];
 const MAX_USER_BYTES: usize = 16 << 20;
+/// The most sections that a plan names as not imported.
+const MAX_NOTES: usize = 100;
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
     let mut known = Preset::Sftpgo.mapping();
@@ -79,6 +86,21 @@ struct Dump<'a, 'b> {
 }
 
 impl Dump<'_, '_> {
+    /// Reads a section that is held in memory as a whole. `null` counts as empty.
+    fn whole<'de, T: DeserializeOwned + Default, A: MapAccess<'de>>(&self, sections: &mut A) -> Result<T, A::Error> {
+        self.remaining.set(MAX_USER_BYTES);
+        let content = sections.next_value::<Option<T>>()?;
+        self.remaining.set(usize::MAX);
+        Ok(content.unwrap_or_default())
+    }
+
+    fn note(&mut self, note: String) {
+        let notes = &mut self.intake.layout.notes;
+        if notes.len() < MAX_NOTES {
+            notes.push(note);
+        }
+    }
+
     fn take(&mut self, number: u64, mut record: Map<String, Value>) -> Result<()> {
         if let Some(kind) = self.section {
             return self.catalog.add(kind, record.into(), &self.intake.layout.mapping);
@@ -111,23 +133,41 @@ impl<'de> Visitor<'de> for &mut Dump<'_, '_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut sections: A) -> Result<(), A::Error> {
         while let Some(section) = sections.next_key::<String>()? {
-            self.section = Kind::ALL.into_iter().find(|kind| kind.table() == section);
-            if section == "users" || self.section.is_some() {
-                sections.next_value_seed(&mut *self)?;
-            } else if section == "event_rules" || section == "event_actions" {
-                self.remaining.set(MAX_USER_BYTES);
-                let rows = sections.next_value::<Option<Vec<Value>>>()?.unwrap_or_default();
-                self.remaining.set(usize::MAX);
-                let catalog = &mut self.catalog;
-                if section == "event_rules" { catalog.event_rules = rows } else { catalog.event_actions = rows }
-            } else if section != "admins" {
-                self.catalog.is_own |= section == "left_out";
-                sections.next_value::<IgnoredAny>()?;
-            } else if sections.next_value::<Option<Vec<IgnoredAny>>>()?.is_some_and(|rows| !rows.is_empty()) {
-                self.intake
-                    .layout
-                    .notes
-                    .push(format!("the dump's {section} are not imported: POST /api/v2/loaddata takes them"));
+            match Section::named(&section) {
+                Section::Users => {
+                    self.section = None;
+                    sections.next_value_seed(&mut *self)?;
+                }
+                Section::Catalog(kind) => {
+                    self.section = Some(kind);
+                    sections.next_value_seed(&mut *self)?;
+                }
+                Section::EventRules => self.catalog.event_rules = self.whole(&mut sections)?,
+                Section::EventActions => self.catalog.event_actions = self.whole(&mut sections)?,
+                Section::NotImported(advice) => {
+                    let rows = sections.next_value::<Option<Vec<IgnoredAny>>>()?.unwrap_or_default();
+                    if !rows.is_empty() {
+                        self.note(format!("the dump's {section} are not imported: {advice}"));
+                    }
+                }
+                Section::Configs => {
+                    let configs: Value = self.whole(&mut sections)?;
+                    if flotilla_sftpgo::has_content(&configs) {
+                        self.note("the dump's configs are not imported: each node reads its configuration file".into());
+                    }
+                }
+                Section::LeftOut => {
+                    self.catalog.is_own = true;
+                    sections.next_value::<IgnoredAny>()?;
+                }
+                Section::Metadata => {
+                    sections.next_value::<IgnoredAny>()?;
+                }
+                Section::Unknown => {
+                    sections.next_value::<IgnoredAny>()?;
+                    let name = format!("{section:.64}");
+                    self.note(format!("the dump's section {name:?} is unknown, and is not imported"));
+                }
             }
         }
         Ok(())

@@ -17,6 +17,10 @@ use crate::mapping::GroupOrder;
 /// Reads all users, or `only` the rows with one name.
 pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, intake: &mut Intake<'_>) -> Result<()> {
     let mut database = Database::connect(url).await?;
+    if preset == Some(Preset::Sftpgo) && only.is_none() {
+        let note = sftpgo::shares_note(&mut database, &intake.layout.mapping).await;
+        intake.layout.notes.extend(note);
+    }
     let mapping = &mut intake.layout.mapping;
     let mut tables = None;
     if preset == Some(Preset::Sftpgo) && mapping.query.is_none() && only.is_none() {

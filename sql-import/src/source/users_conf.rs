@@ -13,7 +13,7 @@ use crate::row::Outcome;
 const COLUMNS: [&str; 5] = ["username", "password", "uid", "gid", "folders_to_make"];
 
 pub(super) fn read(path: &Path, intake: &mut Intake<'_>) -> Result<()> {
-    intake.begin(&COLUMNS, Mapping::default())?;
+    intake.begin(&COLUMNS, Mapping { harmless: vec!["folders_to_make".into()], ..Mapping::default() })?;
     for entry in file::entries(path, &intake.layout.mapping)? {
         let (number, line) = entry?;
         let mut cells: Vec<&str> = line.split(':').collect();

@@ -41,7 +41,8 @@ impl Spool {
 
 fn secrets(row: &mut Row) -> [Option<&mut String>; 2] {
     let Outcome::User(user) = &mut row.outcome else {
-        return [row.credentials.as_mut().map(|credentials| &mut credentials.digests), None];
+        let rights = row.rights.as_mut().filter(|rights| rights.has_secrets).map(|rights| &mut rights.json);
+        return [row.credentials.as_mut().map(|credentials| &mut credentials.digests), rights];
     };
     let password = if let Some(Password::Clear(text)) = &mut user.password { Some(text) } else { None };
     [password, user.has_secrets.then_some(&mut user.json)]

@@ -50,6 +50,19 @@ pub(crate) fn has_passed(ms: u64) -> bool {
     (1..=now()).contains(&ms)
 }
 
+/// Returns whether the date on which an account opens is still to come.
+pub(crate) fn is_pending(text: &str, unit: Option<&str>, order: Option<DateOrder>) -> Result<bool> {
+    // These mean "no limit" in an expiry. A lockout with such an end lasts for ever.
+    let never_comes = text.starts_with("9999-12-31") || super::is_among(text, &["-1", "never", "infinity"]);
+    Ok(never_comes || read(text, unit, order)? > now())
+}
+
+/// Returns whether `text` is a date, and no bare number.
+pub(crate) fn is_date(text: &str) -> bool {
+    let fits = |order| from_text(text, Some(order)).is_ok();
+    text.parse::<f64>().is_err() && (fits(DateOrder::Dmy) || fits(DateOrder::Mdy))
+}
+
 /// Returns whether `text` is a date more than two days from now. The margin keeps a current timestamp from another time
 /// zone from counting as a future date.
 pub(crate) fn is_in_future(text: &str) -> bool {
@@ -71,7 +84,7 @@ fn from_number(number: f64, unit: Option<&str>) -> Result<i64> {
         None if (1e11..1e13).contains(&number) => number as i64,
         None if (1e8..1e10).contains(&number) => (number * 1e3) as i64,
         _ => bail!(
-            "\"{number}\" is not a date without its unit: say --unit expiration_date=s, or ms, days (since 1970), spreadsheet"
+            "\"{number}\" is not a date without its unit: say --unit FIELD=s, or ms, days (since 1970), spreadsheet"
         ),
     })
 }

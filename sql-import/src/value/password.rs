@@ -6,14 +6,15 @@
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use flotilla_auth::HashError;
 use flotilla_auth::password::{MAX_PASSWORD_BYTES, check_hash};
 use flotilla_auth::stored::{self, PasswordForm};
+use flotilla_auth::{HashError, foreign};
 
+use super::salt::{Salt, from_hex};
 use crate::mapping::PasswordFormat;
 use crate::row::Password;
 
-/// The format, scheme name and length in bytes of each unsalted digest.
+/// The format, scheme name and length in bytes of each bare digest.
 const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
     (PasswordFormat::Md5, "MD5", 16),
     (PasswordFormat::Sha1, "SHA1", 20),
@@ -21,26 +22,34 @@ const DIGESTS: [(PasswordFormat, &str, usize); 4] = [
     (PasswordFormat::Sha512, "SHA512", 64),
 ];
 
+/// The schemes with which Spring and Dovecot label a clear-text password.
+const CLEAR_SCHEMES: [&str; 4] = ["noop", "PLAIN", "CLEAR", "CLEARTEXT"];
+
 const ALL_CLEAR: &str = "--password-format all-clear if the source holds no hashes at all";
 
 /// Parses a cell of the password column. Returns `None` if the cell is empty or marks the password as locked. Such a
 /// user could not log in with a password on the old server.
-pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat]) -> Result<Option<Password>> {
+pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Result<Option<Password>> {
     let Ok(text) = std::str::from_utf8(cell) else {
-        return bare_digest(cell, formats).context("it is not UTF-8")?.map(Some);
+        return bare_digest(cell, formats, salt).context("it is not UTF-8")?.map(Some);
     };
     let bare = stored::trimmed(text);
+    flotilla_auth::text::check_length(bare).map_err(anyhow::Error::msg)?;
+
     let password = match stored::read(text) {
         _ if bare.is_empty() => return Ok(None),
         PasswordForm::Lock => return Ok(None),
         PasswordForm::Known(_) => hash(bare)?,
         _ if stored::contains_hash(bare) => bail!("it has other text around a hash"),
         _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
+        _ if labelled_clear(text) == Some("") => return Ok(None),
+        _ if let Some(password) = labelled_clear(text) => clear(password)?,
         _ if stored::kind_by_prefix(bare).is_some() => hash(bare)?,
         PasswordForm::UnknownHash => bail!("a hash of a kind that is not known{}", scheme_hint(bare)),
-        _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats)) => digest?,
+        _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats, salt)) => digest?,
         PasswordForm::Ambiguous => bail!("it has the form of {}, which is not verified; {ALL_CLEAR}", old_kind(bare)),
         PasswordForm::Clear if formats.contains(&PasswordFormat::Clear) => clear(text)?,
+        PasswordForm::Clear if stored::may_be_hash(bare) => bail!("it may be a hash of an unknown kind; {ALL_CLEAR}"),
         PasswordForm::Clear => bail!("no hash; if it is the password itself, say --password-format clear"),
     };
     Ok(Some(password))
@@ -62,17 +71,23 @@ fn clear(text: &str) -> Result<Password> {
     Ok(Password::Clear(text.to_owned()))
 }
 
-fn decoded(text: &str) -> Option<Vec<u8>> {
-    hex::decode(text).ok().or_else(|| STANDARD.decode(text).ok())
+fn labelled_clear(text: &str) -> Option<&str> {
+    let (scheme, password) = foreign::split_scheme(text)?;
+    super::is_among(scheme, &CLEAR_SCHEMES).then_some(password)
 }
 
-/// Reads an unsalted digest. Returns `None` if no known digest has this length.
-fn bare_digest(bytes: &[u8], formats: &[PasswordFormat]) -> Option<Result<Password>> {
+fn decoded(text: &str) -> Option<Vec<u8>> {
+    from_hex(text.as_bytes()).or_else(|| STANDARD.decode(text).ok())
+}
+
+/// Reads a digest that does not name its function. Returns `None` if no known digest has this length.
+fn bare_digest(bytes: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Option<Result<Password>> {
     let (format, scheme, _) = DIGESTS.iter().find(|(.., length)| *length == bytes.len())?;
     Some(match formats.contains(format) {
-        true => Ok(Password::Hash(format!("{{{scheme}}}{}", hex::encode(bytes)))),
+        true => hash(&salt.join(scheme, bytes)),
         false => Err(anyhow::anyhow!(
-            "it may be a digest or a password: say --password-format {}, or {ALL_CLEAR}",
+            "it may be a digest or a password: say --password-format {}, or {ALL_CLEAR}; a salt in another column \
+             needs --salt-order too",
             scheme.to_lowercase()
         )),
     })
@@ -89,7 +104,7 @@ fn old_kind(text: &str) -> &'static str {
         13 => "DES crypt",
         20 => "extended DES crypt",
         16 => "MySQL's OLD_PASSWORD",
-        84 => "ASP.NET Identity's hashes",
+        84 => "a damaged hash of ASP.NET Identity",
         _ => "a bare SHA-224 or SHA-384",
     }
 }

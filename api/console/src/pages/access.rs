@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use flotilla_api::Verb;
 use flotilla_api::access::RecordAction;
+use flotilla_api::human::protocols::label;
 use flotilla_api::service::dry_run::{AccessAnswer, AccessQuestion, Finding, operations};
-use flotilla_model::RecordKind;
+use flotilla_model::{Protocol, RecordKind};
 use maud::{Markup, html};
 
 use super::{logins, records};
@@ -22,6 +23,15 @@ const PLAIN_FTP: &str = "plain-FTP";
 
 pub fn routes() -> Vec<Route> {
     vec![Route::get("/user/access", Verb::GetUser, show)]
+}
+
+fn protocol_options() -> Vec<(&'static str, &'static str)> {
+    let options = Protocol::ALL.map(|protocol| match protocol {
+        Protocol::Ssh => vec![("", label(protocol))],
+        Protocol::Ftp => vec![(protocol.filter_name(), label(protocol)), (PLAIN_FTP, "FTP without TLS")],
+        Protocol::Http => vec![(protocol.filter_name(), label(protocol))],
+    });
+    options.concat()
 }
 
 async fn show(cx: Arc<Context>) -> Outcome {
@@ -55,8 +65,7 @@ fn question_form(cx: &Context, form: &Form<'_>) -> Markup {
         (ui::hidden([("name", cx.query("name"))]))
         div.columns {
             (form.field("address", "From address").hint("Such as 192.0.2.7.").text())
-            (form.field("protocol", "Over")
-                .select(&[("", "SFTP"), ("FTP", "FTP"), (PLAIN_FTP, "FTP without TLS"), ("HTTP", "The portal")]))
+            (form.field("protocol", "Over").select(&protocol_options()))
             (form.field("method", "With").select(&methods))
             (form.field("permission", "Operation").select(&Vec::from_iter(operations)))
             (form.field("folder", "In folder").placeholder("/").text())
@@ -101,6 +110,8 @@ fn finding(cx: &Context, finding: &Finding) -> Markup {
         "ban" => ("Lists and bans", ""),
         "mount" => ("Mounted folder", "virtual_folders"),
         "pattern" => ("File patterns", "file_patterns"),
+        "name" => ("File name", "permissions"),
+        "size" => ("Largest file", "limits"),
         "quota" => ("Quota", "limits"),
         "transfer" => ("Transfer quota", "transfer"),
         _ => ("Permission", "permissions"),

@@ -83,6 +83,7 @@ fn state(one: &Automation) -> Markup {
     html! {
         @if one.disabled { (ui::pill(Tone::Soft, "Disabled")) " " }
         @if status.given_up > 0 { (ui::pill(Tone::Bad, format!("{} given up", ui::count(status.given_up)))) " " }
+        @for name in &status.removed_users { (ui::pill(Tone::Warn, format!("{name} was removed"))) " " }
         @if status.missed > 0 { (ui::pill(Tone::Bad, format!("{} missed", ui::count(status.missed)))) " " }
         @if status.owed > 0 { (ui::pill(Tone::Soft, format!("{} waiting", ui::count(status.owed)))) }
         @else if !one.disabled && status.given_up + status.missed == 0 { (ui::pill(Tone::Good, "Active")) }

@@ -10,7 +10,7 @@ use flotilla_api::access::RecordAction::{Create, Delete, Get, List, Update};
 use flotilla_api::human::settings::membership;
 use flotilla_api::service::events::EventSearch;
 use flotilla_api::service::groups::as_user;
-use flotilla_api::service::preview::flaws_of_settings;
+use flotilla_api::service::preview::flaws_of_group;
 use flotilla_api::service::user_search::UserState;
 use flotilla_api::service::wall_ms;
 use flotilla_model::{Group, GroupSpec, RecordKind, State, User};
@@ -91,7 +91,7 @@ fn state_notice(cx: &Context, state: &State, group: &Group) -> Markup {
             (ui::notice(Tone::Warn, dormant, cx.post_button("/group/activate", &fields, "slim", "Activate…")))
         }
         @if state.group_update(&group.name).is_some() { (ui::notice(Tone::Warn, updating, "")) }
-        (ui::warnings(&flaws_of_settings(&as_user(&group.spec)), ""))
+        (ui::warnings(&flaws_of_group(&group.spec, cx.service.storage_folders()), ""))
     }
 }
 

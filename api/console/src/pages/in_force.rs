@@ -4,6 +4,8 @@ mod permissions;
 
 use std::collections::BTreeSet;
 
+use flotilla_api::human;
+use flotilla_api::human::examples::example_of_patterns;
 use flotilla_api::human::rules::display_access_times;
 use flotilla_model::merge::Inherited;
 use flotilla_model::{FilePatterns, LoginMethods, Name, RecordKind, Retention, State, User, UserSpec};
@@ -81,9 +83,12 @@ impl<'a> InForce<'a> {
                 dt { "May not use" }
                 dd { (self.list("denied_login_methods", methods)) (self.list("denied_protocols", protocols)) }
             }
+            @let denial = human::protocols::denied(protocols);
+            @if !denial.is_empty() { dt { "Protocols" } dd { (ui::sentence(&denial)) } }
             @if LoginMethods::over_ssh(filters).has_two_steps() { dt { "May use" } dd { "Key, then password" } }
-            @if let Some(protocols) = ui::protocols(&rules.two_factor_protocols) {
-                (self.fact("Needs a code", "two_factor_protocols", protocols))
+            @if !rules.two_factor_protocols.is_empty() {
+                @let over = format!("Over {}", human::protocols::with_code(&rules.two_factor_protocols));
+                (self.fact("Needs a code", "two_factor_protocols", over.as_str()))
             }
             @if rules.allow_certificates { (self.fact("Certificates", "allow_certificates", "Accepted")) }
             @if rules.require_ftp_tls { (self.fact("TLS for FTP", "ftp_security", "Required")) }
@@ -196,6 +201,7 @@ fn patterns(rule: &FilePatterns) -> Markup {
         @if !rule.allowed.is_empty() { "Allows " (ui::code(rule.allowed.join(", "))) ". " }
         @if !rule.denied.is_empty() { "Denies " (ui::code(rule.denied.join(", "))) ". " }
         @if rule.hides { "Denied files are hidden." }
+        @if let Some(example) = example_of_patterns(rule) { " For example, it " (ui::text(&example)) "." }
     }
 }
 

@@ -3,6 +3,7 @@
 mod attention;
 mod concerns;
 mod figures;
+mod imports;
 mod traffic;
 
 use std::sync::Arc;
@@ -64,6 +65,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
         ("transfers", card_of("Fastest transfers", &facts.sessions, |_| traffic::transfers_card(&cx, &facts))),
         ("nodes", card_of("Nodes", &facts.status, Status::nodes_card)),
     ];
+    let stored_concerns = stored_concerns.into_iter().chain([imports::concerns(&cx)]);
     let narrow = [
         ("attention", attention::card(&cx, concerns::of_reports(&cx, &facts).into_iter().chain(stored_concerns))),
         ("changes", cx.may(Verb::ReadEvents).then_some(changes)),

@@ -1,5 +1,6 @@
 //! Shows what a change would do: its warnings, the sessions that end, and the values in force before and after.
 
+use flotilla_api::human::examples::example_of_setting;
 use flotilla_api::human::settings::label;
 use flotilla_api::service::preview::Preview;
 use flotilla_api::{ApiError, Code};
@@ -47,6 +48,9 @@ fn changes(Preview { changes, .. }: &Preview) -> Markup {
         td { (side(&change.before)) }
         td {
             (side(&change.after))
+            @if let Some(example) = example_of_setting(&change.field, &change.after) {
+                div.small { "For example, it " (ui::text(&example)) }
+            }
             @if !change.group.is_empty() { " " span.origin { "from " (ui::text(&change.group)) } }
         }
         @if counts_members { td.n { (ui::count(change.members)) } }

@@ -43,7 +43,7 @@ async fn user_page(cx: &Context, error: Option<&ApiError>) -> Outcome {
         values.set("protocol", enrolment.filter(|row| row.protocols.len() == 1).map_or("", |row| &row.protocols[0]));
     }
     let form = Form::new(&values, error);
-    let protocols = [("", "SSH and FTP"), ("SSH", "SSH"), ("FTP", "FTP"), ("HTTP", "Only the portal")];
+    let protocols = ui::protocol_options();
     let fields = html! {
         (ui::new_secret(name, cx.form.get("secret")))
         (form.field("code", "Code from the app").hint("Optional. It proves that the app has this secret.").autocomplete("off").text())

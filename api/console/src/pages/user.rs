@@ -4,6 +4,7 @@ mod actions;
 mod activity;
 mod links;
 mod partner;
+mod password;
 mod rule_status;
 mod settings;
 pub mod usage;
@@ -29,6 +30,8 @@ pub fn routes() -> Vec<Route> {
     vec![
         Route::get("/user", Verb::GetUser, show),
         Route::get("/user/sheet", Verb::GetUser, partner::sheet),
+        Route::get("/user/password", Verb::ResetPassword, password::show),
+        Route::post("/user/password", Verb::ResetPassword, password::reset),
         Route::post("/user/enable", Verb::UpdateUser, actions::enable),
         Route::post("/user/disable", Verb::UpdateUser, actions::disable),
         Route::post("/user/delete", Verb::DeleteUser, actions::delete),
@@ -53,7 +56,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let content = html! {
         (cx.live("heading", heading))
         (cx.live("problem", activity.problem(&cx, &state, user, &last_used)))
-        (cx.live("flaws", ui::warnings(&flaws_of_user(&state, user), "")))
+        (cx.live("flaws", ui::warnings(&flaws_of_user(&state, user, cx.service.storage_folders()), "")))
         (cx.live("usage", usage.figures(&cx, user)))
         div.loose.split[cx.may(Verb::ListSessions) || cx.may(Verb::ReadEvents)] {
             div.stack {
@@ -88,8 +91,15 @@ fn heading(cx: &Context, user: &User, state: UserState) -> Markup {
             }
             div.row { (buttons(cx, user)) }
         }
-        @if let Some(why) = user.lockout() { (lockout(why)) }
+        @if let Some(why) = user.lockout() { @if user.is_suspended() { (suspension(why)) } @else { (lockout(why)) } }
     }
+}
+
+fn suspension(why: &str) -> Markup {
+    let text = html! {
+        b { (ui::text(ui::sentence(why))) } " It can log in again after a round that finds the cause removed."
+    };
+    ui::notice(ui::Tone::Bad, text, "")
 }
 
 fn lockout(why: &str) -> Markup {
@@ -105,6 +115,9 @@ fn buttons(cx: &Context, user: &User) -> Markup {
     let fields = [("name", name), ("revision", &revision)];
     let others = html! {
         @if cx.may(Verb::CreateUser) { a href=(ui::url("/user/new", &[("copy", name)])) { "Duplicate" } }
+        @if cx.may(Verb::ResetPassword) && user.password_hash.is_some() {
+            a href=(ui::url("/user/password", &[("name", name)])) { "Reset password" }
+        }
         @if cx.may(Verb::UpdateUser) { a href=(ui::url("/user/totp", &[("name", name)])) { "One-time codes" } }
         @if user.spec().status == Status::Enabled { (cx.post_button("/user/disable", &fields, "", "Disable…")) }
         (cx.post_button("/user/delete", &fields, "danger", "Delete…"))

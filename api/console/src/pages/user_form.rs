@@ -7,6 +7,7 @@ mod edit;
 pub mod grid;
 pub mod input;
 pub mod lists;
+mod protocols;
 mod question;
 mod rows;
 mod rules;

@@ -1,6 +1,8 @@
 //! Renders what only the console shows: its addresses, the service's warnings and errors, and commands.
 
 use flotilla_api::ApiError;
+use flotilla_api::human::protocols;
+use flotilla_model::Protocol;
 use maud::{Markup, Render, html};
 
 use super::{Icon, Tone, empty, notice, sentence, text, visible};
@@ -21,14 +23,10 @@ pub fn warning(message: &str) -> String {
     }
 }
 
-/// Names the served protocols in a list of SFTPGo's names, if it has any.
-pub fn protocols(names: &[String]) -> Option<&'static str> {
-    match ["SSH", "FTP"].map(|protocol| names.iter().any(|name| name == protocol)) {
-        [true, true] => Some("SFTP and FTP"),
-        [true, false] => Some("SFTP"),
-        [false, true] => Some("FTP"),
-        [false, false] => names.iter().any(|name| name == "HTTP").then_some("The portal"),
-    }
+/// Returns the options of a choice between all protocols and a single one.
+pub fn protocol_options() -> Vec<(&'static str, &'static str)> {
+    let single = Protocol::ALL.map(|protocol| (protocol.filter_name(), protocols::label(protocol)));
+    [("", "All")].into_iter().chain(single).collect()
 }
 
 /// Renders the content of a card whose data could not be read.

@@ -33,8 +33,7 @@ async fn every_route_refuses_admins_without_its_permission() {
         let browser = site.admin(&format!("{held}{}", role.unwrap_or_default()), &[held], role);
         let form = browser.form("", &[]).await;
         for (method, path, verb) in route_table() {
-            let may =
-                verb.permission().is_none_or(|needed| needed == held) && !(role.is_some() && verb.concerns_all_users());
+            let may = verb.is_allowed_by(held, role.is_some()) && !(role.is_some() && verb.concerns_all_users());
             if !may {
                 assert_eq!(call(&browser, method, path, &form, OWN).await.status, 403, "{path} with {held}, {role:?}");
             }

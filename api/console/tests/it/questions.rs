@@ -52,7 +52,7 @@ async fn typed_values_get_their_unit_and_lists_are_split() {
         user.filters.denied_login_methods = vec!["password".into(), "keyboard-interactive".into()]
     });
     let page = root.get("/user/edit?name=acme").await;
-    let form = page.shows("Logs in with: Key only").form("/user/edit");
+    let form = page.shows("Login methods: Key only").form("/user/edit");
     root.submit(&form.clone().set("quota_size", "1.500 MB")).await.shows("ambiguous");
     let form = form.set("quota_size", "20").set("upload_bandwidth", "8").set("upload_bandwidth.unit", "Mbit/s");
     let form = form.set("file_patterns.path", "/").set("file_patterns.denied", "*.exe; *.bat");

@@ -2,7 +2,7 @@
 
 use flotilla_cluster::Cluster;
 use flotilla_model::Permission::{Any, Download, List, Upload};
-use flotilla_model::{Status, UserSpec};
+use flotilla_model::{Protocol, Status, UserSpec};
 
 use crate::fixture::{Browser, Form, HOSTILE, HOSTILE_SHOWN, PASSWORD, Site};
 
@@ -57,7 +57,7 @@ async fn an_edit_and_a_duplicate_lose_and_round_nothing() {
     assert_eq!(spec(&site, "acme"), expected);
 
     let form = root.get("/user/new?copy=acme").await.form("/user/new");
-    root.confirm(&form.set("username", "twin").set("public_keys", KEY), "ends with a space")
+    root.confirm(&form.set("username", "twin").set("public_keys", KEY), "applies only inside folders such as")
         .await
         .shows("twin is created");
     let (twin, (email, description)) = (spec(&site, "twin"), Default::default());
@@ -149,6 +149,39 @@ async fn the_access_check_shows_the_deciding_rule_as_text() {
 }
 
 #[tokio::test]
+async fn exactly_the_unchecked_protocols_are_denied() {
+    const BOXES: &str = "denied_protocols.checked";
+    let site = Site::start();
+    let root = site.root();
+
+    for checked in 0..1_usize << Protocol::COUNT {
+        let name = format!("user{checked}");
+        let page = format!("/user/edit?name={name}");
+        site.add_user(&name, |_| {});
+
+        let mut form = root.get(&page).await.form("/user/edit").remove(BOXES);
+        let mut denied = Vec::new();
+        for (bit, protocol) in Protocol::FILTER_NAMES.into_iter().enumerate() {
+            if checked & (1 << bit) == 0 {
+                denied.push(protocol);
+            } else {
+                form = form.add(BOXES, protocol);
+            }
+        }
+
+        // The boxes must also survive a form that is shown again.
+        let form = root.submit(&form.add("add_row", "yes")).await.form("/user/edit");
+        let answer = root.submit(&form).await;
+        if answer.text().contains(&format!("Change {name}?")) {
+            root.submit(&answer.form("/user/edit")).await.shows("is saved");
+        }
+
+        assert_eq!(spec(&site, &name).filters.denied_protocols, denied);
+        root.submit(&root.get(&page).await.form("/user/edit")).await.shows("Nothing was changed");
+    }
+}
+
+#[tokio::test]
 async fn the_form_sets_the_protocols_and_the_partner_is_told_only_those_that_work() {
     let site = Site::start();
     let root = site.root();
@@ -158,6 +191,7 @@ async fn the_form_sets_the_protocols_and_the_partner_is_told_only_those_that_wor
     root.submit(&form).await.shows("FTPS with explicit TLS").shows("2121").lacks("acme@");
     let form = edit(&root).await.set("denied_protocols", "HTTP,FTP");
     root.confirm(&form, "SSH is no longer denied").await.shows("acme@").lacks("FTPS with");
-    assert!(root.get("/user/edit?name=acme").await.html.contains(r#"value="HTTP,FTP" selected>SFTP only"#));
+    root.get("/user/edit?name=acme").await.shows("Protocols: denies FTP and the portal, but not SFTP");
+    root.submit(&edit(&root).await).await.shows("Nothing was changed");
     root.get("/user/access?name=acme&protocol=FTP").await.shows("User may not use FTP");
 }

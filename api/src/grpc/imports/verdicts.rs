@@ -1,44 +1,49 @@
 //! Answers `JudgeRows`: what an import would do with each record and each user.
 
-use flotilla_auth::name;
-use flotilla_model::command::LostCredentials;
-use flotilla_model::{Name, PasswordDigest, State};
+use flotilla_model::{Name, PasswordDigest, PlannedRound, State, WallTime};
 use flotilla_proto::admin::v1;
-use flotilla_proto::admin::v1::judge_rows_request::{Credentials, Row};
+use flotilla_proto::admin::v1::judge_rows_request::Row;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use serde_json::Value;
 
+use super::revocations::check_imported;
 use super::{GrpcAdapter, bounded, plan_base};
 use crate::error::ApiError;
 use crate::service::imports::settle::settle_ascii;
 use crate::service::imports::{Verdict, is_adopted, merge_verdict, verdict};
+use crate::service::preview::flaws_of_settings;
 use crate::service::vault::PasswordMarker;
-
-/// The number of ways to read one password.
-const MAX_READINGS: usize = 8;
+use crate::service::wall_ms;
 
 impl GrpcAdapter {
     pub(super) async fn verdicts(
         &self,
-        mut trial: State,
+        state: State,
         request: v1::JudgeRowsRequest,
     ) -> Result<v1::JudgeRowsResponse, ApiError> {
         let base = plan_base(request.base)?;
         let (marker, mut response) = (self.service.marker(&base)?, v1::JudgeRowsResponse::default());
+        let mut round = PlannedRound::new(state, base.source, WallTime(wall_ms()));
+        let tries_members = request.rows.is_empty() && request.credentials.is_empty();
         for record in bounded("records", request.records)? {
-            let verdict = self.record_verdict(&mut trial, &base.source, record, request.rows.is_empty()).await;
-            response.record_verdicts.push(verdict.unwrap_or_else(refused));
+            let group = if tries_members { group_name(&record).map(|name| (name, round.trial.clone())) } else { None };
+            let mut verdict = self.record_verdict(&mut round, record, tries_members).await.unwrap_or_else(refused);
+
+            if let Some((name, before)) = group.filter(|_| verdict.kind() == Kind::Change) {
+                let mut notes = self.service.reach_of_planned_group(before, &round.trial, name).await;
+                notes.extend(Some(verdict.reason).filter(|reason| !reason.is_empty()));
+                verdict.reason = notes.join("; ");
+            }
+            response.record_verdicts.push(verdict);
             tokio::task::consume_budget().await;
         }
         for row in bounded("rows", request.rows)? {
-            let verdict = self
-                .row_verdict(&trial, &base.source, &marker, row, request.merges, request.ftp_ascii.as_deref())
-                .await;
+            let verdict = self.row_verdict(&round, &marker, row, request.merges, request.ftp_ascii.as_deref()).await;
             response.verdicts.push(verdict.unwrap_or_else(refused));
             tokio::task::consume_budget().await;
         }
         for row in bounded("credentials", request.credentials)? {
-            response.revocations.extend(revocation(&trial, &base.source, &marker, row));
+            self.add_revocation(&round, &marker, row, &mut response).await;
             tokio::task::consume_budget().await;
         }
         Ok(response)
@@ -46,29 +51,54 @@ impl GrpcAdapter {
 
     async fn record_verdict(
         &self,
-        trial: &mut State,
-        source: &Name,
+        round: &mut PlannedRound,
         mut record: v1::ImportRecord,
         tries_members: bool,
     ) -> Result<v1::RowVerdict, ApiError> {
+        if !record.refused_name.is_empty() {
+            return self.refused_record_verdict(round, &record, tries_members).await;
+        }
         let mut json: Value = serde_json::from_str(&record.json).unwrap_or_default();
-        let note = self.service.follow_links(trial, &mut json, record.depth_in_home > 0).await?;
+        let note = self.service.follow_links(&round.trial, &mut json, record.depth_in_home > 0).await?;
         if note.is_some() {
             record.json = json.to_string();
         }
+        if let Some((verdict, kept)) = self.service.group_merge_verdict(round, &record, tries_members).await? {
+            let notes = [Vec::from_iter(kept), self.service.record_flaws(&round.trial, &record)].concat();
+            return Ok(v1::RowVerdict { merges: true, ..self.verdict_message(verdict, &record.json, false, notes)? });
+        }
+        let PlannedRound { trial, source, .. } = round;
         let verdict = self.service.record_verdict(trial, source, &record, tries_members).await?;
-        self.verdict_message(verdict, &record.json, note.is_some(), Vec::from_iter(note))
+        let mut notes = Vec::from_iter(note.clone());
+        notes.extend(self.service.record_flaws(trial, &record));
+        self.verdict_message(verdict, &record.json, note.is_some(), notes)
+    }
+
+    async fn refused_record_verdict(
+        &self,
+        round: &mut PlannedRound,
+        record: &v1::ImportRecord,
+        tries_members: bool,
+    ) -> Result<v1::RowVerdict, ApiError> {
+        if record.kind == "folder" {
+            self.service.refused_folder(round, record).await?;
+            return Ok(of(Kind::Unchanged));
+        }
+
+        let (verdict, narrowing) = self.service.refused_group(round, record, tries_members).await?;
+        let Verdict::Change { difference, revision } = verdict else { return Ok(of(Kind::Unchanged)) };
+        Ok(v1::RowVerdict { fields: difference.fields, revision, narrowing, ..of(Kind::Change) })
     }
 
     async fn row_verdict(
         &self,
-        state: &State,
-        source: &Name,
+        round: &PlannedRound,
         marker: &PasswordMarker,
         mut row: Row,
         may_merge: bool,
         ftp_ascii: Option<&str>,
     ) -> Result<v1::RowVerdict, ApiError> {
+        let PlannedRound { trial: state, source, .. } = round;
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
         let settled = self.service.settle_user(state, Some(source), &mut json);
         let has_ascii = ftp_ascii.is_some_and(|for_new| settle_ascii(state, Some(source), &mut json, for_new));
@@ -87,8 +117,15 @@ impl GrpcAdapter {
             false => (verdict(state, source, &wanted, row.overwrite)?, None),
         };
         let adopted = state.user(username).filter(|_| is_adopted);
-        let notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
+        let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
+        notes.extend(flaws_of_settings(username, &wanted.0.spec, self.service.storage_folders()));
+        if matches!(verdict, Verdict::Create | Verdict::Change { .. })
+            && let Some(user) = round.planned_user(&wanted.0, merges)
+        {
+            notes.extend(self.service.reach_of_planned_user(state, user));
+        }
         Ok(v1::RowVerdict {
+            check: check_imported(round, &wanted.0, merges),
             password_mark: wanted.0.password.map(Vec::from).unwrap_or_default(),
             adopted_hash: adopted.and_then(|user| user.password_hash.clone()).unwrap_or_default(),
             merges,
@@ -120,29 +157,18 @@ impl GrpcAdapter {
     }
 }
 
-/// Returns what a user of the source loses by a row that is not imported.
-fn revocation(state: &State, source: &Name, marker: &PasswordMarker, row: Credentials) -> Option<v1::ImportRevocation> {
-    let username = name::username(&row.username).ok()?;
-    let user = state.user(&username).filter(|_| state.follows_source(source, &username))?;
-    let readings = row.password_digests.iter().take(MAX_READINGS);
-    let marks = Vec::from_iter(readings.map(|digest| mark(marker, digest, username.as_str())));
-    let LostCredentials { keys, password } = state.revocation(
-        user,
-        row.tells_keys.then_some(&row.public_keys[..]),
-        row.tells_password.then_some(&marks[..]),
-    );
-    let loses = password || !keys.is_empty();
-    loses.then_some(v1::ImportRevocation {
-        username: row.username,
-        revision: user.revision,
-        public_keys: keys,
-        password,
-    })
+/// The name is included, so that two users with the same password get different marks.
+pub(super) fn mark(marker: &PasswordMarker, digest: &[u8], username: &str) -> PasswordDigest {
+    marker(&[digest, username.as_bytes()].concat())
 }
 
-/// The name is included, so that two users with the same password get different marks.
-fn mark(marker: &PasswordMarker, digest: &[u8], username: &str) -> PasswordDigest {
-    marker(&[digest, username.as_bytes()].concat())
+fn group_name(record: &v1::ImportRecord) -> Option<Name> {
+    if record.kind != "group" {
+        return None;
+    }
+
+    let json: Value = serde_json::from_str(&record.json).ok()?;
+    Name::parse(json["name"].as_str()?).ok()
 }
 
 fn of(kind: Kind) -> v1::RowVerdict {

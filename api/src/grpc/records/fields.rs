@@ -14,7 +14,8 @@ use crate::service::Caller;
 use crate::service::folders::folder_usage;
 use crate::service::omitted::{OmittedFields, OmittedOfMount};
 use crate::service::record_input::{AdminInput, FolderInput, GroupInput, cannot_change, set_admin_field};
-use crate::service::visibility::{ReferrerNames, visible_referrers};
+use crate::service::rule_input::portal_rights;
+use crate::service::visibility::{ReferrerNames, visible_description, visible_referrers};
 
 /// A function that applies an update request to the stored record.
 type Edit<'a, S> = Box<dyn Fn(&mut S) -> Result<(), ApiError> + Send + Sync + 'a>;
@@ -38,7 +39,8 @@ impl GrpcAdapter {
 
     pub(super) fn shown_role(&self, caller: &Caller, state: &State, row: &Record<RoleSpec>) -> v1::Role {
         let by = visible_referrers(caller, state, RecordKind::Role, &row.name);
-        convert::role(state, row, by.admins, by.users)
+        let description = visible_description(caller, &row.spec);
+        v1::Role { description, ..convert::role(state, row, by.admins, by.users) }
     }
 
     fn shown_store<S: Spec>(&self, state: &State, row: &Record<S>) -> String {
@@ -66,7 +68,7 @@ impl GrpcAdapter {
     }
 
     pub(super) async fn new_role(&self, _name: &Name, request: v1::CreateRoleRequest) -> Result<RoleSpec, ApiError> {
-        Ok(role_spec(request.role.unwrap_or_default()))
+        role_spec(request.role.unwrap_or_default())
     }
 
     pub(super) async fn admin_edit(
@@ -123,7 +125,7 @@ impl GrpcAdapter {
         request: v1::UpdateRoleRequest,
         mask: Vec<String>,
     ) -> Result<Edit<'_, RoleSpec>, ApiError> {
-        let RoleSpec { description, ceilings } = role_spec(request.role.unwrap_or_default());
+        let RoleSpec { description, ceilings, may_grant_portal } = role_spec(request.role.unwrap_or_default())?;
         Ok(Box::new(move |spec| {
             for field in &mask {
                 match field.as_str() {
@@ -131,6 +133,7 @@ impl GrpcAdapter {
                     "total_quota_size" => spec.ceilings.quota_size = ceilings.quota_size,
                     "total_sessions" => spec.ceilings.sessions = ceilings.sessions,
                     "total_transfer_size" => spec.ceilings.transfer_size = ceilings.transfer_size,
+                    "may_grant_portal" => spec.may_grant_portal.clone_from(&may_grant_portal),
                     other => return Err(cannot_change(other)),
                 }
             }
@@ -139,9 +142,13 @@ impl GrpcAdapter {
     }
 }
 
-fn role_spec(role: v1::Role) -> RoleSpec {
+fn role_spec(role: v1::Role) -> Result<RoleSpec, ApiError> {
     let (quota_size, sessions, transfer_size) = (role.total_quota_size, role.total_sessions, role.total_transfer_size);
-    RoleSpec { description: role.description, ceilings: Ceilings { quota_size, sessions, transfer_size } }
+    Ok(RoleSpec {
+        description: role.description,
+        ceilings: Ceilings { quota_size, sessions, transfer_size },
+        may_grant_portal: portal_rights("may_grant_portal", &role.may_grant_portal)?,
+    })
 }
 
 pub(super) fn overlap(Overlap { username, role, place, files, is_intended }: Overlap) -> v1::Overlap {

@@ -128,6 +128,15 @@ struct InheritedValue {
 }
 
 impl UserShown {
+    /// Shows a suspended user as disabled, because a dump holds no suspensions.
+    pub fn for_dump(service: &Service, state: &State, user: &User) -> UserShown {
+        let mut shown = UserShown::of(service, state, user);
+        if user.is_suspended() {
+            shown.own.status = 0;
+        }
+        shown
+    }
+
     pub(crate) fn of(service: &Service, state: &State, user: &User) -> UserShown {
         let transferred = state.transferred(user, WallTime(wall_ms()));
         let used = state.account(user.account).map(|account| account.used.at_least_zero()).unwrap_or_default();

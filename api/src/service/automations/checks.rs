@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User};
+use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User, Username};
 use flotilla_session::events::notices::Outlets;
 
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
+use crate::service::preview::flaws_of_automation;
 use crate::service::request_context::warn as note;
 use crate::service::visibility::sees_record;
 use crate::service::{Caller, Service};
@@ -15,6 +16,8 @@ use crate::service::{Caller, Service};
 const MAX_EXPECTING: usize = 1_000;
 /// The number of users that the warnings look at.
 const MAX_EXAMINED: usize = 1_000;
+/// The most work for comparing the names of two automations.
+const MAX_MATCHING_STEPS: usize = 65_536;
 
 /// Checks the permissions that an automation's steps and trigger need.
 pub(super) fn authorize_steps(caller: &Caller, spec: &AutomationSpec) -> Result<(), ApiError> {
@@ -27,6 +30,21 @@ pub(super) fn authorize_steps(caller: &Caller, spec: &AutomationSpec) -> Result<
         (names_folder && spec.owner.is_none(), Verb::Record(RecordAction::Update, RecordKind::Folder)),
     ];
     needed.into_iter().filter(|(is_needed, _)| *is_needed).try_for_each(|(_, verb)| caller.authorize(verb))
+}
+
+/// Lets an automation mean the present holders of these names. Any other name that it keeps stays as it was meant.
+pub(super) fn adopt_users(state: &State, spec: &mut AutomationSpec, adopted: &[Username]) -> Result<(), ApiError> {
+    for name in adopted {
+        if !spec.users.contains(name) {
+            return Err(ApiError::field("adopt_users", format_args!("{name} is not among its users")));
+        }
+        if !state.user(name).is_some_and(|user| spec.owner.is_none() || spec.owner == user.role) {
+            return Err(ApiError::field("adopt_users", format_args!("user {name} does not exist")));
+        }
+    }
+
+    spec.replaced_users.retain(|name| spec.users.contains(name) && !adopted.contains(name));
+    Ok(())
 }
 
 impl Service {
@@ -80,13 +98,18 @@ impl Service {
     }
 
     pub(super) fn warn_of_automation(&self, state: &State, name: &Name) {
-        let Some(spec) = state.record::<AutomationSpec>(name).map(|row| &row.spec).filter(|spec| !spec.is_disabled)
-        else {
+        let Some(spec) = state.record::<AutomationSpec>(name).map(|row| &row.spec) else { return };
+        flaws_of_automation(spec, self.storage_folders()).into_iter().for_each(note);
+        if spec.is_disabled {
             return;
-        };
+        }
+
         let users = Vec::from_iter(state.users_selected_by(spec).take(MAX_EXAMINED));
         if users.is_empty() && !matches!(spec.trigger, Trigger::Quota { folder: Some(_), .. }) {
             note("no user meets the filter yet".into());
+        }
+        for removed in state.removed_users(spec) {
+            note(format!("users: {removed} was removed, and a new user of that name matches only after --adopt-user"));
         }
         let mails_user = spec.mail.iter().any(|address| address == AutomationSpec::THE_USER);
         let refusal = |user: &&Arc<User>| {
@@ -95,14 +118,6 @@ impl Service {
             Some(format!("mail: the mails to {} will be given up: {why}", user.username))
         };
         users.iter().filter(|_| mails_user).find_map(refusal).into_iter().for_each(note);
-        if spec.path.contains(['*', '?', '%']) {
-            note("path: it takes no pattern and no placeholder, so only a folder of exactly that name matches".into());
-        }
-        for pattern in
-            spec.names.iter().filter(|pattern| spec.waits_for_arrivals() && flotilla_model::is_temporary(pattern))
-        {
-            note(format!("names: {pattern} is a temporary name, which never arrives"));
-        }
         for folder in spec.destinations().filter_map(|to| state.record::<FolderSpec>(to.folder.as_ref()?)) {
             if state.folder_limits(&folder.spec).is_none() {
                 note(format!("the folder {} has no quota, so partners can fill its storage", folder.name));
@@ -118,7 +133,9 @@ fn warn_of_overlaps(state: &State, name: &Name, spec: &AutomationSpec, users: &[
             outer.below(format!("{}/", inner.path).as_bytes()).is_some()
         };
         let fits = |one: &AutomationSpec, other: &AutomationSpec| {
+            // Each pattern is tried on each other one. Long lists are assumed to overlap, which costs nothing.
             one.names.is_empty()
+                || one.names.concat().len() * other.names.concat().len() > MAX_MATCHING_STEPS
                 || other
                     .names
                     .iter()

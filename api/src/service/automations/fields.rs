@@ -13,6 +13,8 @@ use crate::service::checks::optional_name;
 const AFTER_SECONDS: u32 = 5;
 const DIGEST_SECONDS: u32 = 300;
 const WITHIN_HOURS: u32 = 12;
+/// The most patterns that apply stores.
+const MAX_NAMES: usize = 64;
 
 pub(super) fn parse(given: v1::Automation, own_zone: &str) -> Result<AutomationSpec, ApiError> {
     let trigger = trigger(&given, own_zone)?;
@@ -25,7 +27,7 @@ pub(super) fn parse(given: v1::Automation, own_zone: &str) -> Result<AutomationS
         groups: names("groups", &given.groups, name::record_name)?,
         role: optional_name("role", &given.role)?,
         path: folder(&given.path),
-        names: given.names.into_iter().flat_map(patterns).collect(),
+        names: patterns(given.names)?,
         min_size: given.min_size,
         after_seconds: given.after_seconds.unwrap_or(if trigger == Trigger::Arrival { AFTER_SECONDS } else { 0 }),
         copy_to: destination("copy_to", &given.copy_to)?,
@@ -33,19 +35,37 @@ pub(super) fn parse(given: v1::Automation, own_zone: &str) -> Result<AutomationS
         mail,
         digest_seconds: if given.digest_seconds == 0 { DIGEST_SECONDS } else { given.digest_seconds },
         call: given.call,
+        replaced_users: Vec::new(),
         trigger,
     })
 }
 
-fn names<T: Ord>(field: &str, given: &[String], parse: fn(&str) -> Result<T, InvalidName>) -> Result<Vec<T>, ApiError> {
+pub(super) fn names<T: Ord>(
+    field: &str,
+    given: &[String],
+    parse: fn(&str) -> Result<T, InvalidName>,
+) -> Result<Vec<T>, ApiError> {
     let each = given.iter().map(|text| parse(text).map_err(|error| ApiError::field(field, error.reason)));
     Ok(each.collect::<Result<std::collections::BTreeSet<_>, _>>()?.into_iter().collect())
 }
 
-/// Reads a list such as `*.csv,*.xml`. A text without any pattern stays, so that it does not match every name.
-fn patterns(list: String) -> Vec<String> {
-    let marked = |(is_excluded, pattern)| if is_excluded { format!("!{pattern}") } else { pattern };
-    Some(Vec::from_iter(spell_out(&list).into_iter().map(marked))).filter(|all| !all.is_empty()).unwrap_or(vec![list])
+/// Reads lists such as `*.csv,*.xml`. A text without any pattern stays, so that it does not match every name.
+fn patterns(lists: Vec<String>) -> Result<Vec<String>, ApiError> {
+    let mut all = Vec::new();
+    for list in lists {
+        let patterns = spell_out(&list).map_err(|why| ApiError::field("names", why))?;
+        if patterns.is_empty() {
+            all.push(list);
+        }
+        for (is_excluded, pattern) in patterns {
+            all.push(if is_excluded { format!("!{pattern}") } else { pattern });
+        }
+
+        if all.len() > MAX_NAMES {
+            return Err(ApiError::field("names", format_args!("more than {MAX_NAMES} entries")));
+        }
+    }
+    Ok(all)
 }
 
 fn folder(path: &str) -> String {

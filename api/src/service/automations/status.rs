@@ -40,6 +40,7 @@ pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
         owed: state.job_count(&id, JobState::Owed),
         given_up: state.job_count(&id, JobState::GivenUp),
         missed: state.missed_deadlines(row),
+        removed_users: state.removed_users(&row.spec).map(ToString::to_string).collect(),
         problem: problem.unwrap_or_default(),
         next_due_at: next_due.unwrap_or(0),
         ..v1::AutomationStatus::default()

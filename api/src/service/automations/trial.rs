@@ -22,6 +22,7 @@ use super::{authorize_change, status};
 use crate::error::{ApiError, Code};
 use crate::human::date;
 use crate::service::dry_run::apply_to_clone;
+use crate::service::reach::Changed;
 use crate::service::{Caller, Service, request_context, wall_ms};
 
 const DEFAULT_SPAN_MS: u64 = 7 * DAY_MS;
@@ -88,6 +89,7 @@ impl Service {
             (self.state(false).await?, if creates { WriteCondition::Absent } else { WriteCondition::Present });
         let put = self.checked_put(caller, &state, given, expected)?;
         let after = apply_to_clone(&state, CommandId::Unnumbered, Command::PutAutomation(Box::new(put.clone())))?;
+        self.warn_of_reach(caller, &state, &after, Changed::Automation(put.name.clone())).await;
         self.warn_of_automation(&after, &put.name);
         Ok((state.applied_index(), self.try_history(&state, &put.spec, from_time).await?))
     }
@@ -226,7 +228,10 @@ impl Service {
         row: &Automation,
         number: u64,
     ) -> Result<v1::AutomationTrial, ApiError> {
-        let is_seen = |event: &ChainedEvent| row.spec.owner.is_none() || event.role() == row.spec.owner.as_ref();
+        let is_seen = |event: &ChainedEvent| match &row.spec.owner {
+            Some(owner) => event.role() == Some(owner) && event.index >= state.role_since(owner.as_str()),
+            None => true,
+        };
         let event = self.bounded_history().get(state, number).await.filter(is_seen);
         let event = event.ok_or_else(|| ApiError::not_found(format!("event {number} is not in the history")))?;
         let mut trial = Trial::default();
@@ -271,5 +276,9 @@ impl Service {
 
 fn mismatch(state: &State, spec: &AutomationSpec, event: &ChainedEvent) -> Option<&'static str> {
     let Some(file) = event.file() else { return Some("on: it is no file operation") };
-    spec.mismatch(file, &event.details, state.user(&file.username).map(Arc::as_ref))
+    let user = state.user(&file.username).map(Arc::as_ref);
+    if !spec.users.is_empty() && user.is_some_and(|user| user.incarnation > event.index) {
+        return Some("users: it is an earlier user of that name");
+    }
+    spec.mismatch(file, &event.details, user)
 }

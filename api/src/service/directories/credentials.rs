@@ -30,6 +30,10 @@ impl Round<'_> {
             return Ok(stored);
         }
         let Some(given) = given.filter(|given| !given.is_empty()) else { return Ok(None) };
+        // Without the typed password, a new salt cannot be told from a new password.
+        if self.question.recheck.is_some() {
+            return Ok(stored);
+        }
         let fits = match (checks::password(given.clone(), kind)?, self.question.credential) {
             (Password::ToHash(plain), _) => self.matches(stored.as_deref(), &plain.into()).await?,
             (Password::Hashed(hash), Credential::Password(typed))

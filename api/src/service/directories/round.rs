@@ -6,7 +6,8 @@ use flotilla_auth::name;
 use flotilla_model::command::{DirectoryAnswer, DirectoryCommand, IdentifiedAnswer};
 use flotilla_model::level::DIRECTORY_LINKS;
 use flotilla_model::{
-    AccountId, Command, CommandId, GroupSpec, HookCredentials, Rule, State, User, UserSpec, Username, WallTime, merge,
+    AccountId, Command, CommandId, GroupSpec, HookCredentials, Rule, State, Status, User, UserSpec, Username, WallTime,
+    merge,
 };
 use flotilla_session::Credential;
 use flotilla_session::credentials::directory::{DirectoryVerdict, Question};
@@ -39,6 +40,14 @@ pub(super) struct Round<'a> {
     pub user: Option<&'a Arc<User>>,
 }
 
+/// What a valid answer asks the cluster to store.
+struct Proposal {
+    given: UserSpec,
+    filesystem: serde_json::Value,
+    sealed: Option<Vec<u8>>,
+    credentials: HookCredentials,
+}
+
 impl Service {
     /// Validates an answer as REST would, and stores what it changes.
     pub async fn accept_answer(
@@ -58,6 +67,14 @@ impl Service {
             let round = Round { service: self, bounds, question, answer: &answer, state: &state, user };
             match round.run().await {
                 Err(error) if matches!(error.code, Code::AlreadyExists | Code::RevisionMismatch) => {}
+                // A failure would leave the user's sessions open.
+                Err(error) if question.recheck.is_some() => {
+                    if !round.may_revoke().await {
+                        return Err(error);
+                    }
+                    let why = format!("may revoke access in an answer that cannot be stored: {}", error.message);
+                    return Ok(AnswerOutcome::Decided(bounds.refused(&why)));
+                }
                 outcome => return outcome.map(AnswerOutcome::Decided),
             }
         }
@@ -70,15 +87,24 @@ impl Round<'_> {
         if let Some(user) = self.user.filter(|user| user.rules.checked_by != self.bounds.name) {
             return self.of_foreign_user(user).await;
         }
-        let mut input = self.service.answered_user(self.bounds, self.state, self.user, self.answer)?;
-        let password_hash = self.password_hash(input.password.take(), input.password_kind).await?;
-        let filesystem = input.filesystem.clone();
-        let WithSecret { record: mut given, sealed } = self.service.spec(self.username(), input).await?;
-        given.password_hash = password_hash;
-        let credentials = self.hook_credentials(&mut given.public_keys);
-        let checked_by = if self.bounds.new_users_only { String::new() } else { self.bounds.name.clone() };
-        given.rules.extend([Rule::CheckedBy(checked_by)]);
-        let merged = self.user.map_or_else(|| given.clone(), |user| self.state.merge_answer(user, given.clone()).spec);
+        // A recheck must not bring back a user whom an admin has just removed.
+        if self.question.recheck.is_some() && self.user.is_none() {
+            return Ok(self.bounds.refused("names a user who has no record"));
+        }
+        let Proposal { given, filesystem, sealed, credentials } = self.proposal().await?;
+        let merged = self.user.map(|user| self.state.merge_answer(user, given.clone()));
+        if let Some(field) = merged.as_ref().and_then(|merged| merged.unapplied.first()) {
+            let why = format!(
+                "has revoked a right that an admin's edit retains ({field}): \
+                 remove it from the user, since `flotilla directory reset` may keep it"
+            );
+            self.close_account(given, credentials).await?;
+            return Ok(self.bounds.refused(&why));
+        }
+        let (merged, to_remember) = match merged {
+            Some(merged) => (merged.spec, merged.given),
+            None => (given.clone(), given.clone()),
+        };
         let unsaved = self.unsaved(&merged);
         let refused = |why: &String| self.bounds.refused(&format!("knows the user, but {why}"));
         let refusal = self.credential_refusal(&unsaved).await?;
@@ -96,8 +122,9 @@ impl Round<'_> {
             return Err(ApiError::field("home_dir", why));
         }
         let is_stored = sealed.is_none() && before.as_ref() == Some(&merged) && self.is_linked();
-        let is_remembered =
-            |user: &User| self.state.last_answer(user).is_some_and(|row| row.credentials == credentials);
+        let is_remembered = |user: &User| {
+            self.state.last_answer(user).is_some_and(|row| row.credentials == credentials && row.given == to_remember)
+        };
         let is_offer = matches!(self.question.credential, Credential::PublicKeyOffer(_));
         let user = match self.user {
             Some(user) if is_stored && is_remembered(user) => Arc::clone(user),
@@ -112,6 +139,59 @@ impl Round<'_> {
             _ => self.store(self.command(given, sealed, credentials), &merged).await?,
         };
         Ok(refusal.as_ref().map_or(DirectoryVerdict::Accepted(user), refused))
+    }
+
+    /// Disables a refused user whose hook cannot be asked again, so that its sessions and certificates end. The status
+    /// counts as the hook's, so the next answer that can be applied enables the user.
+    async fn close_account(&self, given: UserSpec, credentials: HookCredentials) -> Result<(), ApiError> {
+        let Some(user) = self.user.filter(|user| user.status == Status::Enabled) else { return Ok(()) };
+        if !self.answer.is_whole || !self.answer.is_vouched || self.question.is_trial {
+            return Ok(());
+        }
+
+        let closed = UserSpec { status: Status::Disabled, ..given };
+        let merged = self.state.merge_answer(user, closed.clone());
+        if merged.unapplied.is_empty() {
+            self.store(self.command(closed, None, credentials), &merged.spec).await?;
+        }
+        Ok(())
+    }
+
+    async fn proposal(&self) -> Result<Proposal, ApiError> {
+        let mut input = self.service.answered_user(self.bounds, self.state, self.user, self.answer)?;
+        let password_hash = self.password_hash(input.password.take(), input.password_kind).await?;
+        let filesystem = input.filesystem.clone();
+        let WithSecret { record: mut given, sealed } = self.service.spec(self.username(), input).await?;
+        given.password_hash = password_hash;
+        let credentials = self.hook_credentials(&mut given.public_keys);
+        let checked_by = if self.bounds.new_users_only { String::new() } else { self.bounds.name.clone() };
+        given.rules.extend([Rule::CheckedBy(checked_by)]);
+        Ok(Proposal { given: self.stated(given), filesystem, sealed, credentials })
+    }
+
+    /// Returns what the directory itself says in a completed answer.
+    fn stated(&self, completed: UserSpec) -> UserSpec {
+        let Some(user) = self.user else { return completed };
+        let mut stated = self.state.without_repeated_edits(user, completed.clone());
+
+        // An LDAP server never sees the stored user, so it repeats nothing.
+        let is_from_entry = |field: &str| self.answer.entry.is_some() && !self.answer.fields[field].is_null();
+        if is_from_entry("groups") {
+            stated.groups = completed.groups;
+        }
+        if is_from_entry("public_keys") {
+            stated.public_keys = completed.public_keys;
+        }
+        stated
+    }
+
+    /// Returns whether the answer takes a right away. An invalid field may be a restriction, so it counts too.
+    async fn may_revoke(&self) -> bool {
+        let Some(user) = self.user else { return true };
+        match self.proposal().await {
+            Ok(proposal) => self.state.answer_revokes(user, proposal.given, WallTime(wall_ms())),
+            Err(error) => !matches!(error.code, Code::Unavailable),
+        }
     }
 
     /// Decides about a user whom this directory does not check. If the directory only adds users, then a parallel login

@@ -69,13 +69,17 @@ fn narrow_portal(state: &State, filters: &mut serde_json::Map<String, Value>) {
     let given = filters.remove("web_client").and_then(|list| list.as_array().cloned()).unwrap_or_default();
     let known =
         given.iter().map(|one| one.as_str().filter(|one| WEB_CLIENT_DENIALS.contains(one)).unwrap_or("write-disabled"));
-    let limits = [("max_shares_expiration", "shares-disabled"), ("password_strength", "password-change-disabled")];
-    let is_set = |name: &str| filters.get(name).and_then(Value::as_u64).is_some_and(|limit| limit > 0);
-    let denials =
-        Vec::from_iter(known.chain(limits.into_iter().filter(|(name, _)| is_set(name)).map(|(_, denial)| denial)));
+    let denials = Vec::from_iter(known.chain(denials_for_limits(filters)));
     if state.feature_level() >= flotilla_model::level::PORTAL {
         filters.insert("web_client".into(), json!(denials));
     }
+}
+
+/// Returns the entries of `web_client` that close what the unserved limits among these filters restrict.
+pub(in crate::service) fn denials_for_limits(filters: &serde_json::Map<String, Value>) -> Vec<&'static str> {
+    let limits = [("max_shares_expiration", "shares-disabled"), ("password_strength", "password-change-disabled")];
+    let is_set = |name: &str| filters.get(name).and_then(Value::as_u64).is_some_and(|limit| limit > 0);
+    limits.into_iter().filter(|(name, _)| is_set(name)).map(|(_, denial)| denial).collect()
 }
 
 /// Merges objects key by key and replaces all other values, as Go does when it decodes into a filled struct.

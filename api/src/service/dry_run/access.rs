@@ -14,7 +14,7 @@ use flotilla_session::{HomeStorage, Protocol, VPath};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{apply_to_clone, limits};
+use super::{apply_to_clone, limits, upload};
 use crate::access::Verb;
 use crate::error::ApiError;
 use crate::service::login_methods::later_steps;
@@ -35,7 +35,7 @@ pub struct AccessQuestion {
     pub folder: String,
     /// `SSH` (the default), `FTP`, or `HTTP` for the portal.
     pub protocol: String,
-    /// A name in the folder, to check against the file patterns.
+    /// A name in the folder, to check against the file patterns and the stored files.
     pub file: String,
     /// Checks FTP without TLS.
     pub no_tls: bool,
@@ -60,8 +60,8 @@ pub struct AccessAnswer {
 /// The result of one step of an access check.
 #[derive(Clone, Debug, Serialize, JsonSchema)]
 pub struct Finding {
-    /// `listener`, `ban`, `login`, `credential`, `session`, `storage`, `mount`, `permission`, `pattern`, `quota` or
-    /// `transfer`.
+    /// `listener`, `ban`, `login`, `credential`, `session`, `storage`, `mount`, `permission`, `pattern`, `name`,
+    /// `size`, `quota` or `transfer`.
     pub check: &'static str,
     pub allowed: bool,
     /// The rule that decides, in words.
@@ -99,7 +99,7 @@ impl Service {
         self.core.as_ref().map(|core| core.home_storage(user)).unwrap_or_default()
     }
 
-    /// Checks a login and one operation. It touches no files, so it sees no symlinks or missing folders. It does not
+    /// Checks a login and one operation. It changes no files, and ignores symlinks and missing folders. It does not
     /// ask hooks or directories.
     pub async fn check_access(
         &self,
@@ -114,18 +114,21 @@ impl Service {
             let (storage, failure) = self.storage_at(&state, &user, folder);
             let (name, case_folding) = (question.file.as_bytes(), storage.case_folding);
             let operation = Operation { state: &state, user: &user, wanted: *wanted, folder, name, case_folding };
+            let taken_name = self.taken_name(&operation).await;
             rulings.extend([
                 ("login", files_in_portal(&state, &user, question.protocol()?)),
                 ("mount", failure.or_else(|| operation.mount())),
                 ("permission", Some(operation.permission())),
                 ("pattern", operation.pattern()),
+                ("name", taken_name),
+                ("size", upload::largest_size(&operation)),
                 ("quota", limits::quota(&operation)),
                 ("transfer", limits::transfer(&state, &user, *wanted)),
             ]);
         }
         let findings =
             Vec::from_iter(rulings.iter().filter_map(|(check, ruling)| Some(Finding::of(check, ruling.as_ref()?))));
-        let (mut warnings, mut is_barred_lately) = (flaws_of_user(&state, &user), false);
+        let (mut warnings, mut is_barred_lately) = (flaws_of_user(&state, &user, self.storage_folders()), false);
         if question.address.trim().is_empty() {
             let (addresses, protocol) = (self.last_addresses(caller, &user).await, question.protocol()?);
             let barred = self.barred_address(caller, &state, addresses.into_iter().map(|address| (address, protocol)));
@@ -243,13 +246,11 @@ pub(in crate::service) fn obstacle_to_all_logins(state: &State, user: &User) -> 
         let mut rulings = rulings.into_iter().chain(later_steps(state, user, protocol, home)).enumerate();
         rulings.find(|(_, ruling)| !ruling.allows)
     };
-    let ways = [
-        (Protocol::Http, "password"),
-        (Protocol::Ftp, "password"),
-        (Protocol::Ssh, "password"),
-        (Protocol::Ssh, "publickey"),
-    ];
-    let obstacles: Vec<_> = ways.into_iter().map(obstacle).collect::<Option<_>>()?;
+    let ways = Protocol::ALL.into_iter().rev().flat_map(|protocol| match protocol {
+        Protocol::Ssh => vec![(protocol, "password"), (protocol, "publickey")],
+        Protocol::Ftp | Protocol::Http => vec![(protocol, "password")],
+    });
+    let obstacles: Vec<_> = ways.map(obstacle).collect::<Option<_>>()?;
     // The way that gets furthest is the one that the user has.
     obstacles.into_iter().max_by_key(|(step, _)| *step).map(|(_, ruling)| ruling).filter(|_| user.status != Disabled)
 }

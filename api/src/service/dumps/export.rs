@@ -70,7 +70,19 @@ impl Service {
         caller.authorize(Verb::Dump)?;
         let state = self.state(false).await?;
         let (service, log_index) = (Arc::clone(self), state.applied_index());
-        let wanted = |scope: &str| scopes.is_empty() || scopes.split(',').any(|asked| asked == scope);
+
+        // The dump itself says what it omits, so that a later reader knows that it is incomplete.
+        let mut left_out = state.left_out_of_dump();
+        let mut wanted = |section: &str| {
+            let is_wanted = scopes.is_empty() || scopes.split(',').any(|asked| asked == section);
+            if !is_wanted {
+                left_out.push(format!("the section {section}, which `scopes` does not name"));
+            }
+            is_wanted
+        };
+        let has_users = wanted("users");
+        let has_lists = wanted("ip_lists");
+
         let rest = Rest {
             groups: dump_records::<GroupSpec>(wanted("groups"), self, caller, &state),
             folders: dump_records::<FolderSpec>(wanted("folders"), self, caller, &state),
@@ -80,20 +92,16 @@ impl Service {
             shares: [],
             event_actions: [],
             event_rules: [],
-            ip_lists: state.list_entries(None).filter(|_| wanted("ip_lists")).map(IpListEntry::of).collect(),
+            ip_lists: state.list_entries(None).filter(|_| has_lists).map(IpListEntry::of).collect(),
             configs: Nothing {},
             version: VERSION,
-            left_out: left_out(&state),
-            hash_unknown_to_sftpgo: if wanted("users") {
-                unknown_to_sftpgo(Arc::clone(&state)).await?
-            } else {
-                Vec::new()
-            },
+            left_out,
+            hash_unknown_to_sftpgo: if has_users { unknown_to_sftpgo(Arc::clone(&state)).await? } else { Vec::new() },
         };
         let rest = text(&rest)?;
         // The body is `{"users":[`, the users, `],`, and `rest` without its opening brace.
         let tail = format!("],{}", &rest[1..]);
-        let users = futures::stream::unfold((wanted("users"), None, true), move |(more, after, first)| {
+        let users = futures::stream::unfold((has_users, None, true), move |(more, after, first)| {
             let piece = more.then(|| users(&service, &state, after.as_ref(), first));
             std::future::ready(piece.map(|(text, last)| (text, (last.is_some(), last, false))))
         });
@@ -115,23 +123,6 @@ async fn unknown_to_sftpgo(state: Arc<State>) -> Result<Vec<String>, ApiError> {
     tokio::task::spawn_blocking(names).await.map_err(|error| ApiError::new(Code::Internal, error.to_string()))
 }
 
-/// Describes the data that a dump omits. The description goes into the dump itself, so that a later reader knows that
-/// it is incomplete.
-fn left_out(state: &State) -> Vec<String> {
-    let counted = [
-        (state.tokens().count(), "tokens and API keys: make them anew"),
-        (state.live_sessions().count(), "sessions: clients log in again"),
-        (
-            state.accounts().count(),
-            "accounts with what is counted as stored: a scan counts it anew (loaddata with scan-quota=1)",
-        ),
-        (state.secrets().count(), "sealed secrets, host keys among them: `flotilla backup save` keeps them"),
-    ];
-    let some = counted.into_iter().filter(|(count, _)| *count > 0);
-    let always = ["events, nodes and the users' files".to_owned()];
-    some.map(|(count, what)| format!("{count} {what}")).chain(always).collect()
-}
-
 /// Encodes the next chunk of a dump's users as JSON array items, starting after the username `after`. If more users may
 /// follow, also returns the chunk's last username.
 fn users(service: &Service, state: &State, after: Option<&Username>, first: bool) -> (String, Option<Username>) {
@@ -142,7 +133,7 @@ fn users(service: &Service, state: &State, after: Option<&Username>, first: bool
             text.push(',');
         }
         let body = WithHash {
-            record: UserShown::of(service, state, row),
+            record: UserShown::for_dump(service, state, row),
             password: row.password_hash.clone().unwrap_or_default(),
         };
         text.push_str(&serde_json::to_string(&body).expect("strings, numbers and maps of strings are JSON"));

@@ -39,7 +39,7 @@ pub struct DumpInput {
     pub(super) event_rules: Option<Vec<Value>>,
     #[schemars(with = "Option<Vec<crate::rest::ip_lists::IpListEntryInput>>")]
     pub(super) ip_lists: Option<Vec<Value>>,
-    /// Ignored.
+    /// Not loaded. The answer's `notes` say so if it holds a setting.
     configs: Value,
     /// The version of SFTPGo's dump format.
     #[schemars(range(max = 17))]
@@ -72,6 +72,49 @@ impl DumpInput {
                 *home = Path::new(to).join(rest).to_string_lossy().into();
             }
         }
+    }
+
+    /// Refuses the sections whose records cannot be loaded, and returns a note for each one that is skipped. Call it
+    /// after `fit`, which takes the event rules.
+    pub(super) fn check_sections(&self) -> Result<Vec<String>, ApiError> {
+        // The pattern names every section, so that a new one does not compile until it is loaded or named.
+        let DumpInput {
+            // These are loaded.
+            users: _,
+            groups: _,
+            folders: _,
+            admins: _,
+            roles: _,
+            ip_lists: _,
+            // These only describe the dump.
+            version: _,
+            left_out: _,
+            hash_unknown_to_sftpgo: _,
+            // These are not served.
+            api_keys,
+            shares,
+            event_actions,
+            event_rules,
+            configs,
+        } = self;
+
+        let unserved = [
+            ("api_keys", api_keys),
+            ("shares", shares),
+            ("event_actions", event_actions),
+            ("event_rules", event_rules),
+        ];
+        let filled = unserved.into_iter().filter(|(_, rows)| rows.as_ref().is_some_and(|rows| !rows.is_empty()));
+        let refused = Vec::from_iter(filled.map(|(section, _)| section));
+        if let Some(first) = refused.first() {
+            let advice = format!("not served in this version: leave out {}", refused.join(" and "));
+            return Err(ApiError::field(*first, advice));
+        }
+
+        if flotilla_sftpgo::has_content(configs) {
+            return Ok(vec!["the dump's configs are not loaded: each node reads its configuration file".to_owned()]);
+        }
+        Ok(Vec::new())
     }
 
     /// Counts the records in the supported sections.

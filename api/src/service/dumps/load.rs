@@ -90,7 +90,8 @@ impl Service {
         }
         let loading = &self.loads.begin(id, records);
         let with_id = |error: ApiError| ApiError { request_id: Some(id), ..error };
-        let notes = dump.fit(self, caller, &options).await.map_err(with_id)?;
+        let mut notes = dump.fit(self, caller, &options).await.map_err(with_id)?;
+        notes.extend(dump.check_sections().map_err(with_id)?);
         let dump = ValidatedDump::read(self, loading, dump).await.map_err(with_id)?;
         let (without_effect, caller) = (dump.without_effect(self), &caller.clone().in_bulk());
         let writer = Writer { service: self, caller, loading, options, numbered, sections: Mutex::default() };
@@ -120,19 +121,20 @@ type Ids = (Option<RequestId>, Option<RequestId>);
 
 impl Writer<'_> {
     async fn write(&self, loaded: ValidatedDump) -> Result<Option<AppliedChange>, ApiError> {
-        let names: Vec<Username> = loaded.users.iter().map(|(name, ..)| name.clone()).collect();
-        let folders: Vec<Name> = loaded.folders.iter().map(|(name, _)| name.clone()).collect();
+        let ValidatedDump { roles, folders, groups, users, admins, ip_lists } = loaded;
+        let names: Vec<Username> = users.iter().map(|(name, ..)| name.clone()).collect();
+        let folder_names: Vec<Name> = folders.iter().map(|(name, _)| name.clone()).collect();
         // The blocks hold before a new user can log in.
-        let mut done = self.write_ip_lists(loaded.ip_lists).await?;
-        done = merge_outcomes(done, self.write_records(loaded.roles).await?);
-        done = merge_outcomes(done, self.write_records(loaded.folders).await?);
-        done = merge_outcomes(done, self.write_records(loaded.groups).await?);
-        done = merge_outcomes(done, self.write_users(loaded.users).await?);
-        done = merge_outcomes(done, self.write_records(loaded.admins).await?);
+        let mut done = self.write_ip_lists(ip_lists).await?;
+        done = merge_outcomes(done, self.write_records(roles).await?);
+        done = merge_outcomes(done, self.write_records(folders).await?);
+        done = merge_outcomes(done, self.write_records(groups).await?);
+        done = merge_outcomes(done, self.write_users(users).await?);
+        done = merge_outcomes(done, self.write_records(admins).await?);
         if self.options.mode == LoadMode::ReplaceAndDisconnect {
             done = merge_outcomes(done, self.service.disconnect_users(self.caller, &names).await?);
         }
-        Ok(merge_outcomes(done, self.scan(&names, &folders).await?))
+        Ok(merge_outcomes(done, self.scan(&names, &folder_names).await?))
     }
 
     async fn scan(&self, users: &[Username], folders: &[Name]) -> Result<Option<AppliedChange>, ApiError> {

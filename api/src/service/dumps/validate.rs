@@ -18,6 +18,7 @@ use crate::service::Service;
 use crate::service::checks::is_lock;
 use crate::service::groups::dormant_settings;
 use crate::service::omitted::OmittedFields;
+use crate::service::preview::{flaws_of_folder, flaws_of_group, flaws_of_settings};
 use crate::service::progress::LoadGuard;
 use crate::service::unsupported::check_groups;
 
@@ -45,17 +46,6 @@ pub(super) struct ValidatedDump {
 
 impl ValidatedDump {
     pub async fn read(service: &Service, loading: &LoadGuard, body: DumpInput) -> Result<ValidatedDump, ApiError> {
-        let unserved = [
-            ("api_keys", body.api_keys),
-            ("shares", body.shares),
-            ("event_actions", body.event_actions),
-            ("event_rules", body.event_rules),
-        ];
-        for (section, rows) in unserved {
-            if rows.is_some_and(|rows| !rows.is_empty()) {
-                return Err(ApiError::field(section, "not served in this version: leave the section out"));
-            }
-        }
         if let Some(version) = body.version.filter(|version| *version > VERSION) {
             return Err(ApiError::field("version", format_args!("{version}: the newest supported is {VERSION}")));
         }
@@ -98,6 +88,10 @@ impl ValidatedDump {
 
     /// Refuses the rules that the state machine would refuse only after a part of the dump is written.
     fn check_rules(&self, service: &Service) -> Result<(), ApiError> {
+        for (at, (name, (spec, _))) in self.roles.iter().enumerate() {
+            let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
+            service.check_command(&Command::PutRole(put)).map_err(|error| in_row("roles", at, error))?;
+        }
         for (at, (name, (spec, _))) in self.groups.iter().enumerate() {
             let put = Put { name: name.clone(), expected: WriteCondition::Absent, spec: spec.clone() };
             service.check_command(&Command::PutGroup(put)).map_err(|error| in_row("groups", at, error))?;
@@ -119,7 +113,7 @@ impl ValidatedDump {
         })
     }
 
-    /// Lists the dump's dormant groups, and its folders that lie on no storage. These records are still loaded.
+    /// Lists the dump's dormant groups, its folders that lie on no storage, and its flaws. All are still loaded.
     pub fn without_effect(&self, service: &Service) -> Vec<String> {
         let groups = self.groups.iter().filter_map(|(name, (spec, _))| {
             let fields = Vec::from_iter(dormant_settings(spec).into_iter().map(|(field, _)| field));
@@ -127,7 +121,23 @@ impl ValidatedDump {
         });
         let is_outside = |path: &str| !path.is_empty() && service.root_of(path).is_err();
         let folders = self.folders.iter().filter(|(_, (spec, _))| is_outside(&spec.mapped_path));
-        groups.chain(folders.map(|(name, _)| format!("folder {name}: mapped_path"))).take(MAX_LISTED).collect()
+        let folders = folders.map(|(name, _)| format!("folder {name}: mapped_path"));
+        groups.chain(folders).chain(self.flaws(service)).take(MAX_LISTED).collect()
+    }
+
+    /// Returns one line for each record with values that cannot work.
+    fn flaws(&self, service: &Service) -> impl Iterator<Item = String> {
+        let storages = service.storage_folders();
+        let folders = self.folders.iter().map(|(name, (spec, _))| ("folder", name.as_str(), flaws_of_folder(spec)));
+        let groups =
+            self.groups.iter().map(move |(name, (spec, _))| ("group", name.as_str(), flaws_of_group(spec, storages)));
+        let users = self
+            .users
+            .iter()
+            .map(move |(name, user, _)| ("user", name.as_str(), flaws_of_settings(name, &user.record, storages)));
+
+        let flawed = folders.chain(groups).chain(users).filter(|(_, _, flaws)| !flaws.is_empty());
+        flawed.map(|(kind, name, flaws)| format!("{kind} {name}: {}", flaws.join("; ")))
     }
 }
 

@@ -117,10 +117,12 @@ impl Service {
         let state = self.state(stale).await?;
         let found = in_time(self.bounded_history().user_at(&state, &username, time)).await?;
         let role = found.as_ref().ok().and_then(|fields| serde_json::from_str::<String>(fields.get("role")?).ok());
+        let own_role = caller.role.as_ref().and_then(|name| state.record::<flotilla_model::RoleSpec>(name));
+        let is_of_own_role = role == Some(caller.role_name()) && own_role.is_some_and(|row| row.created_at <= time);
         let at = date::display(time);
         match found {
             // One error covers all causes, because their difference would reveal the users of other roles.
-            _ if caller.role.is_some() && role != Some(caller.role_name()) => Err(ApiError::not_found(format!(
+            _ if caller.role.is_some() && !is_of_own_role => Err(ApiError::not_found(format!(
                 "your role had no user {username} at {at}, or the history since then is incomplete"
             ))),
             Ok(mut fields) => {

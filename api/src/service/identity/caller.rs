@@ -37,7 +37,7 @@ impl Caller {
             let text = format!("{} has a role, and this concerns the users of all roles", self.name);
             return Err(ApiError::new(Code::Forbidden, text));
         }
-        if self.permissions.iter().any(|held| held == "*" || held == permission) {
+        if self.permissions.iter().any(|held| verb.is_allowed_by(held, self.role.is_some())) {
             return Ok(());
         }
         Err(ApiError::new(Code::Forbidden, format!("{} lacks the permission {permission}", self.name)))

@@ -33,6 +33,16 @@ pub(in crate::service) fn by_token(state: &State, text: &str, source: Option<Soc
     caller_of_token(state, row, None, source)
 }
 
+/// Authenticates the text after `Bearer`, which is a token or a whole API key.
+pub(super) fn by_bearer(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
+    // A client can choose the text of its token, so a dot alone does not make an API key.
+    let hash: [u8; 32] = Sha256::digest(text.as_bytes()).into();
+    if text.contains('.') && state.token_by_hash(&hash).is_none() {
+        return by_api_key(state, text, source);
+    }
+    by_token(state, text, source)
+}
+
 /// Authenticates `ID.KEY`, or `ID.KEY.ADMIN` for a key that is not bound to an admin.
 pub(super) fn by_api_key(state: &State, text: &str, source: Option<SocketAddr>) -> Result<Caller, ApiError> {
     let mut parts = text.splitn(3, '.');

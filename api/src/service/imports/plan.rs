@@ -75,6 +75,9 @@ pub(crate) fn verdict(
         difference.cuts = true;
     }
     Ok(match state.user(&user.username) {
+        None if !overwrite && state.is_reserved_for_others(&user.username, user.spec.role.as_ref()) => {
+            Verdict::Conflict("a removed user of another role may have left files under this name".into())
+        }
         None => case_conflict(state, source, &user.username).map_or(Verdict::Create, Verdict::Conflict),
         Some(_) if difference.fields.is_empty() && standing == ImportState::InStep => Verdict::Unchanged,
         Some(here) => Verdict::Change { difference, revision: here.revision },

@@ -1,30 +1,32 @@
 //! Plans and stores the roles, folders, groups and address list entries of an import.
 
 use flotilla_auth::name;
-use flotilla_model::command::{AdvanceRun, RunStep};
-use flotilla_model::level::ACCOUNTS;
+use flotilla_model::command::{AdvanceRun, GroupChange, RunStep};
+use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS};
 use flotilla_model::{
     BanSpec, Cidr, Command, CommandOutput, FolderSpec, GroupSpec, ImportState, ImportedRecord, LogIndex, Name, NodeId,
     Phase, RecordKey, Refusal, RoleSpec, Rule, State, WallTime,
 };
+use flotilla_model::{PlannedRound, codec};
 use flotilla_proto::admin::v1::ImportRecord;
 use serde_json::Value;
 
 use super::{StepsOutcome, Verdict};
 use crate::error::ApiError;
+use crate::service::preview::{flaws_of_folder, flaws_of_group};
 use crate::service::{Caller, Service, group_members, wall_ms};
 
 impl Service {
-    fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {
+    pub(super) fn imported_record(&self, state: &State, given: &ImportRecord) -> Result<ImportedRecord, ApiError> {
         self.require_feature_level(ACCOUNTS, "an import of records other than users")?;
         let json = self.unsealed_row(&given.json)?;
         let text = |field: &str| json[field].as_str().unwrap_or_default().to_owned();
         Ok(match given.kind.as_str() {
             "role" => {
                 let name = name::record_name(&text("name"))?;
-                // No source has ceilings, so those that an admin has set stay.
-                let ceilings = state.record::<RoleSpec>(&name).map(|role| role.spec.ceilings).unwrap_or_default();
-                ImportedRecord::Role(name, RoleSpec { description: text("description"), ceilings })
+                // A source has only a description, so what else an admin has set stays.
+                let stored = state.record::<RoleSpec>(&name).map(|role| role.spec.clone()).unwrap_or_default();
+                ImportedRecord::Role(name, RoleSpec { description: text("description"), ..stored })
             }
             "folder" => {
                 let (name, input) = crate::folder_of_json(&json.to_string())?;
@@ -49,6 +51,64 @@ impl Service {
             }
             _ => return Err(ApiError::field("kind", "not role, folder, group or ip_list_entry")),
         })
+    }
+
+    /// Returns the values of a record that cannot work. An invalid record has none, because its verdict refuses it.
+    pub(crate) fn record_flaws(&self, state: &State, given: &ImportRecord) -> Vec<String> {
+        match self.imported_record(state, given) {
+            Ok(ImportedRecord::Folder(_, spec)) => flaws_of_folder(&spec),
+            Ok(ImportedRecord::Group(_, spec)) => flaws_of_group(&spec, self.storage_folders()),
+            Ok(ImportedRecord::Role(..) | ImportedRecord::ListEntry(..)) | Err(_) => Vec::new(),
+        }
+    }
+
+    /// Decides what merging a record into an edited group would do, and does that to `round`. Also returns a note on the
+    /// edits. Returns `None` if the record is not merged.
+    pub(crate) async fn group_merge_verdict(
+        &self,
+        round: &mut PlannedRound,
+        given: &ImportRecord,
+        tries_members: bool,
+    ) -> Result<Option<(Verdict, Option<String>)>, ApiError> {
+        let record = self.imported_record(&round.trial, given)?;
+        let ImportedRecord::Group(name, group) = record.clone() else { return Ok(None) };
+        round.groups.insert(name.clone(), Ok(GroupSpec::clone(&group)));
+
+        let is_edited = round.trial.record_state(&round.source, &record.key()) == ImportState::EditedByHand
+            && round.trial.group_follows_source(&round.source, &name);
+        let differing = |state: &State| state.record_difference(&record).unwrap_or_default().fields;
+        // An equal group has nothing to overwrite, but the source's values must still be stored.
+        let is_overwritten = given.overwrite && !differing(&round.trial).is_empty();
+        if !given.merges || !is_edited || is_overwritten {
+            return Ok(None);
+        }
+
+        let change = GroupChange { name, group: *group, only_revokes: false };
+        let verdict = group_verdict(round, &change, tries_members).await?;
+        let kept = differing(&round.trial);
+        Ok(Some((verdict, (!kept.is_empty()).then(|| format!("keeps what was edited here: {}", kept.join(", "))))))
+    }
+
+    /// Returns the step for a planned record, and the record that this step stores.
+    fn record_step(&self, source: &Name, given: &ImportRecord) -> Result<(RunStep, ImportedRecord), ApiError> {
+        let state = self.local_state();
+        let revision = given.revision;
+        let change: GroupChange = if given.narrowing.is_empty() {
+            match self.imported_record(&state, given)? {
+                ImportedRecord::Group(name, group) if given.merges => {
+                    GroupChange { name, group: *group, only_revokes: false }
+                }
+                record => return Ok((RunStep::Record { record: record.clone(), revision }, record)),
+            }
+        } else {
+            codec::decode(&given.narrowing).map_err(|error| ApiError::field("narrowing", error))?
+        };
+        self.require_feature_level(IMPORT_REVOCATIONS, "a merge of a group")?;
+
+        let stored = || state.record::<GroupSpec>(&change.name).map(|row| row.spec.clone());
+        let group = state.preview_group_change(source, &change).or_else(stored).unwrap_or_default();
+        let record = ImportedRecord::Group(change.name.clone(), group.into());
+        Ok((RunStep::ChangeGroup { change: change.into(), revision }, record))
     }
 
     /// Decides what importing a record would do, and does that to `trial`. Trying a changed group on its members is
@@ -88,9 +148,9 @@ impl Service {
     ) -> Result<StepsOutcome, ApiError> {
         let mut outcome = StepsOutcome::default();
         for given in records {
-            let record = self.imported_record(&self.local_state(), given)?;
+            let (step, record) = self.record_step(source, given)?;
             let key = record.key();
-            match self.import_record(caller, source, run, record, given.revision).await? {
+            match self.import_record(caller, source, run, step, record, given.revision).await? {
                 Ok(unconfirmed) => outcome.unconfirmed.extend(unconfirmed),
                 Err(why) => return Ok(StepsOutcome { misfits: [(key.to_string(), why)].into(), ..outcome }),
             }
@@ -107,6 +167,7 @@ impl Service {
         caller: &Caller,
         source: &Name,
         run: LogIndex,
+        step: RunStep,
         record: ImportedRecord,
         revision: LogIndex,
     ) -> Result<Result<Vec<NodeId>, String>, ApiError> {
@@ -117,7 +178,7 @@ impl Service {
         if let Err(error) = try_on_members(&state, &record, revision).await {
             return Ok(Err(error.message));
         }
-        let advance = AdvanceRun { source: source.clone(), run, step: RunStep::Record { record, revision } };
+        let advance = AdvanceRun { source: source.clone(), run, step };
         Ok(match self.propose(caller, Command::AdvanceRun(advance)).await?.reply {
             Ok(CommandOutput::Revoked { nodes, .. }) => Ok(self.unconfirmed_by(&nodes, self.applied_index()).await),
             Ok(_) => Ok(Vec::new()),
@@ -138,6 +199,24 @@ impl Service {
 }
 
 const ON_NO_STORAGE: &str = "it lies in no storage: make it a [[storage]], or pass --home FROM=TO";
+
+/// Decides what a change of a group would do, and does that to `round`.
+pub(super) async fn group_verdict(
+    round: &mut PlannedRound,
+    change: &GroupChange,
+    tries_members: bool,
+) -> Result<Verdict, ApiError> {
+    let Some(group) = round.trial.preview_group_change(&round.source, change) else { return Ok(Verdict::Unchanged) };
+    let record = ImportedRecord::Group(change.name.clone(), group.into());
+    let revision = round.trial.record_revision(&record.key());
+    let difference = round.trial.record_difference(&record).unwrap_or_default();
+
+    if tries_members {
+        try_on_members(&round.trial, &record, revision).await?;
+    }
+    round.trial.assume_record(&record, WallTime(wall_ms()))?;
+    Ok(Verdict::Change { difference, revision })
+}
 
 async fn try_on_members(state: &State, record: &ImportedRecord, revision: LogIndex) -> Result<(), ApiError> {
     let (Command::PutGroup(put), 1..) = (record.put(revision), revision) else { return Ok(()) };

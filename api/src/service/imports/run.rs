@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flotilla_cluster::SubmitOutcome;
 use flotilla_model::command::{AdvanceRun, BeginRun, ImportedUser, MAX_STAGED_USERS, RunStep, UserSecrets};
-use flotilla_model::level::MERGES_IMPORTS;
+use flotilla_model::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use flotilla_model::{
     Command, CommandId, CommandOutput, ImportFailure, LogIndex, Name, NodeId, Refusal, Source, State, Username,
     WallTime,
@@ -16,6 +16,11 @@ use super::plan::case_conflict;
 use super::{PlanBase, cluster_id, stale_plan_error};
 use crate::error::ApiError;
 use crate::service::{Caller, DEADLINE, MAX_CONCURRENT_PROPOSALS, Service, request_context, wall_ms};
+
+/// The number of rounds that a followed import may miss before it counts as stopped.
+const MISSED_ROUNDS: u64 = 3;
+/// The least time that a followed import may stay silent. It also bounds how often an idle import writes to the log.
+const MIN_SILENCE_MS: u64 = 60_000;
 
 #[derive(Default)]
 pub(crate) struct StepsOutcome {
@@ -82,6 +87,9 @@ impl Service {
         if steps.iter().any(|step| matches!(step, RunStep::Merge { .. } | RunStep::Revoke { .. })) {
             self.require_feature_level(MERGES_IMPORTS, "a merge or a revocation")?;
         }
+        if steps.iter().any(RunStep::needs_revocations) {
+            self.require_feature_level(IMPORT_REVOCATIONS, "a suspension or a revocation of rights")?;
+        }
         let misfits = case_conflicts(&self.local_state(), source, &steps);
         if !misfits.is_empty() {
             return Ok(StepsOutcome { misfits, ..StepsOutcome::default() });
@@ -125,6 +133,28 @@ impl Service {
         Ok(())
     }
 
+    /// Records that a round of the source comes every `period_ms`. 0 means that none comes.
+    pub(crate) async fn expect_rounds(&self, caller: &Caller, source: &Name, period_ms: u64) -> Result<(), ApiError> {
+        let state = self.local_state();
+        let silence_ms = period_ms.saturating_mul(MISSED_ROUNDS).max(MIN_SILENCE_MS);
+        let left_ms = state.followed_source(source).map(|row| row.due_at.saturating_sub(wall_ms()));
+
+        // Each entry gives twice the time, so that most rounds write none.
+        // A far date stems from another pause or clock.
+        let due_in_ms = (period_ms > 0).then_some(silence_ms.saturating_mul(2));
+        let is_known = match left_ms {
+            Some(left_ms) => period_ms > 0 && (silence_ms..silence_ms.saturating_mul(3)).contains(&left_ms),
+            None => period_ms == 0,
+        };
+        if is_known || state.source(source).is_none() || state.feature_level() < IMPORT_REVOCATIONS {
+            return Ok(());
+        }
+
+        let step = RunStep::Follow { due_in_ms };
+        self.propose(caller, Command::AdvanceRun(AdvanceRun { source: source.clone(), run: 0, step })).await?.reply?;
+        Ok(())
+    }
+
     pub(super) async fn propose(&self, caller: &Caller, command: Command) -> Result<SubmitOutcome, ApiError> {
         Ok(self
             .cluster
@@ -159,9 +189,9 @@ fn changed_by(step: &RunStep) -> Option<(&Username, LogIndex)> {
         RunStep::Change { user, revision }
         | RunStep::ChangeWith { user, revision, .. }
         | RunStep::Merge { user, revision, .. } => Some((&user.username, *revision)),
-        RunStep::Disable { username, revision } | RunStep::Revoke { username, revision, .. } => {
-            Some((username, *revision))
-        }
+        RunStep::Disable { username, revision }
+        | RunStep::Revoke { username, revision, .. }
+        | RunStep::Narrow { username, revision, .. } => Some((username, *revision)),
         _ => None,
     }
 }

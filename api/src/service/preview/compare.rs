@@ -9,7 +9,7 @@ use flotilla_model::{
 };
 use flotilla_proto::admin::v1::ValueChange;
 
-use super::flaws::{flaws_of_membership, flaws_of_settings, quota_below_use};
+use super::flaws::{flaws_of_folder, flaws_of_group, flaws_of_membership, flaws_of_settings, quota_below_use};
 use super::wider::{deletes_more, dropped, wider};
 use super::{Preview, Subject, bans};
 use crate::human::settings::{Row, Rows};
@@ -44,6 +44,7 @@ impl States {
             Subject::Folder(name) => self.folder(name, &mut preview),
             Subject::ListEntry(range) => bans::compare(&self.before, &self.after, *range, &mut preview),
         };
+        preview.warnings.extend(super::links::ended(&self.before, &self.after, users.iter().take(self.most_members)));
         own_changes.truncate(MAX_ROWS);
         if preview.changes.is_empty() && (preview.members == 0 || !matches!(subject, Subject::Group(_))) {
             preview.changes.clone_from(&own_changes);
@@ -109,7 +110,7 @@ impl States {
         preview
             .warnings
             .extend(was.into_iter().flat_map(|was| dropped(&self.rows(&was.spec()), &self.rows(&is.spec()))));
-        add_flaws(preview, old.as_ref(), &new);
+        add_flaws(preview, [old.as_ref(), Some(&new)], |spec| flaws_of_settings(name, spec, &self.storages));
         if old.is_some_and(|old| {
             old.password_hash.is_some() && old.password_hash != new.password_hash && new.password_hash.is_some()
         }) {
@@ -157,7 +158,7 @@ impl States {
         };
         let [old, new] = [was, is].map(|group| group.map(rows).unwrap_or_default());
         preview.warnings.extend(dropped(&old, &new));
-        is.into_iter().for_each(|is| add_flaws(preview, was.map(as_user).as_ref(), &as_user(is)));
+        add_flaws(preview, [was, is], |group| flaws_of_group(group, &self.storages));
         self.members(members, preview);
         differences(&old, &new)
     }
@@ -194,6 +195,7 @@ impl States {
             rows.number("quota_files", folder.quota_files);
             rows.0
         };
+        add_flaws(preview, [was, is], flaws_of_folder);
         if let Some((was, is)) = was.zip(is) {
             preview.leaves_place = was.location().is_some_and(|place| Some(place) != is.location());
             preview.warnings.extend(quota_below_use([was.quota_size, is.quota_size], folder_usage(&self.after, is).0));
@@ -202,9 +204,9 @@ impl States {
     }
 }
 
-fn add_flaws(preview: &mut Preview, was: Option<&UserSpec>, is: &UserSpec) {
-    let known = was.map(flaws_of_settings).unwrap_or_default();
-    for flaw in flaws_of_settings(is) {
+fn add_flaws<S>(preview: &mut Preview, [was, is]: [Option<&S>; 2], flaws: impl Fn(&S) -> Vec<String>) {
+    let known = was.map(&flaws).unwrap_or_default();
+    for flaw in is.map(&flaws).unwrap_or_default() {
         if known.contains(&flaw) { &mut preview.old_flaws } else { &mut preview.warnings }.push(flaw);
     }
 }

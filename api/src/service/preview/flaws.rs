@@ -1,50 +1,165 @@
 //! Finds settings that have no effect, and restrictions that can match nothing.
 
+use std::path::{Path, PathBuf};
+
 use flotilla_model::Permission::{Download, List};
-use flotilla_model::{Cidr, FilePatterns, Filters, GroupSpec, Membership, State, User, UserSpec, rights};
+use flotilla_model::{
+    AutomationSpec, Cidr, FilePatterns, Filters, FolderSpec, GroupSpec, Membership, Name, Root, State, StorageName,
+    User, UserSpec, Username, rights,
+};
 
 use super::wider::{covers, has_more_hours, ranges};
+use crate::human::examples::{self, Filled};
 use crate::human::permissions::{beyond, display};
 use crate::human::rules::{display_patterns, display_retention};
+use crate::human::size;
 use crate::human::value::sanitize;
-use crate::human::{patterns, size};
+use crate::service::groups::as_user;
+use crate::service::home_dir;
 
 /// The most flaws that are named for one record.
 const MAX_FLAWS: usize = 10;
 
+/// Each storage with its path on the server.
+type Storages = [(StorageName, PathBuf)];
+
 /// Returns all flaws of a user's values in force.
-pub fn flaws_of_user(state: &State, user: &User) -> Vec<String> {
-    [flaws_of_membership(state, user), flaws_of_settings(&user.effective())].concat()
+pub fn flaws_of_user(state: &State, user: &User, storages: &Storages) -> Vec<String> {
+    [flaws_of_membership(state, user), flaws_of_settings(&user.username, &user.effective(), storages)].concat()
 }
 
-/// Returns the flaws that the settings of a user or a group have by themselves.
-pub fn flaws_of_settings(spec: &UserSpec) -> Vec<String> {
+/// Returns the flaws that a user's settings have by themselves.
+pub fn flaws_of_settings(username: &Username, spec: &UserSpec, storages: &Storages) -> Vec<String> {
+    let names = [username.as_str(), spec.role.as_ref().map_or("", Name::as_str)];
+    let on_server = server_paths(spec, &home_dir(storages, &spec.home), storages);
+    bounded(of_settings(spec, spec.home.path(), Filled::Names(&names)).into_iter().chain(on_server))
+}
+
+pub fn flaws_of_group(group: &GroupSpec, storages: &Storages) -> Vec<String> {
+    let home = group.home.as_ref().map_or(group.settings.home_dir.as_str(), Root::path);
+    let full_home = group.home.as_ref().map_or_else(|| home.to_owned(), |root| home_dir(storages, root));
+
+    let spec = as_user(group);
+    let on_server = server_paths(&spec, &full_home, storages);
+    bounded(of_settings(&spec, home, Filled::TEMPLATE).into_iter().chain(on_server))
+}
+
+pub fn flaws_of_folder(folder: &FolderSpec) -> Vec<String> {
+    let location = folder.location();
+    let path = location.as_ref().map_or(folder.mapped_path.as_str(), Root::path);
+    bounded(of_place("mapped_path", path, Filled::TEMPLATE).into_iter())
+}
+
+pub fn flaws_of_automation(spec: &AutomationSpec, storages: &Storages) -> Vec<String> {
+    let mut flaws = Vec::from_iter(of_folder_path("path", &spec.path, Filled::NOTHING));
+    flaws.extend(of_server_path("path", &spec.path, "", storages));
+    for (field, destination) in [("copy_to", &spec.copy_to), ("move_to", &spec.move_to)] {
+        if let Some(destination) = destination {
+            flaws.extend(of_place(field, &destination.path, Filled::Placeholders(&["%username%", "%date%"])));
+            flaws.extend(of_server_path(field, &destination.path, "", storages));
+        }
+    }
+
+    let names = Vec::from_iter(spec.names.iter().map(|pattern| pattern.to_lowercase()));
+    for pattern in &names {
+        let flaw = examples::name_flaw(pattern.strip_prefix('!').unwrap_or(pattern));
+        flaws.extend(flaw.map(|flaw| format!("names: {pattern:?} {flaw}")));
+    }
+
+    let excluded = Vec::from_iter(names.iter().filter_map(|pattern| pattern.strip_prefix('!')));
+    let mut wanted = Vec::from_iter(names.iter().map(String::as_str).filter(|pattern| !pattern.starts_with('!')));
+    if wanted.is_empty() {
+        wanted.push("*");
+    }
+    for pattern in wanted {
+        // An exclusion that fits the pattern's own text does not depend on what the wildcards stand for.
+        if let Some(other) = excluded.iter().find(|other| rights::fits(other, pattern.as_bytes())) {
+            flaws.push(format!("names: !{other} excludes the names that {pattern} selects"));
+        }
+        if spec.waits_for_arrivals() && flotilla_model::is_temporary(pattern) {
+            flaws.push(format!("names: {pattern} is a temporary name, which never arrives"));
+        }
+    }
+    bounded(flaws.into_iter())
+}
+
+fn of_settings(spec: &UserSpec, home: &str, filled: Filled<'_>) -> Vec<String> {
     let rules = &spec.rules;
-    let paths = [
-        ("permissions", Vec::from_iter(spec.permissions.keys())),
-        ("file_patterns", rules.file_patterns.iter().map(|rule| &rule.path).collect()),
-        ("retention", rules.retention.iter().map(|rule| &rule.path).collect()),
-    ];
-    let padded = paths.into_iter().flat_map(|(field, paths)| {
-        let padded = paths.into_iter().filter(|path| path.split('/').any(|name| name.trim() != name));
-        padded.map(move |path| format!("{field}: {path:?} names a folder whose name begins or ends with a space"))
-    });
+    let mut paths = Vec::from_iter(of_place("home_dir", home, filled));
+    for mount in &rules.mounts {
+        paths.extend(of_place("virtual_folders", &mount.subpath, filled));
+        paths.extend(of_place("virtual_folders", &mount.virtual_path, filled));
+    }
+    paths.extend(of_place("start_directory", &rules.start_directory, filled));
+
+    for path in spec.permissions.keys() {
+        paths.extend(examples::permission_flaw(path, filled).map(|flaw| format!("permissions: {path:?} {flaw}")));
+    }
+    paths.extend(rules.file_patterns.iter().filter_map(|rule| of_folder_path("file_patterns", &rule.path, filled)));
+    paths.extend(rules.retention.iter().filter_map(|rule| of_folder_path("retention", &rule.path, filled)));
+
     let is_open = ranges(&rules.ftp_data_addresses).any(|range| range.prefix() == 0);
     let open = is_open.then(|| "ftp_data_addresses: anybody can take over a data connection".to_owned());
     let of_patterns = rules.file_patterns.iter().flat_map(of_patterns);
-    bounded(of_patterns.chain(padded).chain(of_addresses(&spec.filters)).chain(open))
+    paths.into_iter().chain(of_patterns).chain(of_addresses(&spec.filters)).chain(open).take(MAX_FLAWS).collect()
+}
+
+/// Returns the settings whose paths are written as the server sees them, as in ProFTPD's `<Directory>`.
+fn server_paths(spec: &UserSpec, home: &str, storages: &Storages) -> Vec<String> {
+    let permissions = spec.permissions.keys().map(|path| ("permissions", path.as_str()));
+    let patterns = spec.rules.file_patterns.iter().map(|rule| ("file_patterns", rule.path.as_str()));
+    let retention = spec.rules.retention.iter().map(|rule| ("retention", rule.path.as_str()));
+    let start = [("start_directory", spec.rules.start_directory.as_str())];
+
+    // A folder may be mounted at its path on the server, so that old scripts find it.
+    let is_mounted =
+        |path: &str| spec.rules.mounts.iter().any(|mount| below(path, Path::new(&mount.virtual_path)).is_some());
+    let flaws = permissions
+        .chain(patterns)
+        .chain(retention)
+        .chain(start)
+        .filter_map(|(field, path)| of_server_path(field, path, home, storages).filter(|_| !is_mounted(path)));
+    flaws.take(MAX_FLAWS).collect()
+}
+
+/// Warns of a path that begins with the home, or lies below a storage's path. `home` is empty if it is unknown.
+fn of_server_path(field: &str, path: &str, home: &str, storages: &Storages) -> Option<String> {
+    if let Some(rest) = below(path, Path::new(home)) {
+        return Some(format!("{field}: {path:?} is a path on the server, and the user sees it as /{rest}"));
+    }
+
+    // A storage's own path, such as `/data`, is also a usual folder in a home.
+    let is_in_storage = storages.iter().any(|(_, top)| below(path, top).is_some_and(|rest| !rest.is_empty()));
+    is_in_storage.then(|| format!("{field}: {path:?} looks like a path on the server: write it as the user sees it"))
+}
+
+/// Returns the rest of a path after `folder`. An empty folder and `/` give `None`, because all paths begin with them.
+fn below<'a>(path: &'a str, folder: &Path) -> Option<&'a str> {
+    Path::new(path).strip_prefix(folder).ok().filter(|_| folder.parent().is_some())?.to_str()
 }
 
 fn bounded(flaws: impl Iterator<Item = String>) -> Vec<String> {
     flaws.take(MAX_FLAWS).map(|flaw| sanitize(&format!("{flaw:.500}"))).collect()
 }
 
+fn of_place(field: &str, path: &str, filled: Filled<'_>) -> Option<String> {
+    Some(format!("{field}: {}", examples::place_flaw(path, filled)?))
+}
+
+fn of_folder_path(field: &str, path: &str, filled: Filled<'_>) -> Option<String> {
+    Some(format!("{field}: {path:?} {}", examples::folder_flaw(path, filled)?))
+}
+
 fn of_patterns(rule: &FilePatterns) -> impl Iterator<Item = String> {
-    let each = rule.allowed.iter().chain(&rule.denied).filter_map(|pattern| {
-        Some(format!("file_patterns: {pattern:?} in {} {}", rule.path, patterns::flaw(pattern)?))
+    // A first denied pattern of `*` makes the allowed ones select subfolders, whose names need no ending.
+    let selects = rule.denied.first().is_some_and(|first| first == "*");
+    let each = rule.allowed.iter().chain(&rule.denied).filter_map(move |pattern| {
+        if selects && pattern.chars().all(|letter| letter.is_alphanumeric() || "-_ ".contains(letter)) {
+            return None;
+        }
+        Some(format!("file_patterns: {pattern:?} in {} {}", rule.path, examples::name_flaw(pattern)?))
     });
-    // A first denied pattern of `*` makes the allowed ones select subfolders.
-    let is_idle = !rule.allowed.is_empty() && rule.denied.first().is_some_and(|first| first != "*");
+    let is_idle = !rule.allowed.is_empty() && !rule.denied.is_empty() && !selects;
     each.chain(is_idle.then(|| {
         let allowed = rule.allowed.join(", ");
         format!("file_patterns: {} allows only {allowed}, and its denied patterns have no effect", rule.path)
@@ -62,9 +177,14 @@ fn of_addresses(filters: &Filters) -> Vec<String> {
     flaws
 }
 
-/// States the meaning of a range whose address has bits beyond its prefix.
+/// States the meaning of a range whose address has bits beyond its prefix, or that only looks like all addresses.
 pub(in crate::service) fn range_meaning(text: &str) -> Option<String> {
     let range: Cidr = text.trim().parse().ok()?;
+    let bits = if range.address().is_ipv4() { 32 } else { 128 };
+    if range.address().is_unspecified() && range.prefix() == bits {
+        return Some(format!("{} matches no client: write {}/0 for all addresses", text.trim(), range.address()));
+    }
+
     (range.address() != range.network().address()).then(|| format!("{} means {}", text.trim(), range.network()))
 }
 

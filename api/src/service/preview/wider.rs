@@ -1,6 +1,9 @@
 //! Finds the restrictions that a change lifts, and the entries that it drops from a list.
 
-use flotilla_model::{AccessTime, Cidr, FilePatterns, LoginMethods, Mount, Retention, Rules, UserSpec, rights};
+use flotilla_model::{
+    AccessTime, Cidr, FilePatterns, Filters, LoginMethods, Mount, NO_OPEN_LINKS, PortalRight, Protocol, Retention,
+    Rule, Rules, UserSpec, rights,
+};
 
 use crate::human::permissions::{beyond, display};
 use crate::human::rules::display_patterns;
@@ -12,60 +15,100 @@ const MAX_NAMED: usize = 4;
 
 /// Returns a warning for each way in which `new` allows more than `old`. A higher limit or a new key is none.
 pub(super) fn wider(old: &UserSpec, new: &UserSpec) -> Vec<String> {
-    let (was, is) = (&old.filters, &new.filters);
-    let methods = |spec: &UserSpec| LoginMethods::over_ssh(&spec.filters);
-    let opens_ftp = lost(&was.denied_login_methods, &is.denied_login_methods).any(|method| method == "password");
-    let has_more_methods = opens_ftp || !methods(old).covers(methods(new));
-    let is_writable_now = |mount: &&Mount| {
-        !mount.read_only && old.rules.mounts.iter().any(|was| was.read_only && was.virtual_path == mount.virtual_path)
-    };
-    let one = |is_wider: bool, text: &str| Vec::from_iter(is_wider.then(|| text.to_owned()));
-    let changes = [
-        ("permissions", permissions(old, new)),
-        ("allowed_ip", more_addresses(&was.allowed_ip, &is.allowed_ip)),
-        (
-            "denied_ip",
-            outside(&was.denied_ip, &is.denied_ip).map(|range| format!("{range} is no longer denied")).collect(),
-        ),
-        (
-            "denied_login_methods",
-            one(has_more_methods, &format!("logins now work with {}", login_methods(&is.denied_login_methods))),
-        ),
-        (
-            "denied_protocols",
-            lost(&was.denied_protocols, &is.denied_protocols)
-                .map(|name| format!("{name} is no longer denied"))
-                .collect(),
-        ),
-        ("file_patterns", lifted_patterns(&old.rules.file_patterns, &new.rules.file_patterns)),
-        ("access_time", one(has_more_hours(&new.rules.access_times, &old.rules.access_times), "there are more hours")),
-        (
-            "virtual_folders",
-            new.rules
-                .mounts
-                .iter()
-                .filter(is_writable_now)
-                .map(|mount| format!("{} is writable", mount.virtual_path))
-                .collect(),
-        ),
-        (
-            "two_factor_protocols",
-            lost(&old.rules.two_factor_protocols, &new.rules.two_factor_protocols)
-                .map(|name| format!("{name} no longer demands a code"))
-                .collect(),
-        ),
-        (
-            "portal",
-            new.rules
-                .portal_rights()
-                .filter(|right| !old.rules.portal_allows(*right))
-                .map(|right| format!("it allows {}", right.name()))
-                .collect(),
-        ),
-        ("ftp_security", one(old.rules.require_ftp_tls && !new.rules.require_ftp_tls, "FTP no longer demands TLS")),
-    ];
+    let mut changes = vec![("permissions", permissions(old, new))];
+    changes.extend(wider_filters(&old.filters, &new.filters));
+    for rule in new.rules.all() {
+        changes.push((rule.name(), wider_rule(&rule, &old.rules, &new.rules)));
+    }
+
     let found = changes.into_iter().filter(|(_, ways)| !ways.is_empty());
     found.map(|(field, ways)| format!("{field}: access gets wider: {}", listed(&ways))).collect()
+}
+
+/// Returns each filter's name, with the ways in which it allows more.
+fn wider_filters(old: &Filters, new: &Filters) -> Vec<(&'static str, Vec<String>)> {
+    let Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size: _ } = new;
+
+    let ranges = outside(&old.denied_ip, denied_ip).map(|range| format!("{range} is no longer denied"));
+    let protocols = lost(&old.denied_protocols, denied_protocols).map(|name| format!("{name} is no longer denied"));
+
+    // Outside SSH, only the denial of `password` counts.
+    let opens_passwords = lost(&old.denied_login_methods, denied_login_methods).any(|method| method == "password");
+    let has_more_methods = opens_passwords || !LoginMethods::over_ssh(old).covers(LoginMethods::over_ssh(new));
+    let methods = format!("logins now work with {}", login_methods(denied_login_methods));
+
+    vec![
+        ("allowed_ip", more_addresses(&old.allowed_ip, allowed_ip)),
+        ("denied_ip", ranges.collect()),
+        ("denied_login_methods", only_if(has_more_methods, &methods)),
+        ("denied_protocols", protocols.collect()),
+    ]
+}
+
+/// Returns the ways in which `rule`, which is one of `new`, allows more.
+fn wider_rule(rule: &Rule, old: &Rules, new: &Rules) -> Vec<String> {
+    match rule {
+        Rule::Mounts(mounts) => wider_mounts(&old.mounts, mounts),
+        Rule::FilePatterns(patterns) => lifted_patterns(&old.file_patterns, patterns),
+        Rule::AccessTimes(periods) => only_if(has_more_hours(periods, &old.access_times), "there are more hours"),
+        Rule::TwoFactorProtocols(names) => Protocol::ALL
+            .into_iter()
+            .filter(|protocol| protocol.needs_code(&old.two_factor_protocols) && !protocol.needs_code(names))
+            .map(|protocol| format!("{} no longer demands a code", protocol.filter_name()))
+            .collect(),
+        Rule::AllowCertificates(is_allowed) => {
+            only_if(*is_allowed && !old.allow_certificates, "a trusted SSH authority can log the user in")
+        }
+        Rule::RequireFtpTls(is_required) => only_if(old.require_ftp_tls && !*is_required, "FTP no longer demands TLS"),
+        Rule::CheckedBy(directory) if *directory == old.checked_by => Vec::new(),
+        Rule::CheckedBy(directory) if directory.is_empty() => {
+            vec![format!("the directory {} can no longer refuse a login", old.checked_by)]
+        }
+        Rule::CheckedBy(directory) => vec![format!("the directory {directory} can log the user in")],
+        Rule::FtpDataAddresses(ranges) => {
+            outside(ranges, &old.ftp_data_addresses).map(|range| format!("{range} may open data connections")).collect()
+        }
+        // This arm also covers the rights that `web_client` no longer denies.
+        Rule::Portal(_) => new
+            .portal_rights()
+            .filter(|right| !old.portal_allows(*right))
+            .map(|right| format!("it allows {}", right.name()))
+            .collect(),
+        Rule::WebClient(_) => {
+            let is_lifted = old.web_client_has(NO_OPEN_LINKS) && !new.web_client_has(NO_OPEN_LINKS);
+            only_if(is_lifted && new.portal_allows(PortalRight::Links), "links no longer need a password")
+        }
+        // These rules admit nobody else, and open no further file.
+        Rule::StartDirectory(_)
+        | Rule::TransferQuota(_)
+        | Rule::TotalUploadBandwidth(_)
+        | Rule::TotalDownloadBandwidth(_)
+        | Rule::Retention(_)
+        | Rule::ExternalAuthCacheSeconds(_)
+        | Rule::FtpUploadEnd(_)
+        | Rule::FtpAscii(_) => Vec::new(),
+    }
+}
+
+/// Compares the mounts at the same path. A new mount lifts no restriction.
+fn wider_mounts(old: &[Mount], new: &[Mount]) -> Vec<String> {
+    let mut ways = Vec::new();
+    for mount in new {
+        let path = &mount.virtual_path;
+        let Some(was) = old.iter().find(|was| was.virtual_path == *path) else { continue };
+
+        if was.read_only && !mount.read_only {
+            ways.push(format!("{path} is writable"));
+        }
+        if was.folder == mount.folder && !std::path::Path::new(&mount.subpath).starts_with(&was.subpath) {
+            ways.push(format!("{path} opens files of {} outside {}", mount.folder, was.subpath));
+        }
+    }
+    ways
+}
+
+fn only_if(is_wider: bool, way: &str) -> Vec<String> {
+    if is_wider { vec![way.to_owned()] } else { Vec::new() }
 }
 
 fn listed(items: &[String]) -> String {

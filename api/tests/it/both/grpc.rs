@@ -106,6 +106,15 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let answer = server.users().list_users(v1::ListUsersRequest::default()).await;
             answer.map(|answer| answer.into_inner().users.iter().map(user).collect())
         }
+        ResetPassword => {
+            let request = v1::ResetPasswordRequest {
+                username: name.into(),
+                password: SECRET.into(),
+                request_id: once.into(),
+                ..Default::default()
+            };
+            server.users().reset_password(request).await.map(|answer| done(answer.into_inner().result))
+        }
         UpdateUser => {
             let request = v1::UpdateUserRequest {
                 user: Some(changed()),

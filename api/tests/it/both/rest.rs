@@ -33,6 +33,7 @@ pub fn of(verb: Verb, name: &str, session: &str) -> Option<Call> {
         GetUser => call(get, "/users/{username}", name, none),
         ListUsers => call(get, "/users", name, none),
         UpdateUser => call(Method::PUT, "/users/{username}", name, user),
+        ResetPassword => call(Method::PUT, "/users/{username}/password", name, json!({"password": SECRET})),
         DeleteUser => call(Method::DELETE, "/users/{username}", name, none),
         ResetDirectoryUser => {
             call(Method::DELETE, "/directories/edits/{username}", super::accounts::outside(name), none)

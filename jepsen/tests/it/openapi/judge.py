@@ -151,6 +151,7 @@ for kind in "groups", "folders":
     expect(200, "POST", f"/{kind}/new/preview?create=true", f"/{kind}/{{name}}/preview", body={"name": "new"})
 expect(200, "POST", "/iplists/2/192.0.2.9/preview", "/iplists/{type}/{ipornet}/preview", body={"mode": 2})
 expect(200, "GET", "/users/one/access?permission=upload", "/users/{username}/access")
+expect(200, "PUT", "/users/one/password", "/users/{username}/password", body={"password": "correct horse"})
 expect(200, "DELETE", "/users/one/password", "/users/{username}/password")
 expect(201, "POST", "/tokens", body={"name": "reports", "permissions": ["view_users"]})
 expect(200, "GET", "/tokens")

@@ -17,6 +17,8 @@ pub enum KeyFileError {
     Private,
     #[error("this is a PEM file; `ssh-keygen -i -m PKCS8 -f FILE` (RSA: also `-m PEM`) converts it")]
     Pem,
+    #[error("it is longer than 1 MiB")]
+    TooLong,
     #[error("it ends within a key")]
     Unfinished,
     #[error(transparent)]
@@ -28,16 +30,27 @@ const END: &str = "---- END SSH2 PUBLIC KEY ----";
 
 /// The most base64 text that is joined for one key.
 const MAX_ENCODED_BYTES: usize = 6_000;
+/// The longest text. It is twice the size of all keys that a user can have.
+const MAX_TEXT_BYTES: usize = 1 << 20;
+/// How many times over a text may be read in search of the ends of wrapped keys.
+const MAX_PASSES: usize = 4;
 
 /// Returns each key as an `authorized_keys` line, skipping comments and blank lines. A line that is no key is returned
 /// as it is, and the caller validates it.
 pub fn read(text: &str) -> Result<Vec<String>, KeyFileError> {
+    if text.len() > MAX_TEXT_BYTES {
+        return Err(KeyFileError::TooLong);
+    }
+
     let text = text.replace(['\u{a0}', '\u{202f}'], " ");
     let unquoted = text::lines(&text).map(|line| trimmed(line).trim_start_matches(['>', ' ']));
-    let mut lines = unquoted.filter(|line| !line.is_empty());
+    let filled = Vec::from_iter(unquoted.filter(|line| !line.is_empty()));
+    let mut lines = filled.iter().copied();
     if lines.clone().any(is_private) {
         return Err(KeyFileError::Private);
     }
+
+    let mut bytes_left = MAX_PASSES * text.len();
     let mut keys = Vec::new();
     while let Some(line) = lines.next() {
         match line {
@@ -50,7 +63,7 @@ pub fn read(text: &str) -> Result<Vec<String>, KeyFileError> {
             _ if is_comment(line) && keys.last().is_some_and(|key| key.split(' ').count() == 2) => {
                 keys.last_mut().into_iter().for_each(|key| *key = format!("{key} {line}"));
             }
-            _ => keys.push(join_wrapped(line, &mut lines).unwrap_or_else(|| line.to_owned())),
+            _ => keys.push(join_wrapped(line, &mut lines, &mut bytes_left).unwrap_or_else(|| line.to_owned())),
         }
     }
     if keys.is_empty() { Err(KeyFileError::Empty) } else { Ok(keys) }
@@ -66,12 +79,19 @@ fn is_comment(line: &str) -> bool {
 }
 
 /// Joins the pieces of a key that begins in `first`, with or without its type. It takes no line unless it succeeds.
-fn join_wrapped<'a>(first: &'a str, lines: &mut (impl Iterator<Item = &'a str> + Clone)) -> Option<String> {
+/// Each further line that it looks at is charged to `bytes_left`.
+fn join_wrapped<'a>(
+    first: &'a str,
+    lines: &mut (impl Iterator<Item = &'a str> + Clone),
+    bytes_left: &mut usize,
+) -> Option<String> {
     let (kind, rest) = match first.starts_with("AAAA") {
         true => (None, first),
         false => first.split_once(' ').map_or((Some(first), ""), |(kind, rest)| (Some(kind), rest)),
     };
     let (mut rest, mut ahead, mut encoded) = (rest, lines.clone(), String::new());
+    let mut blob = Vec::new();
+    let mut decoded_letters = 0;
     loop {
         let (piece, after) = rest.split_once(' ').unwrap_or((rest, ""));
         encoded.push_str(piece);
@@ -79,12 +99,24 @@ fn join_wrapped<'a>(first: &'a str, lines: &mut (impl Iterator<Item = &'a str> +
         if encoded.len() > MAX_ENCODED_BYTES || !"AAAA".starts_with(encoded.get(..encoded.len().min(4))?) {
             return None;
         }
-        if let Ok(key) = decode(&encoded) {
+
+        // Each group of four letters is decoded only once.
+        let whole_letters = encoded.len() - encoded.len() % 4;
+        STANDARD.decode_vec(encoded.get(decoded_letters..whole_letters)?, &mut blob).ok()?;
+        decoded_letters = whole_letters;
+        if decoded_letters == encoded.len()
+            && let Ok(key) = PublicKey::from_blob(&blob)
+        {
             kind.is_none_or(|kind| kind == key.kind().name()).then_some(())?;
             *lines = ahead;
             return Some(to_line(&key, after));
         }
-        rest = if after.is_empty() { ahead.next()? } else { after };
+
+        rest = after;
+        if rest.is_empty() {
+            rest = ahead.next()?;
+            *bytes_left = bytes_left.checked_sub(rest.len())?;
+        }
     }
 }
 
@@ -125,8 +157,9 @@ fn parse_rfc4716<'a>(lines: &mut impl Iterator<Item = &'a str>) -> Result<String
             continue;
         };
         let mut value = value.trim().to_owned();
-        while let Some(begun) = value.strip_suffix('\\') {
-            value = format!("{begun}{}", lines.next().ok_or(KeyFileError::Unfinished)?);
+        while value.ends_with('\\') {
+            value.pop();
+            value.push_str(lines.next().ok_or(KeyFileError::Unfinished)?);
         }
         if tag.eq_ignore_ascii_case("comment") {
             comment = value.trim_matches('"').to_owned();

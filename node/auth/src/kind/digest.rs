@@ -1,5 +1,5 @@
 //! Single-round MD5 and SHA hashes: LDAP schemes such as `{SSHA}` in base64 or hex, Django's old formats and MySQL's
-//! `PASSWORD()`.
+//! `PASSWORD()`. Our own form `$salted-` holds the other digests whose salt precedes the password.
 
 use aws_lc_rs::digest::{self, Algorithm};
 
@@ -7,6 +7,7 @@ use super::md5_crypt::md5;
 use super::{Hash, ParseResult, base64, constant_time_eq, fields};
 
 const TIME_NS: u64 = 1_000;
+const MAX_ROUNDS: u64 = 1_024;
 
 #[derive(Clone, Copy)]
 enum Function {
@@ -49,6 +50,26 @@ pub(super) fn parse(text: &str) -> ParseResult {
         _ => parse_django(text),
     };
     hash.map(Ok)
+}
+
+/// Parses `$salted-FUNCTION$ROUNDS$SALT$DIGEST`. Each round after the first hashes the previous digest.
+pub(super) fn parse_salted(text: &str) -> ParseResult {
+    let [head, rounds, salt, digest] = fields(text)[..] else { return None };
+    let function = Function::named(head.strip_prefix("salted-")?)?;
+    let rounds = rounds.parse::<u64>().ok().filter(|rounds| *rounds > 0)?;
+    let salt = hex::decode(salt).ok()?;
+    let expected = hex::decode(digest).ok().filter(|digest| digest.len() == function.length())?;
+    if rounds > MAX_ROUNDS {
+        return Some(Err("1,024 rounds of a salted digest"));
+    }
+
+    Some(Ok(Hash::new(rounds * TIME_NS, 0, move |password| {
+        let mut computed = function.of(&[salt.as_slice(), password]);
+        for _ in 1..rounds {
+            computed = function.of(&[computed.as_slice()]);
+        }
+        constant_time_eq(&computed, &expected)
+    })))
 }
 
 fn parse_mysql(digest: &str) -> Option<Hash> {

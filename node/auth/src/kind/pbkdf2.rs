@@ -12,9 +12,9 @@ const MAX_ITERATIONS: u64 = 2_000_000;
 pub(super) fn parse(text: &str) -> ParseResult {
     let [head, iterations, salt, digest] = fields(text)[..] else { return None };
     let (algorithm, block, weight) = match head {
-        "pbkdf2" | "pbkdf2-sha1" | "pbkdf2_sha1" => (PBKDF2_HMAC_SHA1, 20, 1),
+        "pbkdf2" | "pbkdf2-sha1" | "pbkdf2_sha1" | "pbkdf2-b64salt-sha1" => (PBKDF2_HMAC_SHA1, 20, 1),
         "pbkdf2-sha256" | "pbkdf2_sha256" | "pbkdf2-b64salt-sha256" => (PBKDF2_HMAC_SHA256, 32, 1),
-        "pbkdf2-sha512" => (PBKDF2_HMAC_SHA512, 64, 2),
+        "pbkdf2-sha512" | "pbkdf2-b64salt-sha512" => (PBKDF2_HMAC_SHA512, 64, 2),
         _ => return None,
     };
     let expected = base64(digest).filter(|digest| digest.len() >= 16)?;

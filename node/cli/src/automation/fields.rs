@@ -42,6 +42,9 @@ pub struct AutomationFields {
     /// Only this user. Repeat it for more.
     #[arg(long, help_heading = FILTER)]
     user: Option<Vec<String>>,
+    /// Lets a new user take the place of the removed user of that name. Repeat it for more.
+    #[arg(long, help_heading = FILTER, value_name = "USER")]
+    adopt_user: Vec<String>,
     /// Only members of this group. Repeat it for more.
     #[arg(long, help_heading = FILTER)]
     group: Option<Vec<String>>,
@@ -89,6 +92,7 @@ impl AutomationFields {
             on: self.on.unwrap_or(base.on),
             disabled: self.disable || base.disabled && !self.enable,
             users: list(self.user, base.users),
+            adopt_users: self.adopt_user,
             groups: list(self.group, base.groups),
             role: self.role.unwrap_or(base.role),
             path: self.path.unwrap_or(base.path),

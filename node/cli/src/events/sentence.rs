@@ -1,6 +1,6 @@
 //! Describes an event for a terminal, in the console's words.
 
-use flotilla_api::human::event::{actor, cut_reason, job, session_verb, template, verb};
+use flotilla_api::human::event::{actor, cut_reason, file_words, job, session_verb, template};
 use flotilla_api::human::{change, date, size};
 use flotilla_api::service::events::ChangeView;
 use flotilla_proto::admin::v1;
@@ -19,7 +19,8 @@ pub(super) fn of(event: &v1::Event) -> String {
             let bytes = if is_transfer { format!(", {}", placeholder(event, "size")) } else { String::new() };
             let what = Vec::from_iter([detail("command"), object].into_iter().filter(|text| !text.is_empty()));
             let job = job(detail("protocol")).map(|job| format!(", done by {job}")).unwrap_or_default();
-            format!("{user} {} {}{target}{bytes}{job}", verb(&event.kind), what.join(" "))
+            let (verb, place) = file_words(&event.kind, detail("protocol"));
+            format!("{user} {verb} {}{place}{target}{bytes}{job}", what.join(" "))
         }
         _ if event.kind.starts_with("session_") => {
             let user = if event.object_type == "user" { object } else { user };
@@ -29,7 +30,7 @@ pub(super) fn of(event: &v1::Event) -> String {
             format!("{user} {}{}", session_verb(&event.kind, detail("protocol")), from.unwrap_or_default())
         }
         _ => {
-            let parts = template(&event.kind).split(['{', '}']).enumerate();
+            let parts = template(&event.kind, detail("outcome")).split(['{', '}']).enumerate();
             parts.map(|(at, part)| if at % 2 == 0 { part.to_owned() } else { placeholder(event, part) }).collect()
         }
     };

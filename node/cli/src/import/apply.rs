@@ -1,10 +1,11 @@
 //! Applies an import plan in six steps:
 //!
-//! 1. Records: store the roles, folders, groups and address list entries.
+//! 1. Records: suspend the users who would keep a revoked right. Then store the roles, folders, groups and
+//!    address list entries.
 //! 2. Stage: create the new users, hidden.
 //! 3. Check: verify that the users to update have not changed since planning.
 //! 4. Show: make all new users visible at once.
-//! 5. Change: update or disable existing users.
+//! 5. Change: update or disable existing users. Then end the suspensions that are no longer needed.
 //! 6. Finish: record the import as done.
 //!
 //! If one of the first three steps finds the plan out of date, the import is rolled back.
@@ -26,6 +27,7 @@ use crate::progress::ProgressBar;
 const NEW: &[Verdict] = &[Verdict::Create];
 const CHANGED: &[Verdict] = &[Verdict::Change, Verdict::Disable];
 const WRITTEN: &[Verdict] = &[Verdict::Create, Verdict::Change];
+const SUSPENSIONS: &[Verdict] = &[Verdict::Overdue, Verdict::Suspend, Verdict::Resume];
 /// The maximum number of records in one request. Each takes a log entry of its own.
 const RECORDS_PER_CALL: usize = 50;
 /// The maximum number of users listed in an error message.
@@ -36,12 +38,30 @@ pub(super) async fn run(plan: &Plan, link: &mut RetryingClient, skip_refused: bo
     write(plan, link).await
 }
 
-/// Fails if a plan leaves new users out. `done` tells what has happened to the rest.
+/// Fails if a plan leaves new users or suspensions out. `done` tells what has happened to the rest.
 pub(super) fn check_held(plan: &Plan, done: Output) -> Result<Output, CliError> {
+    let overdue = plan.summary.count(&[Verdict::Overdue]);
+    if overdue > 0 {
+        return Err(CliError::conflict(format!(
+            "{overdue} users may keep a revoked right, and are too many to suspend: fix their rows, or raise \
+             --disable-at-most; {}",
+            done.notes.join("; ")
+        )));
+    }
     match &plan.summary.held {
         Some(why) => Err(CliError::conflict(format!("new users wait, because {why}; {}", done.notes.join("; ")))),
         None => Ok(done),
     }
+}
+
+/// Returns whether a plan begins, changes or ends a suspension.
+pub(super) fn changes_suspensions(plan: &Plan) -> anyhow::Result<bool> {
+    for entry in plan.entries(SUSPENSIONS)?.take(plan.summary.count(SUSPENSIONS) as usize) {
+        if !entry?.writes_nothing {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Applies a plan without its refused rows.
@@ -49,7 +69,7 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     let PlanHeader { source, cluster_id, follows, sealed_key, .. } = plan.head.clone();
     let (to_create, to_change) = (plan.summary.count(NEW), plan.summary.count(CHANGED));
     let records = plan.summary.count_records(WRITTEN);
-    if to_create + to_change + records == 0 {
+    if to_create + to_change + records == 0 && !changes_suspensions(plan)? {
         // Start no run, so that the previous one can still be undone.
         return Ok(Output::done(format!("{source}: the plan changes nothing")));
     }
@@ -60,12 +80,18 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
         return Ok(report::run(link, &run, "this plan was applied before"));
     }
     if run.phase() == Phase::Staging {
+        send_suspensions(plan, link, &mut run, Verdict::Suspend, Step::Suspend).await?;
+        send_suspensions(plan, link, &mut run, Verdict::Overdue, Step::NoteOverdue).await?;
         stage_and_show(plan, link, &mut run).await?;
     }
     let misfits = send(plan, link, &mut run, Step::Change).await?;
+    if misfits.is_empty() {
+        send_suspensions(plan, link, &mut run, Verdict::Resume, Step::Resume).await?;
+    }
     link.advance(&mut run, Step::Finish, Vec::new()).await?;
     let others = if records > 0 { format!("; {records} other records stored") } else { String::new() };
-    let done = format!("{} users created, {} changed{others}", run.created, run.changed);
+    let suspended = if run.suspended > 0 { format!("; {} users are suspended", run.suspended) } else { String::new() };
+    let done = format!("{} users created, {} changed{others}{suspended}", run.created, run.changed);
     if misfits.is_empty() {
         return Ok(report::run(link, &run, &done));
     }
@@ -155,6 +181,25 @@ async fn send(
     Ok(misfits)
 }
 
+/// Sends the users with one of the verdicts in [`SUSPENSIONS`].
+async fn send_suspensions(
+    plan: &Plan,
+    link: &mut RetryingClient,
+    run: &mut v1::ImportSource,
+    verdict: Verdict,
+    step: Step,
+) -> Result<(), CliError> {
+    let verdicts = [verdict];
+    let entries = plan.entries(&verdicts)?.take(plan.summary.count(&verdicts) as usize);
+    let mut due = entries.filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.writes_nothing));
+
+    let row = |entry: Entry| v1::PlannedRow { username: entry.username, failure: entry.reason, ..Default::default() };
+    while let Some(some) = batch(&mut due, |entry| entry.username.len() + entry.reason.len())? {
+        link.advance(run, step, some.into_iter().map(row).collect()).await?;
+    }
+    Ok(())
+}
+
 /// Sends the records other than users. Returns the first that has changed in the cluster since planning.
 async fn send_records(
     plan: &Plan,
@@ -175,31 +220,39 @@ async fn send_records(
     Ok(misfits)
 }
 
-fn planned_record(Entry { kind, user, depth_in_home, revision, .. }: Entry) -> v1::ImportRecord {
+fn planned_record(Entry { kind, user, depth_in_home, revision, merges, narrowing, .. }: Entry) -> v1::ImportRecord {
     v1::ImportRecord {
         kind: kind.map_or("", Kind::word).into(),
         json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
         depth_in_home: depth_in_home.unwrap_or_default(),
         overwrite: false,
+        refused_name: String::new(),
+        merges,
+        narrowing,
         revision,
     }
 }
 
 fn size(row: &v1::PlannedRow) -> usize {
     let keys = row.revocation.iter().flat_map(|revoked| &revoked.public_keys);
-    row.user_json.len() + row.username.len() + keys.map(String::len).sum::<usize>()
+    let narrowing = row.revocation.as_ref().map_or(0, |revoked| revoked.narrowing.len());
+    narrowing + row.user_json.len() + row.username.len() + keys.map(String::len).sum::<usize>()
 }
 
-fn planned(Entry { username, user, password_mark, revision, merges, revocation, .. }: Entry) -> v1::PlannedRow {
+fn planned(
+    Entry { username, user, password_mark, revision, merges, revocation, narrowing, .. }: Entry,
+) -> v1::PlannedRow {
     v1::PlannedRow {
         merges,
         revocation: revocation.map(|revoked| v1::ImportRevocation {
             public_keys: revoked.keys,
             password: revoked.password,
+            narrowing,
             ..Default::default()
         }),
         username,
         user_json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
+        failure: String::new(),
         password_mark,
         revision,
     }

@@ -1,6 +1,6 @@
 //! `--every`: plans and applies again and again. After a round that fails, the next one tries anew.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use flotilla_api::human::value::sanitize;
 use flotilla_proto::admin::v1;
@@ -13,15 +13,16 @@ use super::plan::Job;
 use super::{round, undo};
 use crate::Globals;
 use crate::failure::CliError;
+use crate::output::Output;
 
-/// The number of refused rows and conflicts that a round names.
+/// The number of suspensions, refused rows and conflicts that a round names.
 const MAX_NAMED: usize = 10;
 
 pub(super) async fn run(job: &Job<'_>, pause: Duration, globals: &Globals) -> ! {
     let (mut last_lines, mut open) = (Vec::new(), None);
     loop {
         let mut skipped = Vec::new();
-        let outcome = one_round(job, &mut open, &mut skipped, globals).await;
+        let outcome = one_round(job, pause, &mut open, &mut skipped, globals).await;
         let lines = [outcome.unwrap_or_else(|error| vec![format!("the round failed: {error}")]), skipped].concat();
         if lines != last_lines {
             lines.iter().for_each(|line| eprintln!("{}", sanitize(line)));
@@ -34,17 +35,44 @@ pub(super) async fn run(job: &Job<'_>, pause: Duration, globals: &Globals) -> ! 
 /// Adds a line to `skipped` for each of the first rows that are not imported.
 async fn one_round(
     job: &Job<'_>,
+    pause: Duration,
     open: &mut Option<v1::ImportSource>,
     skipped: &mut Vec<String>,
     globals: &Globals,
 ) -> Result<Vec<String>, CliError> {
+    let begun = Instant::now();
     let mut link = RetryingClient::connect(globals).await?;
     end_abandoned_run(&mut link, &job.name, open).await?;
     let name_rows = |plan: &Plan| {
-        let mut rows = plan.entries(&[Verdict::Refused, Verdict::Conflict])?.take(MAX_NAMED);
-        rows.try_for_each(|row| row.map(|row| skipped.push(format!("not imported: {}: {}", row.username, row.reason))))
+        for (verdicts, label) in [
+            (&[Verdict::Suspend][..], "suspended"),
+            (&[Verdict::Overdue][..], "not suspended"),
+            (&[Verdict::Refused, Verdict::Conflict][..], "not imported"),
+        ] {
+            let count = plan.summary.count(verdicts) + plan.summary.count_records(verdicts);
+            for row in plan.entries(verdicts)?.take(MAX_NAMED.min(count as usize)) {
+                let row = row?;
+                skipped.push(format!("{label}: {}: {}", row.username, row.reason));
+            }
+        }
+        anyhow::Ok(())
     };
-    round::run(job, &mut link, name_rows).await
+    let outcome = round::run(job, &mut link, name_rows).await;
+
+    // An older node cannot record this. Any other failure shows as a stopped import.
+    let _ = link.expect_rounds(&job.name, Some(pause.saturating_add(begun.elapsed()))).await;
+    outcome
+}
+
+/// Ends the alerts about a source whose import was stopped on purpose.
+pub(super) async fn end(link: &mut RetryingClient, source: &str) -> Result<Output, CliError> {
+    if !link.sources().await?.iter().any(|run| run.name == source) {
+        return Err(CliError::not_found(format!("there is no source {source}: see `flotilla import list`")));
+    }
+
+    link.expect_rounds(source, None).await?;
+    link.report_round(source, None).await;
+    Ok(Output::done(format!("{source}: no further round is expected; its users stay as they are")))
 }
 
 /// Ends an open run that has stood still since the last round saw it as `last`. It would block every new plan.
@@ -54,7 +82,7 @@ async fn end_abandoned_run(
     last: &mut Option<v1::ImportSource>,
 ) -> Result<(), CliError> {
     let now = link.sources().await?.into_iter().find(|run| run.name == source);
-    let now = now.map(|run| v1::ImportSource { failure: String::new(), failing_since: 0, ..run });
+    let now = now.map(|run| v1::ImportSource { failure: String::new(), failing_since: 0, has_stopped: false, ..run });
     let before = std::mem::replace(last, now);
     let Some(mut run) = before.filter(|before| Some(before) == last.as_ref()) else { return Ok(()) };
     match run.phase() {

@@ -96,6 +96,14 @@ impl RetryingClient {
         let _ = self.call(async |mut node| node.advance_run(request.clone()).await).await;
     }
 
+    /// Tells the cluster how often a source's rounds come, or that none will.
+    pub async fn expect_rounds(&mut self, source: &str, period: Option<Duration>) -> Result<(), CliError> {
+        let period_ms = period.map_or(0, |period| u64::try_from(period.as_millis()).unwrap_or(u64::MAX).max(1));
+        let step = Step::Follow.into();
+        let request = v1::AdvanceRunRequest { source: source.to_owned(), step, period_ms, ..Default::default() };
+        self.call(async |mut node| node.advance_run(request.clone()).await).await.map(drop)
+    }
+
     /// Has the cluster execute one import step, and stores the import's new state in `run`. Returns a `name: reason`
     /// text for each user that has changed since planning.
     pub async fn advance(

@@ -12,6 +12,21 @@ use crate::failure::CliError;
 /// enabled users from that source is more, the tenth is the limit.
 const BASE_DISABLE_LIMIT: u64 = 100;
 
+/// The source's enabled users, and those of them that the plan disables in doubt.
+pub(super) struct Tally {
+    all: u64,
+    going: u64,
+    at_most: Option<u64>,
+}
+
+impl Tally {
+    /// Returns whether the limit leaves room to suspend this many users.
+    pub fn allows(&self, suspended: u64) -> bool {
+        let going = self.going + suspended;
+        check(self.all.saturating_sub(going), going, self.at_most).is_ok()
+    }
+}
+
 pub(super) async fn plan(
     link: &mut RetryingClient,
     source: (&str, u64),
@@ -19,7 +34,7 @@ pub(super) async fn plan(
     in_doubt: u64,
     options: &PlanOptions,
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,
-) -> Result<(), CliError> {
+) -> Result<Tally, CliError> {
     let (mut all, mut going) = (0u64, in_doubt);
     link.each_enabled(source, |user| {
         all += 1;
@@ -33,7 +48,8 @@ pub(super) async fn plan(
         })
     })
     .await?;
-    check(all.saturating_sub(going), going, options.disable_at_most)
+    check(all.saturating_sub(going), going, options.disable_at_most)?;
+    Ok(Tally { all, going, at_most: options.disable_at_most })
 }
 
 fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), CliError> {

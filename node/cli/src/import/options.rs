@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use flotilla_sql_import::mapping::{BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat};
+use flotilla_sql_import::mapping::{BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat, SaltOrder};
 use flotilla_sql_import::source::Preset;
 
 use crate::failure::CliError;
@@ -90,6 +90,9 @@ pub struct MappingOptions {
     /// The formats of stored passwords that do not identify their own format.
     #[arg(long, value_name = "FORMATS", value_delimiter = ',', help_heading = MAPPING)]
     password_format: Vec<PasswordFormat>,
+    /// What the old server hashed, if the digests have their salts in another column.
+    #[arg(long, value_name = "ORDER", help_heading = MAPPING)]
+    salt_order: Option<SaltOrder>,
     /// Imports a user without a password if the password cannot be converted.
     #[arg(long, help_heading = MAPPING)]
     no_password_for_unknown: bool,
@@ -99,6 +102,9 @@ pub struct MappingOptions {
     /// Fields, columns and settings to ignore, such as uid,gid or filters.file_patterns.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', help_heading = MAPPING)]
     without: Vec<String>,
+    /// Unused columns that restrict no user. The import neither asks nor warns about them.
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',', help_heading = MAPPING)]
+    harmless: Vec<String>,
     /// The identity for S3 stores that have no keys. Without this option they are refused.
     #[arg(long, value_name = "IDENTITY", help_heading = MAPPING)]
     blank_keys: Option<BlankKeys>,
@@ -117,6 +123,9 @@ pub struct MappingOptions {
     /// Gives SFTPGo's retention and monthly resets to users who are here already too. Retention removes files.
     #[arg(long, help_heading = MAPPING)]
     event_rules_for_existing: bool,
+    /// Opens the portal to SFTPGo's users, as far as they could use its web client.
+    #[arg(long, help_heading = MAPPING)]
+    web_access: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -151,7 +160,7 @@ pub struct PlanOptions {
     /// How to handle imported users that the source no longer has.
     #[arg(long, value_enum, default_value_t, help_heading = RUN)]
     pub missing: MissingPolicy,
-    /// How many missing users may be disabled. Default: 100 or a tenth, whichever is more, and never all.
+    /// How many users may be disabled as missing, or suspended. Default: 100 or a tenth, whichever is more, and never all.
     #[arg(long, value_name = "USERS", help_heading = RUN)]
     pub disable_at_most: Option<u64>,
     /// Overwrites manual changes to this user, group:NAME or folder:NAME with the source's data. * selects all.
@@ -187,6 +196,9 @@ impl MappingOptions {
             password_formats: self.password_format.clone(),
             no_password_for_unknown: self.no_password_for_unknown,
             without: self.without.clone(),
+            harmless: self.harmless.clone(),
+            salt_order: self.salt_order,
+            web_access: self.web_access,
             homes: self.home.iter().cloned().collect(),
             ..of_source
         };

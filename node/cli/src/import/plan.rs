@@ -13,6 +13,7 @@ use flotilla_sql_import::survey::Survey;
 use flotilla_sql_import::{ClusterFacts, Layout};
 use futures::{StreamExt, TryStreamExt};
 
+use super::doubts::Doubts;
 use super::link::{RetryingClient, batch};
 use super::missing;
 use super::options::PlanOptions;
@@ -32,6 +33,7 @@ pub(super) struct Job<'a> {
     pub source: Source,
     pub mapping: Mapping,
     pub options: &'a PlanOptions,
+    pub doubts: Doubts,
 }
 
 /// What a plan may do.
@@ -62,14 +64,23 @@ impl Job<'_> {
         let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
         let mut bar = ProgressBar::new(format!("plan of {name}"));
         let (survey, mut layout) = self.read(prepared.default_parent, scope, &mut bar).await?;
+        // The bar would share its line with the question.
+        drop(bar);
+        if scope == Scope::Everything {
+            self.doubts.raise(&layout, options.every.is_some())?;
+        }
+
+        let mut bar = ProgressBar::new(format!("plan of {name}"));
         let cluster = ClusterFacts { login_hooks: prepared.login_hooks, settles: prepared.merges };
         let (seen, rows) = survey.finish(&mut layout, &cluster)?;
 
         let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
         // Flotilla's own dump has each user's ASCII mode.
         let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
-        let (hold, mut revocations) =
-            (layout.hold.take(), Revocations::new(&base, &mapping, prepared.log_index, prepared.merges));
+        let (hold, mut revocations) = (
+            layout.hold.take(),
+            Revocations::new(&base, &mapping, prepared.log_index, prepared.merges, prepared.revokes_rights),
+        );
         let (mut file, mut summary) = (self.create_file(&base, scope)?, Summary::of(layout, seen.rows));
         if !prepared.takes_records && !catalog.records.is_empty() {
             summary.notes.push("only users are imported until all nodes are upgraded".into());
@@ -78,7 +89,7 @@ impl Job<'_> {
             summary.notes.push("new users get no ASCII mode for FTP until all nodes are upgraded".into());
         }
         let records = match prepared.takes_records {
-            true => PlannedRecords::plan(link, &base, catalog, &master_key, options).await?,
+            true => PlannedRecords::plan(link, &base, catalog, &master_key, options, prepared.revokes_rights).await?,
             false => PlannedRecords::unserved(),
         };
         records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
@@ -91,6 +102,9 @@ impl Job<'_> {
                 fetch_verdicts(link, &base, records.take_needed(&mut needed), rows, options, ftp_ascii.clone()).await?;
             for checked in &mut checked {
                 checked.count(&mut summary);
+                if checked.may_reach_more() {
+                    seen.overlaps.annotate(&mut checked.0);
+                }
                 match scope {
                     Scope::Everything => checked.check_columns(&mapping, options)?,
                     Scope::Revocations => checked.hold_wider_rights(&mapping, options),
@@ -100,18 +114,24 @@ impl Job<'_> {
                 }
             }
             let cores = std::thread::available_parallelism().map_or(1, usize::from);
-            let with_access = async |mut checked: CheckedRow| {
-                anyhow::Ok((checked.0.access, checked.take_credentials(), checked.entry().await?))
-            };
-            let mut entries = futures::stream::iter(checked).map(with_access).buffered(cores);
-            while let Some((access, credentials, entry)) = entries.try_next().await? {
-                file.add(&revocations.overrule(link, entry, access, credentials).await?, &mut summary)?;
+            let with_facts = async |mut checked: CheckedRow| anyhow::Ok((checked.take_facts(), checked.entry().await?));
+            let mut entries = futures::stream::iter(checked).map(with_facts).buffered(cores);
+            while let Some((facts, entry)) = entries.try_next().await? {
+                file.add(&revocations.overrule(link, entry, facts).await?, &mut summary)?;
                 bar.count("judging", summary.counts.values().sum::<u64>().min(seen.rows), seen.rows, "rows");
             }
-            revocations.of_credentials(link).await?.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+            revocations
+                .of_refused_rows(link, &records)
+                .await?
+                .iter()
+                .try_for_each(|entry| file.add(entry, &mut summary))?;
         }
-        missing::plan(link, as_of, &seen, revocations.in_doubt, options, |entry| file.add(&entry, &mut summary))
-            .await?;
+        let tally =
+            missing::plan(link, as_of, &seen, revocations.in_doubt, options, |entry| file.add(&entry, &mut summary))
+                .await?;
+        for entry in revocations.suspensions.into_entries(&tally, scope) {
+            file.add(&entry, &mut summary)?;
+        }
         trials.finish(link, &mut summary).await?;
         Ok(file.finish(&summary)?)
     }

@@ -17,12 +17,18 @@ use crate::failure::CliError;
 
 /// What a record counts for in a batch beyond its JSON. It keeps a request below a node's limit on records.
 const RECORD_BYTES: usize = 1_300;
+/// The bytes of changed groups that go with every batch of users.
+const CHANGED_GROUP_BYTES: usize = 96 << 10;
 
 #[derive(Default)]
 pub(super) struct PlannedRecords {
     /// Whether the cluster is too old to import records.
     is_unserved: bool,
-    /// The records that the plan writes, in order.
+    /// Whether the cluster merges edited groups, and takes the revocations of refused records.
+    revokes_rights: bool,
+    /// The positions of the first changed groups. A user may be a member here although its row does not say so.
+    changed_groups: BTreeSet<usize>,
+    /// The records that the plan writes, and the refused folders and groups, in order.
     pending: Vec<v1::ImportRecord>,
     /// For each pending record, its position and those of the pending records that it refers to.
     positions: BTreeMap<Key, Vec<usize>>,
@@ -49,19 +55,25 @@ impl PlannedRecords {
         catalog: Catalog,
         master_key: &MasterKey,
         options: &PlanOptions,
+        revokes_rights: bool,
     ) -> Result<PlannedRecords, CliError> {
-        let (mut planned, mut records) = (PlannedRecords::default(), Vec::from_iter(catalog.records));
+        let mut planned = PlannedRecords { revokes_rights, ..PlannedRecords::default() };
+        let mut records = Vec::from_iter(catalog.records);
         // A folder follows the folders around it, whose root it joins.
         records.sort_by_cached_key(|(key, record)| (key.kind, record.place.clone()));
         for of_kind in records.chunk_by_mut(|one, next| one.0.kind == next.0.kind) {
             let mut candidates = Vec::new();
-            for (key, record) in of_kind {
+            for (key, record) in of_kind.iter_mut() {
                 match planned.candidate(key, record, master_key, options) {
                     Ok(candidate) => candidates.push(candidate),
                     Err(why) => planned.reject(key.clone(), Verdict::Refused, why),
                 }
             }
             planned.judge(link, base, candidates).await?;
+
+            let refused =
+                Vec::from_iter(of_kind.iter().filter_map(|(key, record)| planned.revoking(key, record, master_key)));
+            planned.judge(link, base, refused).await?;
         }
         Ok(planned)
     }
@@ -81,9 +93,30 @@ impl PlannedRecords {
             json: record.json.to_string(),
             depth_in_home: record.depth_in_home,
             overwrite: options.overwrites(&key.to_string()),
-            revision: 0,
+            merges: self.revokes_rights,
+            ..Default::default()
         };
         Ok(Candidate { key: key.clone(), needs, note: record.note.take(), message })
+    }
+
+    /// Returns a candidate for the revocations of a record that is not imported.
+    fn revoking(&self, key: &Key, record: &Record, master_key: &MasterKey) -> Option<Candidate> {
+        let gives_rights = match key.kind {
+            Kind::Folder | Kind::Group => true,
+            Kind::Role | Kind::IpListEntry => false,
+        };
+        if !self.revokes_rights || !gives_rights || key.name.is_empty() || !self.unusable.contains_key(key) {
+            return None;
+        }
+
+        let message = v1::ImportRecord {
+            kind: key.kind.word().into(),
+            json: master_key.opened(record.json.clone()),
+            depth_in_home: record.depth_in_home,
+            refused_name: key.name.clone(),
+            ..Default::default()
+        };
+        Some(Candidate { key: key.clone(), needs: Key::all_in(&record.json), note: None, message })
     }
 
     async fn judge(
@@ -94,7 +127,7 @@ impl PlannedRecords {
     ) -> Result<(), CliError> {
         let (mut all, mut needed) = (all.into_iter().map(Ok), BTreeSet::new());
         while let Some(some) = batch(&mut all, |one| size(&one.message) + self.need(&one.needs, &mut needed))? {
-            let (known, mut records) = (needed.len(), self.take_needed(&mut needed));
+            let (known, mut records) = (needed.len(), self.take(&mut needed));
             records.extend(some.iter().map(|one| one.message.clone()));
             let request = v1::JudgeRowsRequest { base: Some(base.clone()), records, ..Default::default() };
             let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
@@ -105,6 +138,10 @@ impl PlannedRecords {
     }
 
     fn note(&mut self, candidate: Candidate, judged: v1::RowVerdict) -> anyhow::Result<()> {
+        if !candidate.message.refused_name.is_empty() {
+            self.note_revoking(candidate, judged);
+            return Ok(());
+        }
         match judged.kind() {
             NodeVerdict::Refused | NodeVerdict::Unspecified => {
                 self.reject(candidate.key, Verdict::Refused, with_advice(judged.reason))
@@ -119,6 +156,20 @@ impl PlannedRecords {
         Ok(())
     }
 
+    fn note_revoking(&mut self, candidate: Candidate, judged: v1::RowVerdict) {
+        let Candidate { key, needs, mut message, note: _ } = candidate;
+        let verdict = judged.kind();
+        if verdict == NodeVerdict::Change {
+            let note = "revoked at the source; nothing else of the record is taken".to_owned();
+            let entry = entry(&key, Verdict::Change, reason(&judged, Some(note)));
+            self.entries.push(Entry { revision: judged.revision, narrowing: judged.narrowing, ..entry });
+        } else if verdict != NodeVerdict::Unchanged {
+            // The revocations do not fit. The group then counts as unreadable, which suspends its members.
+            message.json.clear();
+        }
+        self.add_pending(key, &needs, message, verdict == NodeVerdict::Change);
+    }
+
     fn accept(
         &mut self,
         Candidate { key, needs, note, message }: Candidate,
@@ -129,15 +180,27 @@ impl PlannedRecords {
         let json = if judged.sealed_json.is_empty() { message.json.clone() } else { judged.sealed_json };
         self.entries.push(Entry {
             revision: judged.revision,
+            merges: judged.merges,
             depth_in_home: Some(message.depth_in_home),
             user: Some(RawValue::from_string(json)?),
             ..entry(&key, verdict, reason)
         });
-        let mut positions = BTreeSet::from([self.pending.len()]);
-        self.need(&needs, &mut positions);
-        self.positions.insert(key, Vec::from_iter(positions));
-        self.pending.push(message);
+        self.add_pending(key, &needs, message, verdict == Verdict::Change);
         Ok(())
+    }
+
+    fn add_pending(&mut self, key: Key, needs: &[Key], message: v1::ImportRecord, is_change: bool) {
+        let mut positions = BTreeSet::from([self.pending.len()]);
+        self.need(needs, &mut positions);
+        self.pending.push(message);
+
+        if is_change && key.kind == Kind::Group {
+            let bytes: usize = self.changed_groups.union(&positions).map(|at| size(&self.pending[*at])).sum();
+            if bytes <= CHANGED_GROUP_BYTES {
+                self.changed_groups.extend(&positions);
+            }
+        }
+        self.positions.insert(key, Vec::from_iter(positions));
     }
 
     fn reject(&mut self, key: Key, verdict: Verdict, why: String) {
@@ -169,13 +232,19 @@ impl PlannedRecords {
         positions.filter(|at| needed.insert(**at)).map(|at| size(&self.pending[*at])).sum()
     }
 
+    /// Returns the records that go with a batch of users.
     pub fn take_needed(&self, needed: &mut BTreeSet<usize>) -> Vec<v1::ImportRecord> {
+        needed.extend(&self.changed_groups);
+        self.take(needed)
+    }
+
+    fn take(&self, needed: &mut BTreeSet<usize>) -> Vec<v1::ImportRecord> {
         std::mem::take(needed).into_iter().map(|at| self.pending[at].clone()).collect()
     }
 }
 
 pub(super) fn size(record: &v1::ImportRecord) -> usize {
-    record.json.len() + RECORD_BYTES
+    record.json.len() + record.narrowing.len() + RECORD_BYTES
 }
 
 fn reason(judged: &v1::RowVerdict, note: Option<String>) -> String {

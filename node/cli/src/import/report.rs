@@ -20,8 +20,20 @@ use crate::yaml;
 const MAX_TABLE_ROWS: usize = 50;
 const MAX_JSON_ROWS: usize = 10_000;
 const ROW: &[&str] = &["row", "username", "verdict", "reason"];
-const SOURCE: &[&str] =
-    &["source", "users", "open", "phase", "begun_at", "to_create", "created", "changed", "undone", "left", "failure"];
+const SOURCE: &[&str] = &[
+    "source",
+    "users",
+    "open",
+    "phase",
+    "begun_at",
+    "to_create",
+    "created",
+    "changed",
+    "undone",
+    "left",
+    "suspended",
+    "failure",
+];
 
 pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
     let summary = &plan.summary;
@@ -49,7 +61,19 @@ pub(super) fn summary(plan: &Plan, path: &Path) -> Result<Output> {
 }
 
 fn counted(counts: &BTreeMap<Verdict, u64>) -> String {
-    Vec::from_iter(counts.iter().map(|(verdict, count)| format!("{count} {}", cell("", &json!(verdict))))).join(", ")
+    let mut usual = Vec::new();
+    let mut rare = Vec::new();
+    for (verdict, count) in counts {
+        let text = format!("{count} {}", cell("", &json!(verdict)));
+        if !matches!(verdict, Verdict::Overdue | Verdict::Suspend | Verdict::Resume) {
+            usual.push(text);
+        } else if *count > 0 {
+            rare.push(text);
+        }
+    }
+
+    // Scripts read the usual counts by their places.
+    [usual, rare].concat().join(", ")
 }
 
 /// Returns up to [`MAX_JSON_ROWS`] entries of the plan, sorted by verdict with refused entries first. Within a verdict,
@@ -79,9 +103,10 @@ fn columns(summary: &Summary) -> String {
         .fields
         .iter()
         .map(|(field, from)| if field == from { field.clone() } else { format!("{field} from {from}") });
+    let values: String = summary.unused_values.iter().map(|column| format!("  {column}\n")).collect();
     let notes: String = summary.notes.iter().map(|note| format!("note: {note}\n")).collect();
     format!(
-        "fields: {}\ncolumns not used: {}\n{notes}",
+        "fields: {}\ncolumns not used: {}\n{values}{notes}",
         cell("", &fields.collect()),
         cell("", &json!(summary.unused_columns))
     )
@@ -165,7 +190,7 @@ pub(super) fn run(link: &RetryingClient, run: &v1::ImportSource, done: &str) -> 
         ..Default::default()
     };
     // An earlier round's failure is not this run's.
-    let run = v1::ImportSource { failure: String::new(), failing_since: 0, ..run.clone() };
+    let run = v1::ImportSource { failure: String::new(), failing_since: 0, has_stopped: false, ..run.clone() };
     Output::changed(&format!("{}: {done}", run.name), Some(result))
         .with(Data::Preformatted(source(&run), String::new()))
 }
@@ -173,10 +198,11 @@ pub(super) fn run(link: &RetryingClient, run: &v1::ImportSource, done: &str) -> 
 fn source(run: &v1::ImportSource) -> Value {
     let has_failed = !run.failure.is_empty();
     let phase = if has_failed { "failed" } else { run.phase().as_str_name().trim_start_matches("PHASE_") };
+    let phase = if run.has_stopped && !has_failed { "stopped" } else { phase };
     json!({
         "source": run.name, "users": run.users, "open": !matches!(run.phase(), Phase::Done | Phase::Undone),
         "phase": phase.to_lowercase(), "failure": run.failure, "failing_since": run.failing_since,
-        "begun_at": run.begun_at,
+        "begun_at": run.begun_at, "suspended": run.suspended, "stopped": run.has_stopped,
         "to_create": run.to_create, "created": run.created, "changed": run.changed, "undone": run.undone, "left": run.left,
     })
 }

@@ -1,15 +1,40 @@
-//! Takes from a row that is not imported what revokes access: a closed account, a removed key or a changed password.
+//! Takes from a row that is not imported what revokes access: a closed account, a lost credential or a lost right.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use flotilla_model::command::LostCredentials;
 use flotilla_proto::admin::v1;
+use flotilla_sql_import::catalog::Key;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Entry, Verdict};
-use flotilla_sql_import::row::{Access, Credentials};
+use flotilla_sql_import::row::{Access, Credentials, Rights};
 
 use super::link::{RetryingClient, batch};
+use super::records::PlannedRecords;
+use super::suspensions::Suspensions;
 use crate::failure::CliError;
+
+/// The fields whose absence would look like a revocation if their column were only renamed.
+const GRANTING_FIELDS: [&str; 4] = ["home_dir", "role", "groups", "virtual_folders"];
+
+/// What decides a row's revocations.
+pub(super) struct RowFacts {
+    pub access: Access,
+    pub credentials: Option<Credentials>,
+    pub rights: Option<Rights>,
+    /// The node's check, which holds only if the row is imported.
+    pub check: Option<v1::RevocationCheck>,
+}
+
+/// A row that is not imported, and that no node has compared with its user yet.
+struct PendingRow {
+    message: v1::judge_rows_request::Credentials,
+    needs: Vec<Key>,
+    has_unreadable_password: bool,
+    is_closed: bool,
+    /// Whether the plan disables the user. A run changes a user only once, so its other losses wait for the next one.
+    is_disabled_now: bool,
+}
 
 pub(super) struct Revocations<'a> {
     base: &'a v1::PlanBase,
@@ -18,64 +43,119 @@ pub(super) struct Revocations<'a> {
     log_index: u64,
     /// Whether the cluster takes credentials away.
     takes_credentials: bool,
+    /// Whether it takes rights away too.
+    takes_rights: bool,
     /// The record revision of each enabled user previously imported from this source, by user name. Fetched on first
     /// use.
     enabled: Option<HashMap<String, u64>>,
-    /// The credentials that no node has compared yet, each with whether its password is unreadable.
-    pending: Vec<(v1::judge_rows_request::Credentials, bool)>,
+    pending: Vec<PendingRow>,
+    pub suspensions: Suspensions,
     /// The number of users who lose access because their status or password is unreadable. They count toward the
     /// `--disable-at-most` limit.
     pub in_doubt: u64,
 }
 
 impl<'a> Revocations<'a> {
-    pub fn new(base: &'a v1::PlanBase, mapping: &'a Mapping, log_index: u64, takes_credentials: bool) -> Self {
-        Revocations { base, mapping, log_index, takes_credentials, enabled: None, pending: Vec::new(), in_doubt: 0 }
+    pub fn new(
+        base: &'a v1::PlanBase,
+        mapping: &'a Mapping,
+        log_index: u64,
+        takes_credentials: bool,
+        takes_rights: bool,
+    ) -> Self {
+        Revocations {
+            base,
+            mapping,
+            log_index,
+            takes_credentials,
+            takes_rights,
+            suspensions: Suspensions::default(),
+            enabled: None,
+            pending: Vec::new(),
+            in_doubt: 0,
+        }
     }
 
-    /// Returns the entry, or one that disables its user. Notes the row's credentials for [`Self::of_credentials`].
+    /// Returns the entry, or one that disables its user. Notes a refused row for [`Self::of_refused_rows`].
     pub async fn overrule(
         &mut self,
         link: &mut RetryingClient,
-        entry: Entry,
-        access: Access,
-        credentials: Option<Credentials>,
+        mut entry: Entry,
+        facts: RowFacts,
     ) -> Result<Entry, CliError> {
         if !matches!(entry.verdict, Verdict::Refused | Verdict::Conflict) {
+            self.suspensions.note(&entry.username, facts.check);
             return Ok(entry);
         }
-        if access != Access::Open
+
+        if facts.access != Access::Open
             && let Some(revision) = self.take_enabled(link, &entry.username).await?
         {
-            self.in_doubt += u64::from(access == Access::Unknown);
-            let state = if access == Access::Unknown { "may be closed" } else { "closed" };
+            self.in_doubt += u64::from(facts.access == Access::Unknown);
+            let state = if facts.access == Access::Unknown { "may be closed" } else { "closed" };
             let reason = format!("{state} at the source; nothing else of the row is taken: {}", entry.reason);
-            return Ok(Entry { verdict: Verdict::Disable, revision, reason, ..entry });
+            entry = Entry { verdict: Verdict::Disable, revision, reason, ..entry };
         }
-        if let Some(credentials) = credentials.filter(|_| self.takes_credentials) {
-            let message = v1::judge_rows_request::Credentials {
-                username: entry.username.clone(),
-                tells_keys: self.mapping.covers("public_keys") && credentials.keys.is_some(),
-                tells_password: self.mapping.covers("password"),
-                password_digests: credentials.password_digests(),
-                public_keys: credentials.keys.unwrap_or_default(),
-            };
-            self.pending.push((message, credentials.is_unreadable));
+        if self.takes_credentials {
+            let row = self.pending_row(&entry, facts);
+            self.pending.push(row);
         }
         Ok(entry)
     }
 
-    /// Returns an entry for each user who loses a credential by one of the noted rows.
-    pub async fn of_credentials(&mut self, link: &mut RetryingClient) -> Result<Vec<Entry>, CliError> {
-        let (mut pending, mut entries) = (std::mem::take(&mut self.pending).into_iter().map(Ok), Vec::new());
-        while let Some(rows) = batch(&mut pending, |(row, _)| row.public_keys.iter().map(String::len).sum())? {
-            let credentials = rows.iter().map(|(row, _)| row.clone()).collect();
-            let request = v1::JudgeRowsRequest { base: Some(self.base.clone()), credentials, ..Default::default() };
-            for revoked in link.call(async |mut node| node.judge_rows(request.clone()).await).await?.revocations {
-                let is_guess =
-                    rows.iter().any(|(row, is_unreadable)| *is_unreadable && row.username == revoked.username);
-                self.in_doubt += u64::from(revoked.password && is_guess);
-                entries.push(entry(revoked));
+    fn pending_row(&self, entry: &Entry, facts: RowFacts) -> PendingRow {
+        let tells_password = self.mapping.covers("password") && facts.credentials.is_some();
+        let credentials = facts.credentials.unwrap_or_default();
+        let rights = facts.rights.unwrap_or_default();
+        let untold = GRANTING_FIELDS.into_iter().filter(|field| self.takes_rights && !self.mapping.covers(field));
+
+        let message = v1::judge_rows_request::Credentials {
+            username: entry.username.clone(),
+            tells_keys: self.mapping.covers("public_keys") && credentials.keys.is_some(),
+            tells_password,
+            password_digests: credentials.password_digests(),
+            public_keys: credentials.keys.unwrap_or_default(),
+            user_json: self.takes_rights.then_some(rights.json),
+            untold_fields: untold.map(String::from).collect(),
+        };
+        PendingRow {
+            message,
+            needs: rights.needs,
+            has_unreadable_password: credentials.is_unreadable,
+            is_closed: facts.access != Access::Open,
+            is_disabled_now: entry.verdict == Verdict::Disable,
+        }
+    }
+
+    /// Returns an entry for each user who loses something by one of the noted rows.
+    pub async fn of_refused_rows(
+        &mut self,
+        link: &mut RetryingClient,
+        records: &PlannedRecords,
+    ) -> Result<Vec<Entry>, CliError> {
+        let mut pending = std::mem::take(&mut self.pending).into_iter().map(Ok);
+        let mut needed = BTreeSet::new();
+        let mut entries = Vec::new();
+        while let Some(rows) = batch(&mut pending, |row| size(&row.message) + records.need(&row.needs, &mut needed))? {
+            let request = v1::JudgeRowsRequest {
+                base: Some(self.base.clone()),
+                credentials: rows.iter().map(|row| row.message.clone()).collect(),
+                records: records.take_needed(&mut needed),
+                ..Default::default()
+            };
+            let answer = link.call(async |mut node| node.judge_rows(request.clone()).await).await?;
+
+            for row in &rows {
+                // The rights of a closed account need not be known.
+                let check = answer.checks.get(&row.message.username).filter(|check| !(check.is_doubt && row.is_closed));
+                self.suspensions.note(&row.message.username, check.cloned());
+            }
+            for revoked in answer.revocations {
+                let row = rows.iter().find(|row| row.message.username == revoked.username);
+                if let Some(row) = row.filter(|row| !row.is_disabled_now) {
+                    self.in_doubt += u64::from(revoked.password && row.has_unreadable_password);
+                    entries.push(entry(revoked));
+                }
             }
         }
         Ok(entries)
@@ -94,12 +174,18 @@ impl<'a> Revocations<'a> {
     }
 }
 
-fn entry(v1::ImportRevocation { username, revision, public_keys: keys, password }: v1::ImportRevocation) -> Entry {
-    let fields = [("password", password), ("public_keys", !keys.is_empty())];
+fn size(row: &v1::judge_rows_request::Credentials) -> usize {
+    row.public_keys.iter().chain(&row.user_json).map(String::len).sum()
+}
+
+fn entry(revoked: v1::ImportRevocation) -> Entry {
+    let v1::ImportRevocation { username, revision, public_keys: keys, password, narrowing } = revoked;
+    let fields = [("password", password), ("public_keys", !keys.is_empty()), ("rights", !narrowing.is_empty())];
     let fields = Vec::from_iter(fields.into_iter().filter_map(|(field, is_lost)| is_lost.then_some(field))).join(", ");
     let reason = format!("{fields}: revoked at the source; nothing else of the row is taken");
     Entry {
         revision,
+        narrowing,
         revocation: Some(LostCredentials { keys, password }),
         ..Entry::new(None, username, Verdict::Change, reason)
     }

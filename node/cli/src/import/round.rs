@@ -32,7 +32,8 @@ pub(super) async fn run(
     outcome
 }
 
-/// Plans and applies all. The inner error says that the plan was applied, and has held back new users.
+/// Plans and applies all. The inner error says that the plan was applied, and has held back new users or
+/// suspensions.
 async fn everything(
     job: &Job<'_>,
     link: &mut RetryingClient,
@@ -55,7 +56,7 @@ async fn revocations(job: &Job<'_>, link: &mut RetryingClient) -> Result<Option<
     let plan = job.plan(link, Scope::Revocations).await?;
     let changes = [Verdict::Change, Verdict::Disable];
     let done = match plan.summary.count(&changes) + plan.summary.count_records(&changes) {
-        0 => None,
+        0 if !apply::changes_suspensions(&plan)? => None,
         _ => Some(apply::write(&plan, link).await?.notes.join("; ")),
     };
     // The file stays only while its run may be open.

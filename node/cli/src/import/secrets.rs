@@ -25,7 +25,15 @@ impl MasterKey {
         {
             row.refuse(format!("{why:#}"));
         }
+        if let Some(rights) = row.rights.as_mut().filter(|rights| rights.has_secrets) {
+            rights.json = self.opened(serde_json::from_str(&rights.json).unwrap_or_default());
+        }
         row
+    }
+
+    /// Returns a refused record with plain secrets, or an empty text if they cannot be opened.
+    pub fn opened(&self, mut json: Value) -> String {
+        self.open(&mut json).map(|()| json.to_string()).unwrap_or_default()
     }
 
     fn open_user(&self, user: &mut User) -> Result<()> {

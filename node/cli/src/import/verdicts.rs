@@ -5,12 +5,13 @@ use flotilla_proto::admin::v1;
 use flotilla_proto::admin::v1::row_verdict::Kind;
 use flotilla_sql_import::mapping::Mapping;
 use flotilla_sql_import::plan::{Entry, Verdict};
-use flotilla_sql_import::row::{Credentials, Outcome, Password, Row, User};
+use flotilla_sql_import::row::{Credentials, Outcome, Password, Rights, Row, User};
 use flotilla_sql_import::summary::Summary;
 use serde_json::value::RawValue;
 
 use super::link::RetryingClient;
 use super::options::PlanOptions;
+use super::revocations::RowFacts;
 use crate::failure::CliError;
 
 pub(super) fn user_of(row: &Row) -> Option<&User> {
@@ -59,6 +60,12 @@ impl CheckedRow {
         self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| field == "password")
     }
 
+    /// Returns whether the user may get new places, or new rights in them.
+    pub fn may_reach_more(&self) -> bool {
+        let deciding = ["home_dir", "filesystem", "virtual_folders", "groups", "role", "permissions"];
+        self.1.kind() == Kind::Create || self.1.fields.iter().any(|field| deciding.contains(&field.as_str()))
+    }
+
     /// Fails if the import would change a user field that no source column provides. Otherwise, renaming a column at
     /// the source would clear that field for all users.
     ///
@@ -96,10 +103,18 @@ impl CheckedRow {
         }
     }
 
-    /// Returns the credentials of a row that is not imported.
-    pub fn take_credentials(&mut self) -> Option<Credentials> {
+    /// Returns what decides the row's revocations.
+    pub fn take_facts(&mut self) -> RowFacts {
         let is_rejected = matches!(self.1.kind(), Kind::Refused | Kind::Conflict);
-        self.0.credentials.take().or_else(|| user_of(&self.0).filter(|_| is_rejected).map(Credentials::of))
+        let credentials = self.0.credentials.take();
+        let rights = self.0.rights.take();
+        let rejected = user_of(&self.0).filter(|_| is_rejected);
+        RowFacts {
+            access: self.0.access,
+            credentials: credentials.or_else(|| rejected.map(Credentials::of)),
+            rights: rights.or_else(|| rejected.map(Rights::of)),
+            check: self.1.check.take(),
+        }
     }
 
     pub fn count(&self, summary: &mut Summary) {

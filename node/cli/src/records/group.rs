@@ -1,8 +1,7 @@
 //! The options, the output and the further verbs of `flotilla group`.
 
 use clap::{Args, Subcommand};
-use flotilla_api::service::groups::as_user;
-use flotilla_api::service::preview::flaws_of_settings;
+use flotilla_api::service::preview::flaws_of_group;
 use flotilla_model::{GroupSettings, GroupSpec};
 use flotilla_proto::admin::v1;
 use flotilla_proto::convert;
@@ -152,7 +151,8 @@ impl Message for v1::Group {
     fn flaws(&self) -> Vec<String> {
         let member = as_member(self);
         let (filters, rules) = (convert::filters_from(member.filters), convert::rules_from(member.rules));
-        let settings = GroupSettings { filters, ..GroupSettings::default() };
-        flaws_of_settings(&as_user(&GroupSpec { settings, rules, ..GroupSpec::default() }))
+        let permissions = member.permissions.into_keys().map(|path| (path, Vec::new())).collect();
+        let settings = GroupSettings { home_dir: member.home_dir, permissions, filters, ..GroupSettings::default() };
+        flaws_of_group(&GroupSpec { settings, rules, ..GroupSpec::default() }, &[])
     }
 }

@@ -54,6 +54,10 @@ pub struct RoleFields {
     /// Ceiling for the sum of the users' total transfer quotas, in bytes or with a unit: 1TiB; 0 = none.
     #[arg(long, value_parser = crate::values::size)]
     total_transfer_size: Option<u64>,
+    /// Parts of the portal that the role's admins may grant to its users: some of files,links,password,keys,codes, or
+    /// all. "" withdraws this, and users keep what they have.
+    #[arg(long, value_name = "RIGHTS", value_delimiter = ',')]
+    may_grant_portal: Option<Vec<String>>,
 }
 
 impl RoleFields {
@@ -63,6 +67,8 @@ impl RoleFields {
         set.field("total_quota_size", self.total_quota_size, &mut role.total_quota_size);
         set.field("total_sessions", self.total_sessions, &mut role.total_sessions);
         set.field("total_transfer_size", self.total_transfer_size, &mut role.total_transfer_size);
+        set.field("may_grant_portal", self.may_grant_portal, &mut role.may_grant_portal);
+        role.may_grant_portal.retain(|right| !right.is_empty());
         Ok(())
     }
 }
@@ -81,6 +87,7 @@ impl Message for v1::Role {
             "allotted_quota_size": self.allotted_quota_size,
             "allotted_sessions": self.allotted_sessions,
             "allotted_transfer_size": self.allotted_transfer_size,
+            "may_grant_portal": self.may_grant_portal,
             "admins": self.admins,
             "users": self.users,
             "created_at": self.created_at,

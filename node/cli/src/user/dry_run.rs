@@ -15,8 +15,7 @@ pub struct CheckArgs {
     /// The client's IP address. Required if the user has address rules.
     #[arg(long)]
     address: Option<String>,
-    /// Protocol: SSH or FTP. Default: SSH.
-    #[arg(long)]
+    #[arg(long, help = flotilla_api::human::protocols::help("Protocol", "HTTP is the portal. Default: SSH"))]
     protocol: Option<String>,
     /// Login method: password or publickey. By default either will do.
     #[arg(long)]
@@ -27,7 +26,7 @@ pub struct CheckArgs {
     /// Folder as the user sees it. Default: /.
     #[arg(long)]
     folder: Option<String>,
-    /// Name in the folder, to check against the file patterns.
+    /// Name in the folder, to check against the file patterns and the stored files.
     #[arg(long)]
     file: Option<String>,
     /// Checks FTP without TLS.

@@ -36,10 +36,12 @@ pub(super) fn require_made(username: &str, answer: &v1::UserChange) -> Result<()
 }
 
 pub(super) async fn make(client: &Client, username: String) -> Result<Output, CliError> {
-    let made = client.users().make_folders(v1::MakeFoldersRequest { username }).await?.into_inner().made;
+    let v1::MakeFoldersResponse { made, warnings } =
+        client.users().make_folders(v1::MakeFoldersRequest { username }).await?.into_inner();
     let text = match made.is_empty() {
-        true => "all folders exist\n".to_owned(),
+        true if warnings.is_empty() => "all folders exist\n".to_owned(),
+        true => "no folder was made\n".to_owned(),
         false => format!("made {}\n", sanitize(&made.join(", "))),
     };
-    Ok(Output::preformatted(json!({"made": made}), text))
+    Ok(Output::preformatted(json!({"made": made}), text).with_warnings(&warnings))
 }

@@ -132,8 +132,8 @@ pub(crate) async fn change(call: &Call) -> Outcome {
             "add-key" => {
                 let new = own_keys(form.get("public_keys"))?;
                 let keys = |user: &User| {
-                    let is_new =
-                        |line: &&String| user.public_keys.iter().all(|old| fingerprint(old) != fingerprint(line));
+                    let known = Vec::from_iter(user.public_keys.iter().map(|old| fingerprint(old)));
+                    let is_new = |line: &&String| !known.contains(&fingerprint(line));
                     OwnCredential::Keys(user.public_keys.iter().chain(new.iter().filter(is_new)).cloned().collect())
                 };
                 store(call, &holder, PortalRight::Keys, proof, keys)

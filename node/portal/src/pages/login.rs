@@ -43,13 +43,13 @@ pub(crate) async fn log_in(call: &Call) -> Outcome {
 
 pub(crate) async fn log_out(call: &Call) -> Outcome {
     let form = call.form().await?;
-    match call.visitor().await {
+    match call.leaving(call.cookies.token()).await {
         Ok(holder) => {
             call.check_csrf(form.get(CSRF))?;
             call.core().end_ticket(&call.connection, &holder).await?;
         }
         Err(failure) if failure.status.is_server_error() => return Err(failure),
-        // The login has ended, or cannot be used from here. This browser forgets it.
+        // The login has ended. This browser forgets it.
         Err(_) => {}
     }
     Ok((call.cookies.set_token("", 0), Redirect::to("/login")).into_response())

@@ -12,7 +12,8 @@ use crate::{Core, Credential, Protocol};
 impl Core {
     /// Sets the directories, in the order in which they are asked. Call it once, before clients connect.
     pub fn set_directories(&self, directories: Vec<Arc<dyn Directory>>) {
-        let monitored = |directory| MonitoredDirectory { directory, health: Mutex::default() };
+        let monitored =
+            |directory| MonitoredDirectory { directory, health: Mutex::default(), recent: Default::default() };
         let _ = self.directories.set(directories.into_iter().map(monitored).collect());
     }
 
@@ -28,6 +29,7 @@ impl Core {
             is_verified: false,
             may_be_certificate: false,
             is_trial: true,
+            recheck: None,
             verifier: &self.verifier,
         };
         directory.look_up(&question).await

@@ -11,6 +11,7 @@ use flotilla_model::{User, UserSpec, Username};
 use flotilla_vfs::Storage;
 use parking_lot::Mutex;
 
+use super::recheck::{RecentAnswers, Recheck, RecheckPolicy};
 use crate::text::bounded_text;
 use crate::{Credential, Protocol};
 
@@ -30,6 +31,9 @@ pub trait Directory: Send + Sync {
     /// Returns whether the directory decides about passwords, so that a stored one never counts.
     fn replaces_passwords(&self) -> bool {
         false
+    }
+    fn recheck_policy(&self) -> RecheckPolicy {
+        RecheckPolicy::default()
     }
     async fn log_in(&self, question: &Question<'_>) -> Result<DirectoryVerdict, LoginUnavailable>;
     /// Answers a trial. Returns `None` if the directory can only be asked with a credential.
@@ -52,6 +56,8 @@ pub struct Question<'a> {
     pub may_be_certificate: bool,
     /// Whether an admin asks what a right credential would lead to. Nothing is stored then.
     pub is_trial: bool,
+    /// Set if the user has logged in earlier, and the directory is asked again without a credential.
+    pub recheck: Option<Recheck<'a>>,
     pub verifier: &'a Verifier,
 }
 
@@ -111,6 +117,7 @@ pub struct DirectoryHealth {
 pub struct MonitoredDirectory {
     pub directory: Arc<dyn Directory>,
     pub(crate) health: Mutex<DirectoryHealth>,
+    pub(crate) recent: RecentAnswers,
 }
 
 impl MonitoredDirectory {

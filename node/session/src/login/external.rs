@@ -44,6 +44,7 @@ impl Login<'_> {
             may_be_certificate: (self.is_offer() || matches!(self.credential, Credential::Certificate(_)))
                 && self.core.services.cluster.state().ssh_authorities().next().is_some(),
             is_trial: false,
+            recheck: None,
             verifier: &self.core.verifier,
         };
         self.ask_in_order(directories, &question).await.unwrap_or(verdict)

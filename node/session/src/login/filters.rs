@@ -48,6 +48,9 @@ impl LoginForbidden {
         let source = |is_set: &dyn Fn(&UserSpec) -> bool| Source::of(state, user, is_set);
         let source = match self {
             LoginForbidden::Disabled => match user.lockout() {
+                Some(why) if user.is_suspended() => {
+                    return Source::User.refuses(format!("{self}, because it is {why}"));
+                }
                 Some(why) => return Source::User.refuses(format!("{self}, because its groups do not fit it: {why}")),
                 None => Source::User,
             },

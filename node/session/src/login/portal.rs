@@ -26,6 +26,7 @@ use super::{AdmittedSession, Credential};
 use crate::connection::Connection;
 use crate::connection::login_progress::Proof;
 use crate::core::Core;
+use crate::credentials::recheck::{Client, Unconfirmed};
 use crate::login_monitor::{RefusalCause, RefusalReason};
 use crate::rules::wall_time;
 
@@ -101,7 +102,7 @@ impl Core {
         }
     }
 
-    /// Logs a user in for `lifetime`, and returns the ticket's token with its expiry.
+    /// Logs a user in for at most `lifetime`, and returns the ticket's token with its expiry.
     pub async fn issue_ticket(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
@@ -109,6 +110,7 @@ impl Core {
         lifetime: Duration,
     ) -> Result<(String, WallTime), PortalRefusal> {
         let (user, proof) = self.prove(connection, given).await?;
+        let lifetime = self.recheck_policy(&user).ticket_lifetime.unwrap_or(lifetime).min(lifetime);
         let token = format!("{}.{}", URL_SAFE_NO_PAD.encode(user.username.as_str()), random_text(32));
         let expires = WallTime(wall_time().0.saturating_add(lifetime.as_millis() as u64));
         let ticket = Ticket { digest: digest_of(token.as_bytes()), enrolment: proof.enrolment, expires };
@@ -121,6 +123,19 @@ impl Core {
         connection: &Arc<Connection>,
         token: &str,
     ) -> Result<Holder, PortalRefusal> {
+        let known = self.find_ticket(token).await?;
+        let max_age = self.recheck_policy(&known.user).passes.unwrap_or_default();
+        self.confirm_pass(connection, &known.user, Some(&known.ticket), max_age).await?;
+
+        // The directory's answer may have changed the user, or ended the ticket.
+        let holder = self.find_ticket(token).await?;
+        let login = Login { opens_session: false, ..self.pass_login(connection, &holder.user) };
+        login.check(&holder.user).map_err(|why| login.refuse(why))?;
+        Ok(holder)
+    }
+
+    /// Returns the holder of a token, and checks no restriction. That is enough only for a logout.
+    pub async fn find_ticket(&self, token: &str) -> Result<Holder, PortalRefusal> {
         let username = token.split_once('.').and_then(|(name, _)| URL_SAFE_NO_PAD.decode(name).ok());
         let username = username.and_then(|name| name::username(str::from_utf8(&name).ok()?).ok());
         let (username, digest) = (username.ok_or(PortalRefusal::Unknown)?, digest_of(token.as_bytes()));
@@ -128,10 +143,7 @@ impl Core {
             let user = state.user(&username)?;
             Some(Holder { user: Arc::clone(user), ticket: state.ticket(user, &digest, wall_time())?.clone() })
         };
-        let holder = self.find_fresh(find).await?;
-        let login = Login { opens_session: false, ..self.pass_login(connection, &holder.user) };
-        login.check(&holder.user).map_err(|why| login.refuse(why))?;
-        Ok(holder)
+        self.find_fresh(find).await
     }
 
     pub async fn open_by_ticket(
@@ -142,7 +154,7 @@ impl Core {
         let steps = ["password"].into_iter().chain(ticket.enrolment.map(|_| super::steps::CODE)).collect();
         let mut proof = Proof::new(user);
         (proof.steps, proof.key, proof.enrolment) = (steps, Some(ticket.suffix()), ticket.enrolment);
-        self.open_by_pass(connection, user, &proof).await
+        self.open_by_pass(connection, user, Some(ticket), &proof).await
     }
 
     /// Ends a login, with its sessions on all nodes.
@@ -209,13 +221,41 @@ impl Core {
         }
     }
 
+    /// Rechecks the user of a ticket or a link. A refusal ends a ticket for good, and only pauses a link.
+    async fn confirm_pass(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        user: &Arc<User>,
+        ticket: Option<&Ticket>,
+        max_age: Duration,
+    ) -> Result<(), PortalRefusal> {
+        let login = self.pass_login(connection, user);
+        match self.recheck(user, Some(Client::of(connection, true)), max_age).await {
+            Ok(()) => Ok(()),
+            Err(Unconfirmed::Unavailable(why)) => {
+                record(&login, &Decision::Unavailable(why.clone()));
+                Err(PortalRefusal::Unavailable(why))
+            }
+            Err(Unconfirmed::Refused(why)) => {
+                record(&login, &Decision::Rejected(RefusalCause::Disabled.because(why)));
+                if let Some(ticket) = ticket {
+                    self.submit_for(connection, user, PortalStep::EndTicket(ticket.digest)).await?;
+                }
+                Err(PortalRefusal::Unknown)
+            }
+        }
+    }
+
     /// Opens the session of a ticket or a link. Apply refuses it if that has ended.
     async fn open_by_pass(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
-        known: &User,
+        known: &Arc<User>,
+        ticket: Option<&Ticket>,
         proof: &Proof,
     ) -> Result<AdmittedSession, PortalRefusal> {
+        self.confirm_pass(connection, known, ticket, Duration::ZERO).await?;
+
         let login = self.pass_login(connection, known);
         for _ in 0..MAX_ROUNDS {
             let current = self.state().user(&known.username).cloned();

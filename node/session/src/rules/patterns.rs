@@ -55,23 +55,34 @@ impl<'a> Patterns<'a> {
 
     /// Returns the entry that applies to the names in a folder. That is the nearest one at or above it.
     pub fn entry_in(self, folder: &VPath) -> Option<&'a FilePatterns> {
+        let (entry, rest) = self.nearest(folder)?;
+        (!leaves_free(entry, rest)).then_some(entry)
+    }
+
+    /// Returns the nearest entry at or above a folder, and the folder's path below that entry.
+    fn nearest<'p>(self, folder: &'p VPath) -> Option<(&'a FilePatterns, &'p [u8])> {
         let above = self.entries.iter().filter_map(|entry| Some((entry, self.below(entry, folder)?)));
-        let (entry, rest) = above.min_by_key(|(_, rest)| rest.len())?;
-        // An entry that denies `*` and allows some names selects subfolders, and leaves their contents free.
-        let selects = entry.denied.first().is_some_and(|first| first == "*");
-        let subfolder = components(rest).next();
-        (!(selects && subfolder.is_some_and(|name| allows(entry, name)))).then_some(entry)
+        above.min_by_key(|(_, rest)| rest.len())
     }
 
     /// Returns the entry that hides a folder or one of its ancestors. A folder with its own entry is not hidden itself.
     fn hiding_entry(self, folder: &VPath) -> Option<&'a FilePatterns> {
         self.entries.iter().find(|entry| entry.hides)?;
-        let ancestors = std::iter::successors(Some(folder.clone()), |folder| Some(folder.parent()));
-        ancestors.take_while(|folder| !folder.is_root()).find_map(|folder| {
-            let entry = self.entry_in(&folder)?;
-            let is_inherited = !self.below(entry, &folder)?.is_empty();
-            (entry.hides && is_inherited && !allows(entry, folder.name())).then_some(entry)
-        })
+
+        // Each entry judges all names down to the next entry at once, so that no name is matched again at each depth.
+        let mut folder = folder.clone();
+        while !folder.is_root() {
+            let (entry, rest) = self.nearest(&folder)?;
+            if entry.hides && !leaves_free(entry, rest) && components(rest).any(|name| !allows(entry, name)) {
+                return Some(entry);
+            }
+
+            let depth = components(rest).count();
+            for _ in 0..=depth {
+                folder = folder.parent();
+            }
+        }
+        None
     }
 
     fn below<'p>(self, entry: &FilePatterns, folder: &'p VPath) -> Option<&'p [u8]> {
@@ -82,6 +93,13 @@ impl<'a> Patterns<'a> {
     pub(crate) fn pins(self, path: &VPath) -> bool {
         self.entries.iter().any(|entry| path_below(path.as_bytes(), entry.path.as_bytes(), self.case_folding).is_some())
     }
+}
+
+/// Returns whether the path `rest` below an entry lies in a selected subfolder. An entry that denies `*` and allows some
+/// names selects subfolders, and leaves their contents free.
+fn leaves_free(entry: &FilePatterns, rest: &[u8]) -> bool {
+    let selects = entry.denied.first().is_some_and(|first| first == "*");
+    selects && components(rest).next().is_some_and(|name| allows(entry, name))
 }
 
 /// Returns whether an entry allows a name. A denied file stays denied while it is renamed aside.

@@ -10,7 +10,7 @@ use super::{Scope, create_user, delete_user, replace_user, tenancy, update_user}
 use crate::UserSpec;
 use crate::command::{InspectedTenantChange, TenantChange, UserChange};
 use crate::level::TENANTS;
-use crate::{Name, Refusal, Reply, User, Username};
+use crate::{Name, Refusal, Reply, Status, User, Username};
 
 pub(super) fn apply(scope: &mut Scope<'_>, command: &TenantChange) -> Reply {
     authorize_and_apply(scope, command, HomeInspection::None)
@@ -50,6 +50,7 @@ fn authorize_and_apply(scope: &mut Scope<'_>, command: &TenantChange, inspection
         }
         UserChange::Delete(delete) => {
             let user = user_of_role(scope, role, &delete.username)?;
+            tenancy::status_lock::check_unlocked(scope.state, &user.username)?;
             tenancy::check_removal(scope.state, &user, scope.wall)?;
             delete_user::apply(scope, delete)
         }
@@ -72,6 +73,9 @@ fn may_change(
 ) -> Result<(), Refusal> {
     check_role_unchanged(role, spec.role.as_ref())?;
     check_nothing_granted(scope, Some(user), spec)?;
+    if spec.status == Status::Enabled {
+        tenancy::status_lock::check_unlocked(scope.state, &user.username)?;
+    }
     // Taking a group or a mount away may uncover a home or a mount that it has hidden.
     let merged = crate::merge::merge(&user.username, user.created_at, spec, |name| scope.state.group_spec(name))?;
     check_no_new_mount(&user.rules.mounts, &merged.rules.mounts)?;

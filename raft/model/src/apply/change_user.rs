@@ -71,11 +71,15 @@ pub(super) fn apply(scope: &mut Scope<'_>, before: &User, spec: UserSpec) -> Rep
     super::import::before_edit(scope, before);
     tenancy::record(scope, Change { writer, username, before: Some(before), spec: &spec, merged: &merged, now });
     let changes = scope.changes(Some(&was.fields()), Some(&spec.fields()));
+    let (merged, lockout) = with_suspension(scope.state, username, merged, None);
     let mut after = User { revision: scope.index, updated_at: scope.wall.0, ..changed(scope, before, merged) };
     if spec.home != was.home {
         root::forget_filesystem(scope, before);
     }
-    after.own = own_settings(scope.state, spec, after.credential_revision);
+    after.own = match lockout {
+        Some(why) => Some(OwnSettings::new(spec, after.credential_revision, Some(why))),
+        None => own_settings(scope.state, spec, after.credential_revision),
+    };
     let nodes = write(scope, before, &mut after);
     let keys = super::activity::keys_changed(scope, before, &after);
     scope.event_with(EventKind::UserUpdated { username: after.username.clone(), changes }, after.role.as_ref(), keys);
@@ -97,6 +101,7 @@ pub(super) fn follow_groups(scope: &mut Scope<'_>, before: &User) {
         Ok(merged) => (merged, None),
         Err(why) => (UserSpec { status: Status::Disabled, ..was.clone() }, Some(why.to_string())),
     };
+    let (merged, lockout) = with_suspension(scope.state, &username, merged, lockout);
     if lockout.as_deref() != before.lockout() {
         let change = FieldChange {
             field: "lockout".into(),
@@ -113,6 +118,19 @@ pub(super) fn follow_groups(scope: &mut Scope<'_>, before: &User) {
     scope.effect(Effect::User(username));
 }
 
+/// Returns the values in force and the lockout of a user whom an import may have suspended.
+fn with_suspension(
+    state: &State,
+    username: &Username,
+    merged: UserSpec,
+    lockout: Option<String>,
+) -> (UserSpec, Option<String>) {
+    match state.suspension(username).and_then(|row| row.lockout()) {
+        Some(why) => (UserSpec { status: Status::Disabled, ..merged }, Some(why)),
+        None => (merged, lockout),
+    }
+}
+
 fn changed(scope: &mut Scope<'_>, before: &User, merged: UserSpec) -> User {
     let account = if merged.home == before.home { before.account } else { root::account(scope, &merged.home) };
     let mut after = before.with(merged, account);
@@ -125,6 +143,9 @@ fn changed(scope: &mut Scope<'_>, before: &User, merged: UserSpec) -> User {
 /// Stores a changed user, and returns the nodes that must end sessions or return quota.
 fn write(scope: &mut Scope<'_>, before: &User, after: &mut User) -> BTreeSet<NodeId> {
     super::portal::user_changed(scope, after);
+    if (&before.rules.mounts, &before.groups, &before.role) != (&after.rules.mounts, &after.groups, &after.role) {
+        super::reused_names::reserve(scope, before);
+    }
     let mut nodes = cut(scope, before, after);
     scope.put(after.clone());
     root::record_change_of_home(scope, before, after);

@@ -1,7 +1,7 @@
 //! Creates a user, and the account of its home if there is none yet.
 
 use super::tenancy::{self, Change};
-use super::{Scope, account, change_user, root};
+use super::{Scope, account, change_user, reused_names, root};
 use crate::command::CreateUser;
 use crate::event::EventKind;
 use crate::{CommandOutput, Effect, ImportRefusal, Refusal, Reply, User, UserSpec, Username};
@@ -24,6 +24,7 @@ pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) 
         });
     }
     let (writer, now) = (scope.writer, scope.wall);
+    reused_names::check(scope.state, writer, &username, spec.role.as_ref())?;
     let merged = change_user::in_force(scope.state, writer, &username, None, &spec, now)?;
     tenancy::record(scope, Change { writer, username: &username, before: None, spec: &spec, merged: &merged, now });
     let account = root::account(scope, &merged.home);
@@ -31,6 +32,7 @@ pub(super) fn write(scope: &mut Scope<'_>, username: &Username, spec: UserSpec) 
     let user = User { own, ..User::create(username, merged, account, scope.index, scope.wall) };
     // The entry of a deleted user has no claim to a new user of that name.
     scope.remove::<crate::DirectoryLink>(&user.username);
+    reused_names::user_created(scope, &user.username);
     scope.put(user.clone());
     account::user_changed(scope, None, Some(&user));
     Ok(())

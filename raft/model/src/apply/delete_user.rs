@@ -9,13 +9,16 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     let user = change_user::expect(scope, &command.username, command.expected_revision)?;
     let username = user.username.clone();
     cut::report_all(scope, &username, CutReason::UserDeleted);
+    super::reused_names::reserve(scope, &user);
     scope.remove::<User>(&username);
     scope.remove::<crate::Activity>(&username);
     scope.remove::<crate::SshClients>(&username);
     super::login::totp::store(scope, &crate::TotpOwner::User(username.clone()), None);
     scope.remove::<crate::DirectoryUser>(&username);
     scope.remove::<crate::ImportedValues>(&username);
+    scope.remove::<crate::Suspension>(&username);
     scope.remove::<crate::record::tenancy::Authorship>(&username);
+    scope.remove::<crate::record::tenancy::StatusLock>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
     super::import::forget_saved_secrets(scope, &crate::SealedSecret::name_for(&username));

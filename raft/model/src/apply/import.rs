@@ -7,27 +7,36 @@
 //! Each user's `Origin` retains the previous record, so an undo needs no file. It also holds a keyed digest of the
 //! imported password, so that a later import does not mistake an upgraded hash for a password change.
 
+mod answers;
 mod change;
 mod edits;
+mod groups;
 mod merge;
 mod narrower;
 mod preview;
 mod record;
+mod rights;
+mod round;
 mod secret;
 mod stage;
+mod suspension;
 mod undo;
 mod undo_records;
 
 pub(super) use self::edits::{before_edit, keep_disabled};
+pub(super) use self::groups::before_group_change;
 pub use self::merge::MergePreview;
 pub use self::preview::Difference;
+pub use self::round::{PlannedRound, Unapplied};
 pub(super) use self::secret::forget_saved_secrets;
+pub(super) use self::suspension::user_enabled;
 use super::{Scope, put_secret, validate};
 use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
-use crate::level::MERGES_IMPORTS;
+use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use crate::{
-    CommandOutput, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret, Source,
+    CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret,
+    Source,
 };
 
 /// The maximum number of import sources. Each adds a secret, and all of the cluster's secrets must fit into the one
@@ -74,6 +83,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.remove::<SealedSecret>(&Source::key_name(&name));
     scope.remove::<Source>(&name);
     scope.remove::<ImportFailure>(&name);
+    scope.remove::<FollowedSource>(&name);
     Ok(())
 }
 
@@ -81,12 +91,16 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
     if command.step.needs_merges() && scope.state.feature_level() < MERGES_IMPORTS {
         return Err(validate::invalid("step", format_args!("it needs feature level {MERGES_IMPORTS}")));
     }
+    if command.step.needs_revocations() && scope.state.feature_level() < IMPORT_REVOCATIONS {
+        return Err(validate::invalid("step", format_args!("it needs feature level {IMPORT_REVOCATIONS}")));
+    }
     let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
-    let is_meant = |run| run == command.run || matches!(command.step, RunStep::Report { .. });
+    let is_meant = |run| run == command.run || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. });
     let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row.run)).ok_or_else(overtaken)?;
     let source = Source::clone(&row);
     match (&row.phase, &command.step) {
         (_, RunStep::Report { failure }) => report_round(scope, source.name, failure.as_deref()),
+        (_, RunStep::Follow { due_in_ms }) => Ok(expect_round(scope, source.name, *due_in_ms)),
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
         (Phase::Staging, RunStep::Stage(users)) => {
@@ -96,6 +110,12 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             stage::users(scope, source, users.iter().map(|(user, secrets)| (user, secrets)))
         }
         (Phase::Staging, RunStep::Record { record, revision }) => record::import(scope, &source, record, *revision),
+        (Phase::Staging, RunStep::ChangeGroup { change, revision }) => {
+            groups::change(scope, &source, change, *revision)
+        }
+        (Phase::Staging, RunStep::Suspend { username, reason, locks_out }) => {
+            Ok(suspension::suspend(scope, &source.name, username, reason, *locks_out))
+        }
         (Phase::Staging, RunStep::Show) if row.counts.created == row.to_create => {
             let counts = RunCounts { hidden: 0, ..row.counts };
             store_and_report(scope, Source { phase: Phase::Changing, counts, ..source }, RunTransition::Shown)
@@ -108,20 +128,35 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             change::user(scope, source, user, *revision, secrets)
         }
         (Phase::Changing, RunStep::Disable { username, revision }) => {
-            change::disable(scope, source, username, *revision)
+            let done = change::disable(scope, source, username, *revision)?;
+            suspension::user_disabled(scope, &row, username);
+            Ok(done)
         }
         (Phase::Changing, RunStep::Merge { user, revision, secrets }) => {
             edits::merge(scope, source, user, *revision, secrets)
         }
         (Phase::Changing, RunStep::Revoke { username, revision, revoked }) => {
-            change::revoke(scope, source, username, *revision, revoked)
+            change::revoke(scope, source, username, *revision, revoked, None)
         }
+        (Phase::Changing, RunStep::Narrow { username, revision, revoked, row }) => {
+            change::revoke(scope, source, username, *revision, revoked, Some(row.as_ref()))
+        }
+        (Phase::Changing, RunStep::Resume { username }) => Ok(suspension::resume(scope, &source.name, username)),
         (Phase::Changing, RunStep::Finish) => {
             store_and_report(scope, Source { phase: Phase::Done, ..source }, RunTransition::Finished)
         }
         (Phase::Changing, RunStep::Record { .. } | RunStep::Stage(_) | RunStep::StageWith(_) | RunStep::Show)
+        | (Phase::Changing, RunStep::ChangeGroup { .. } | RunStep::Suspend { .. })
         | (Phase::Done, _) => Ok(CommandOutput::Nothing),
     }
+}
+
+fn expect_round(scope: &mut Scope<'_>, source: Name, due_in_ms: Option<u64>) -> CommandOutput {
+    match due_in_ms.map(|wait| scope.wall.0.saturating_add(wait)) {
+        Some(due_at) => scope.put(FollowedSource { source, due_at }),
+        None => _ = scope.remove::<FollowedSource>(&source),
+    }
+    CommandOutput::Nothing
 }
 
 fn report_round(scope: &mut Scope<'_>, source: Name, failure: Option<&str>) -> Reply {

@@ -6,7 +6,7 @@ use crate::level::PRECISE_CUTS;
 use crate::record::session::key_text;
 use crate::rights::{Permissions, has_patterns};
 use crate::{CutReason, Permission, Status, User, WallTime};
-use crate::{Mount, Rules};
+use crate::{Filters, NO_OPEN_LINKS, PortalRight, Rule, Rules};
 
 /// Returns whether the change touches a field that logins depend on. If so, a login in progress that was verified
 /// against the old record is refused.
@@ -101,32 +101,54 @@ fn allows_less<T: PartialEq>(before: &[T], after: &[T]) -> bool {
 }
 
 fn narrows_rules(before: &Rules, after: &Rules) -> bool {
-    let (was, is) = (before.transfer_quota, after.transfer_quota);
-    let remains = |mount: &Mount| after.mounts.iter().any(|other| other.covers(mount));
-    !before.mounts.iter().all(remains)
-        || !after.file_patterns.is_empty() && before.file_patterns != after.file_patterns
-        || allows_less(&before.access_times, &after.access_times)
-        || lowers(was.upload_bytes, is.upload_bytes)
-        || lowers(was.download_bytes, is.download_bytes)
-        || lowers(was.total_bytes, is.total_bytes)
-        || lacks(&before.two_factor_protocols, &after.two_factor_protocols)
-        || before.allow_certificates && !after.allow_certificates
-        || !before.require_ftp_tls && after.require_ftp_tls
-        || lacks(&after.ftp_data_addresses, &before.ftp_data_addresses)
-        || before.portal_rights().any(|right| !after.portal_allows(right))
-        || before.portal_allows(crate::PortalRight::Links)
-            && !before.web_client_has(crate::NO_OPEN_LINKS)
-            && after.web_client_has(crate::NO_OPEN_LINKS)
-        || before.checked_by != after.checked_by
+    before != after && after.all().iter().any(|rule| narrows_rule(rule, before, after))
+}
+
+/// Returns whether `rule`, which is one of `after`, takes access away.
+fn narrows_rule(rule: &Rule, before: &Rules, after: &Rules) -> bool {
+    match rule {
+        Rule::Mounts(mounts) => !before.mounts.iter().all(|was| mounts.iter().any(|mount| mount.covers(was))),
+        Rule::FilePatterns(patterns) => !patterns.is_empty() && before.file_patterns != *patterns,
+        Rule::AccessTimes(periods) => allows_less(&before.access_times, periods),
+        Rule::TransferQuota(quota) => {
+            let was = before.transfer_quota;
+            lowers(was.upload_bytes, quota.upload_bytes)
+                || lowers(was.download_bytes, quota.download_bytes)
+                || lowers(was.total_bytes, quota.total_bytes)
+        }
+        Rule::TwoFactorProtocols(protocols) => lacks(&before.two_factor_protocols, protocols),
+        Rule::AllowCertificates(is_allowed) => before.allow_certificates && !*is_allowed,
+        Rule::RequireFtpTls(is_required) => !before.require_ftp_tls && *is_required,
+        Rule::CheckedBy(directory) => before.checked_by != *directory,
+        Rule::FtpDataAddresses(ranges) => lacks(ranges, &before.ftp_data_addresses),
+        // This arm also covers the rights that `web_client` denies.
+        Rule::Portal(_) => before.portal_rights().any(|right| !after.portal_allows(right)),
+        Rule::WebClient(_) => {
+            before.portal_allows(PortalRight::Links)
+                && !before.web_client_has(NO_OPEN_LINKS)
+                && after.web_client_has(NO_OPEN_LINKS)
+        }
+        // These rules do not decide what a session may reach.
+        Rule::StartDirectory(_)
+        | Rule::TotalUploadBandwidth(_)
+        | Rule::TotalDownloadBandwidth(_)
+        | Rule::Retention(_)
+        | Rule::ExternalAuthCacheSeconds(_)
+        | Rule::FtpUploadEnd(_)
+        | Rule::FtpAscii(_) => false,
+    }
 }
 
 fn narrows_filters(before: &User, after: &User) -> bool {
-    let (before, after) = (&before.filters, &after.filters);
-    allows_less(&before.allowed_ip, &after.allowed_ip)
-        || lacks(&before.denied_ip, &after.denied_ip)
-        || lacks(&before.denied_login_methods, &after.denied_login_methods)
-        || lacks(&before.denied_protocols, &after.denied_protocols)
-        || lowers(before.max_upload_file_size, after.max_upload_file_size)
+    let before = &before.filters;
+    let Filters { allowed_ip, denied_ip, denied_login_methods, denied_protocols, max_upload_file_size } =
+        &*after.filters;
+
+    allows_less(&before.allowed_ip, allowed_ip)
+        || lacks(&before.denied_ip, denied_ip)
+        || lacks(&before.denied_login_methods, denied_login_methods)
+        || lacks(&before.denied_protocols, denied_protocols)
+        || lowers(before.max_upload_file_size, *max_upload_file_size)
 }
 
 /// Returns whether any path has a permission in `before` that it lacks in `after`. Only the paths listed in the two

@@ -6,7 +6,9 @@ mod groups;
 mod leftovers;
 mod mount_access;
 mod overlaps;
+mod portal_grants;
 mod reach;
+pub(super) mod status_lock;
 
 pub(super) use authorship::{confirm_home, record};
 pub(super) use ceilings::{check_counters, check_removal};
@@ -61,19 +63,8 @@ pub(super) fn check(state: &State, change: Change<'_>) -> Result<(), Refusal> {
     }
     reach::check(state, change)?;
     mount_access::check(state, change)?;
-    check_portal(change)?;
+    portal_grants::check(state, change)?;
     ceilings::check(state, change)
-}
-
-/// Refuses a tenant's change that opens more of the portal. A tenant's users get that from their groups.
-fn check_portal(Change { writer, before, spec, .. }: Change<'_>) -> Result<(), Refusal> {
-    let (was, is) = (before.map(User::own_rules).cloned().unwrap_or_default(), &spec.rules);
-    let is_wider = is.portal.iter().any(|right| !was.portal.contains(right))
-        || was.web_client.iter().any(|denial| !is.web_client_has(denial));
-    if writer == Writer::Tenant && is_wider {
-        return Err(super::validate::invalid("portal", "only an admin without a role can grant it"));
-    }
-    Ok(())
 }
 
 /// Returns whether something was written before the cluster's last upgrade or restore, when other rules held.

@@ -13,6 +13,10 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
     if command.patch == (UserPatch { status: Some(Status::Disabled), ..UserPatch::default() }) {
         super::directory::keep_disabled(scope, &before);
         super::import::keep_disabled(scope, &before);
+        super::tenancy::status_lock::keep_disabled(scope, &before);
+    }
+    if command.patch == (UserPatch { status: Some(Status::Enabled), ..UserPatch::default() }) {
+        super::import::user_enabled(scope, &command.username);
     }
     super::tenancy::confirm_home(scope, command);
     Ok(done)

@@ -22,7 +22,9 @@ pub(super) const MAX_LIST: usize = 256;
 pub(super) const MAX_TEXT: usize = 4_096;
 const MAX_SEALED: usize = 64 * 1024;
 /// The prefixes of the known password hash formats.
-const HASH_PREFIXES: [&str; 25] = [
+const HASH_PREFIXES: [&str; 27] = [
+    "$wp$",
+    "$salted-",
     "$argon2",
     "$2",
     "$1$",

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ImportedRecord, LogIndex, Name, NewSecret, PasswordDigest, UserSpec, Username};
+use crate::{GroupSpec, ImportedRecord, LogIndex, Name, NewSecret, PasswordDigest, UserSpec, Username};
 
 /// The maximum number of users in one [`RunStep::Stage`]. Each touches 24 rows.
 pub const MAX_STAGED_USERS: usize = 80;
@@ -78,9 +78,50 @@ pub enum RunStep {
     Report {
         failure: Option<String>,
     },
+    /// Like [`RunStep::Revoke`]. It also takes the rights that the source has given, and that `row` lacks.
+    Narrow {
+        username: Username,
+        revision: LogIndex,
+        revoked: LostCredentials,
+        row: Box<UserSpec>,
+    },
+    /// Like [`RunStep::Record`], for a group that is not replaced as a whole.
+    ChangeGroup {
+        change: Box<GroupChange>,
+        revision: LogIndex,
+    },
+    /// Stores a [`crate::Suspension`]. It precedes the records.
+    Suspend {
+        username: Username,
+        reason: String,
+        locks_out: bool,
+    },
+    /// Ends a suspension. It follows the changes of users.
+    Resume {
+        username: Username,
+    },
+    /// Records that another round is due within this time, or that none is. It belongs to no run.
+    Follow {
+        due_in_ms: Option<u64>,
+    },
+}
+
+/// A group as its source has it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupChange {
+    pub name: Name,
+    pub group: GroupSpec,
+    /// Whether the record is refused. Otherwise the stored group also takes the changes to its unedited fields.
+    pub only_revokes: bool,
 }
 
 impl RunStep {
+    /// Returns whether the step needs feature level `IMPORT_REVOCATIONS`.
+    pub fn needs_revocations(&self) -> bool {
+        use RunStep::{ChangeGroup, Follow, Narrow, Resume, Suspend};
+        matches!(self, Narrow { .. } | ChangeGroup { .. } | Suspend { .. } | Resume { .. } | Follow { .. })
+    }
+
     pub(crate) fn needs_merges(&self) -> bool {
         matches!(self, RunStep::Merge { .. } | RunStep::Revoke { .. } | RunStep::Report { .. })
     }

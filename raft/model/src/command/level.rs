@@ -46,6 +46,9 @@ impl Command {
             Command::Directory(_) => Some((crate::level::ACCOUNTS, "a directory's user")),
             Command::Login(_) => Some((crate::level::ACCOUNTS, "a one-time code or an SSH authority")),
             Command::Rules(_) => Some((crate::level::ACCOUNTS, "a transfer quota or retention")),
+            Command::AdvanceRun(advance) if advance.step.needs_revocations() => {
+                Some((crate::level::IMPORT_REVOCATIONS, "this step of an import"))
+            }
             Command::AdvanceRun(advance) if advance.step.needs_merges() => {
                 Some((crate::level::MERGES_IMPORTS, "this step of an import"))
             }
@@ -63,6 +66,9 @@ impl Command {
                 Some((BARE_FOLDERS, "a folder without a path"))
             }
             Command::PutFolder(put) => of_names([&put.name]),
+            Command::PutRole(put) if !put.spec.may_grant_portal.is_empty() => {
+                Some((crate::level::DELEGATION, "a role that may grant the portal"))
+            }
             Command::PutRole(put) if put.spec.ceilings != crate::Ceilings::default() => {
                 Some((crate::level::TENANTS, "a role with ceilings"))
             }

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::{ImportFailure, Name, Origin, Source, State, Username};
+use crate::{FollowedSource, ImportFailure, Name, Origin, Source, State, Status, Suspension, Username, WallTime};
 
 impl State {
     pub fn source(&self, name: &Name) -> Option<&Arc<Source>> {
@@ -18,6 +18,27 @@ impl State {
     pub fn import_failures(&self) -> impl Iterator<Item = &Arc<ImportFailure>> {
         self.import_failures.rows()
     }
+    pub fn followed_source(&self, source: &Name) -> Option<&Arc<FollowedSource>> {
+        self.followed_sources.get(source)
+    }
+
+    /// Returns whether an import has followed the source, and its next round is overdue.
+    pub fn import_has_stopped(&self, source: &Name, now: WallTime) -> bool {
+        self.followed_source(source).is_some_and(|row| row.due_at < now.0)
+    }
+
+    pub fn suspension(&self, username: &Username) -> Option<&Arc<Suspension>> {
+        self.suspensions.get(username)
+    }
+
+    /// Returns the suspensions that keep out users who are otherwise enabled.
+    pub fn suspended_users(&self) -> impl Iterator<Item = &Arc<Suspension>> {
+        self.suspensions.rows().filter(move |row| {
+            let own = self.user(&row.username).and_then(|user| user.own.as_ref());
+            row.locks_out && own.is_some_and(|own| own.spec.status == Status::Enabled)
+        })
+    }
+
     pub fn origin(&self, username: &Username) -> Option<&Arc<Origin>> {
         self.origins.get(username)
     }

@@ -16,7 +16,7 @@ use crate::{AccessTime, Name, Record, RecordKind, Spec, State, Username};
 pub type Automation = Record<AutomationSpec>;
 
 /// The caller-supplied fields of an automation. It holds no secret, URL or program.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AutomationSpec {
     /// The role of its author. Only that role's users match, and only its admins see the outcomes.
     pub owner: Option<Name>,
@@ -41,7 +41,14 @@ pub struct AutomationSpec {
     pub digest_seconds: u32,
     /// The name of a receiver in the nodes' configuration.
     pub call: String,
+    /// Those of `users` that were removed, and whose names others have taken since. They match nobody.
+    pub replaced_users: Vec<Username>,
 }
+
+super::extensible::extensible!(
+    AutomationSpec: owner is_disabled trigger users groups role path names min_size after_seconds copy_to move_to mail
+    digest_seconds [call + replaced_users]
+);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Trigger {
@@ -188,6 +195,7 @@ impl Spec for AutomationSpec {
             ("mail", self.mail.shown()),
             ("digest_seconds", self.digest_seconds.shown()),
             ("call", self.call.shown()),
+            ("replaced_users", self.replaced_users.shown()),
         ];
         common.into_iter().chain(self.trigger_fields()).collect()
     }

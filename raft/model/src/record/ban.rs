@@ -33,7 +33,7 @@ pub struct BanSpec {
 
 impl BanSpec {
     /// The protocols, in the order of their bits in SFTPGo's `protocols`.
-    pub const PROTOCOLS: [&str; 3] = ["SSH", "FTP", crate::HTTP];
+    pub const PROTOCOLS: [&str; 3] = crate::Protocol::FILTER_NAMES;
     const SFTPGO_BITS: [i64; 3] = [1, 2, 8];
     /// SFTPGo's `type` of the defender's list, which holds both blocked and safe ranges.
     pub const SFTPGO_TYPE: i64 = 2;

@@ -11,7 +11,7 @@ use crate::{Filters, KeyFingerprint, LogIndex, State, Status, User, UserSpec, Us
 pub struct DirectoryUser {
     pub username: Username,
     pub directory: String,
-    /// Each field's last value from the directory. It stands still while the field is edited.
+    /// Each field's last value from the directory. It stands still while the field is edited, unless that is a right.
     pub given: UserSpec,
     /// A revision at which the user equalled `given`, or 0.
     pub unedited_revision: LogIndex,
@@ -33,9 +33,12 @@ pub struct HookCredentials {
 /// The result of merging a directory's answer into a user.
 pub struct MergedAnswer {
     pub spec: UserSpec,
-    pub(crate) given: UserSpec,
+    /// The values that then count as the directory's.
+    pub given: UserSpec,
     /// The fields that keep an admin's value.
     pub edited: Vec<&'static str>,
+    /// The edited fields that retain a right which the directory has revoked.
+    pub unapplied: Vec<&'static str>,
 }
 
 impl MergedAnswer {
@@ -70,7 +73,7 @@ impl MergedAnswer {
                 edited.push(name);
             }
         }
-        MergedAnswer { spec, given, edited }
+        MergedAnswer { spec, given, edited, unapplied: Vec::new() }
     }
 }
 
@@ -83,15 +86,19 @@ fn api_name(field: &'static str) -> &'static str {
 }
 
 impl State {
-    /// Gives the values of `answer` to those fields of `user` that no admin has edited. A key that the directory
-    /// has revoked leaves an edited list too.
+    /// Gives the values of `answer` to those fields of `user` that no admin has edited. A key or a right that the
+    /// directory has revoked leaves an edited field too.
     pub fn merge_answer(&self, user: &User, answer: UserSpec) -> MergedAnswer {
         // Without an earlier answer, only disabling counts as an edit.
         let assumed = || UserSpec { status: Status::Enabled, ..user.spec() };
         let last = self.last_answer(user).map_or_else(assumed, |row| row.given.clone());
         let has = |spec: &UserSpec, line: &str| spec.public_keys.iter().any(|other| key_text(other) == key_text(line));
         let revoked = Vec::from_iter(last.public_keys.iter().filter(|line| !has(&answer, line)).cloned());
-        let mut merged = MergedAnswer::new(user.spec(), last, answer);
+        let mut merged = if self.feature_level() >= crate::level::IMPORT_REVOCATIONS {
+            self.merge_checked_answer(user, last, answer)
+        } else {
+            MergedAnswer::new(user.spec(), last, answer)
+        };
         if self.feature_level() >= crate::level::DIRECTORY_LINKS {
             merged.spec.public_keys.retain(|line| revoked.iter().all(|gone| key_text(gone) != key_text(line)));
         }

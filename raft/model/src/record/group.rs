@@ -1,5 +1,7 @@
 //! The records of user groups and roles.
 
+mod role_encoding;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -96,9 +98,9 @@ pub struct GroupSettings {
 pub struct RoleSpec {
     pub description: String,
     pub ceilings: Ceilings,
+    /// The parts of the portal that the role's admins may grant to its users: some of [`crate::PortalRight::NAMES`].
+    pub may_grant_portal: Vec<String>,
 }
-
-extensible!(RoleSpec: [description + ceilings]);
 
 macro_rules! kept {
     ($spec:ty, $kind:ident, $table:literal, $rows:ident, $put:ident, $delete:ident, |$it:ident| $fields:expr, $references:expr $(, $index:path)?) => {
@@ -155,12 +157,13 @@ kept!(RoleSpec, Role, 23, roles, PutRole, DeleteRole, |role| role_fields(role), 
     Vec::new()
 });
 
-fn role_fields(RoleSpec { description, ceilings }: &RoleSpec) -> Vec<(&'static str, String)> {
+fn role_fields(RoleSpec { description, ceilings, may_grant_portal }: &RoleSpec) -> Vec<(&'static str, String)> {
     vec![
         ("description", description.shown()),
         ("total_quota_size", ceilings.quota_size.shown()),
         ("total_sessions", ceilings.sessions.shown()),
         ("total_transfer_size", ceilings.transfer_size.shown()),
+        ("may_grant_portal", may_grant_portal.shown()),
     ]
 }
 

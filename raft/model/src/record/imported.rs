@@ -37,7 +37,7 @@ pub struct RecordOrigin {
     pub run: LogIndex,
     /// The record's revision after the import. Any other revision means a manual edit.
     pub revision: LogIndex,
-    /// The record before the run, or `None` if the run created it.
+    /// The record before the run, or `None` if the run created it. A merged group has the source's former values here.
     pub before: Option<ImportedRecord>,
     /// The record's relation to the source before the run.
     pub standing: ImportState,

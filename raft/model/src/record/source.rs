@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LogIndex, Name, UserSpec, Username};
+use crate::{GroupSpec, LogIndex, Name, User, UserSpec, Username};
 
 /// A table or file that users are imported from, possibly many times.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +113,55 @@ pub struct ImportedValues {
     pub given: UserSpec,
 }
 
+/// What its source last said about an imported group. It counts only after an admin has edited the group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ImportedGroup {
+    pub name: Name,
+    pub given: GroupSpec,
+}
+
+/// An imported user who may have a right that its source has taken away.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Suspension {
+    pub username: Username,
+    pub source: Name,
+    pub reason: String,
+    /// The values in force that the source gave before its revocations. Later rounds compare the user with them.
+    pub given: Vec<UserSpec>,
+    /// It is false if the round would have suspended too many users, or an operator has enabled this one since.
+    /// It is also false if the row only retains the rights of a user whom the source has disabled.
+    pub locks_out: bool,
+}
+
+impl Suspension {
+    const MAX_REASON_BYTES: usize = 500;
+    const LOCKOUT_START: &str = "suspended by the import from";
+
+    pub(crate) fn shortened(reason: &str) -> String {
+        reason[..reason.floor_char_boundary(Self::MAX_REASON_BYTES)].to_owned()
+    }
+
+    /// Returns the text of the user's lockout.
+    pub(crate) fn lockout(&self) -> Option<String> {
+        self.locks_out.then(|| format!("{} {}: {}", Self::LOCKOUT_START, self.source, self.reason))
+    }
+}
+
+impl User {
+    /// Returns whether the user's lockout is a [`Suspension`].
+    pub fn is_suspended(&self) -> bool {
+        self.lockout().is_some_and(|why| why.starts_with(Suspension::LOCKOUT_START))
+    }
+}
+
+/// A source that an import follows with `--every`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FollowedSource {
+    pub source: Name,
+    /// The import counts as stopped after this time, in Unix milliseconds. Its rounds move the time on.
+    pub due_at: u64,
+}
+
 /// A source whose last round has failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ImportFailure {
@@ -160,6 +209,8 @@ pub enum ImportState {
     /// The user is unchanged since the last import, but was originally created manually. The value is that original
     /// record. This variant occurs only in an [`UndoRecord`].
     TakenOver(Box<UndoRecord>),
+    /// The user was edited, and the value is what its source had last said. This too occurs only in an [`UndoRecord`].
+    EditedFrom(Box<UserSpec>),
 }
 
 impl ImportState {
@@ -167,7 +218,7 @@ impl ImportState {
     pub fn conflict(&self, noun: &str) -> Option<String> {
         match self {
             ImportState::Free | ImportState::InStep | ImportState::TakenOver(_) => None,
-            ImportState::EditedByHand => Some("edited here since the last import".into()),
+            ImportState::EditedByHand | ImportState::EditedFrom(_) => Some("edited here since the last import".into()),
             ImportState::DeletedByHand => Some("deleted here since the last import".into()),
             ImportState::MadeByHand => Some(format!("a {noun} of this name was made here")),
             ImportState::OfSource(other) => Some(format!("a {noun} of this name comes from the source {other}")),

@@ -55,6 +55,21 @@ pub(crate) struct Authorship {
     pub granted: Option<PathEntries>,
 }
 
+/// A name under which a user may have left files in a virtual folder. The row outlasts the user, as the files do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReservedName {
+    pub username: Username,
+    pub role: Option<crate::Name>,
+    /// The last log index at which the user had such a folder.
+    pub index: crate::LogIndex,
+}
+
+/// Marks a user with a role whom an admin without a role has disabled.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StatusLock {
+    pub username: Username,
+}
+
 /// A user's own permissions, file patterns and retention rules, by path.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PathEntries {

@@ -64,7 +64,10 @@ impl State {
     /// Returns whether a login over `protocol` needs a code. A rule can demand one of a user who is not enrolled.
     /// The portal can change credentials, so it needs a code if any protocol does.
     pub fn needs_code(&self, user: &User, protocol: &str) -> bool {
-        let enrolled = self.totp(&TotpOwner::User(user.username.clone())).into_iter().flat_map(|row| &row.protocols);
-        enrolled.chain(&user.rules.two_factor_protocols).any(|name| name == protocol || protocol == crate::HTTP)
+        let enrolment = self.totp(&TotpOwner::User(user.username.clone()));
+        let protocol = crate::Protocol::ALL.into_iter().find(|one| one.filter_name() == protocol);
+        let demands = |list: &[String]| protocol.is_some_and(|protocol| protocol.needs_code(list));
+
+        demands(&user.rules.two_factor_protocols) || enrolment.is_some_and(|row| demands(&row.protocols))
     }
 }

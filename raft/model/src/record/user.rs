@@ -250,7 +250,8 @@ impl User {
         self.own.as_ref().map_or(self.credential_revision, |own| own.credential_revision)
     }
 
-    /// Returns why the user is disabled although no admin disabled it: it cannot follow a change of its groups.
+    /// Returns why the user is disabled although no admin disabled it: it cannot follow a change of its groups, or an
+    /// import has suspended it.
     pub fn lockout(&self) -> Option<&str> {
         self.own.as_ref()?.lockout.as_deref()
     }

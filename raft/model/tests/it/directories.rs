@@ -41,6 +41,25 @@ fn an_edit_holds_until_a_reset_even_if_the_directory_once_agrees() {
 }
 
 #[test]
+fn a_right_that_the_directory_revokes_leaves_an_edited_list_until_an_admin_grants_it() {
+    let rights = |names: &str| Vec::from_iter(names.split(' ').map(String::from));
+    let grant = |names: &str| UserPatch { rules: vec![Rule::Portal(rights(names))], ..UserPatch::default() };
+    let mut world = World::current(1);
+    answer(&mut world, "corp", |spec| spec.rules.portal = rights("files links")).unwrap();
+    edit(&mut world, grant("codes files links"));
+
+    // A partial answer repeats the admin's value, which must not become the directory's.
+    let repeated = world.state.without_repeated_edits(ann(&world), ann(&world).spec());
+    answer(&mut world, "corp", |spec| *spec = repeated).unwrap();
+    answer(&mut world, "corp", |spec| spec.rules.portal = rights("files")).unwrap();
+    assert_eq!(ann(&world).rules.portal, rights("codes files"));
+
+    edit(&mut world, grant("codes files links"));
+    answer(&mut world, "corp", |spec| spec.rules.portal = rights("files")).unwrap();
+    assert_eq!(ann(&world).rules.portal, rights("codes files links"));
+}
+
+#[test]
 fn a_user_who_is_handed_over_stays_disabled_and_belongs_to_no_other_directory() {
     let mut world = World::current(1);
     let spec = UserSpec { status: Status::Disabled, uid: 5, ..spec("homes/ann") };

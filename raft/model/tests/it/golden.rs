@@ -3,6 +3,7 @@
 //! They detect a change of the format or of apply's behaviour, which needs a new version and a migration.
 //! `FLOTILLA_WRITE_GOLDEN=1` rewrites the files.
 
+mod access;
 mod accounts;
 mod automations;
 mod clients;

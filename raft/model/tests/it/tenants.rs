@@ -1,7 +1,9 @@
 //! Tests that apply confines an admin with a role to that role's users and homes.
 
 mod ceilings;
+mod delegation;
 mod mounts;
+mod names;
 mod random;
 mod reach;
 mod scene;

@@ -227,7 +227,7 @@ impl Database {
         }
     }
 
-    async fn first_cells(&mut self, query: &str) -> Result<Vec<String>> {
+    pub async fn first_cells(&mut self, query: &str) -> Result<Vec<String>> {
         Ok(with_timeout(self.rows(query).map_ok(|cells| String::from_utf8_lossy(&cells[0]).into_owned()).try_collect())
             .await??)
     }

@@ -29,7 +29,12 @@ impl Preset {
     pub(crate) fn mapping(self) -> Mapping {
         let mapping = Mapping::built_in(match self {
             Preset::Sftpgo => {
-                r#"[fields]
+                r#"harmless = [
+                    "id", "role_id", "updated_at", "last_login", "last_password_change", "last_quota_update",
+                    "first_download", "first_upload", "used_quota_size", "used_quota_files",
+                    "used_upload_data_transfer", "used_download_data_transfer",
+                ]
+                [fields]
                 quota_size.unit = "B"
                 expiration_date.unit = "ms"
                 groups = {}
@@ -77,7 +82,9 @@ impl Preset {
                 "proftpd.conf is not read: if SQLUserWhereClause, <Limit> or /etc/ftpusers keep users out, name a view without them",
             ),
             Preset::Ispconfig => Some("the users of all servers are read: a --query can choose a server_id"),
-            Preset::Sftpgo => Some("admins are not imported: POST /api/v2/loaddata takes them from a dump"),
+            Preset::Sftpgo => Some(
+                "admins, API keys, shares, automatic bans and configs are not imported: POST /api/v2/loaddata takes admins from a dump",
+            ),
             _ => None,
         }
     }

@@ -31,6 +31,24 @@ pub(super) fn prefix(users: &str) -> &str {
     users.strip_suffix("users").unwrap_or(users.rfind('.').map_or("", |dot| &users[..=dot]))
 }
 
+/// Returns the plan's note about shares. The import needs no access to their table, so an error does not stop it.
+pub(super) async fn shares_note(database: &mut Database, mapping: &Mapping) -> Option<String> {
+    match count_shares(database, mapping).await {
+        Ok(0) => None,
+        Ok(count) => {
+            Some(format!("SFTPGo's shares are not imported: their owners must make new links ({count} in all)"))
+        }
+        Err(_) => Some("SFTPGo's shares are not imported, and their table cannot be read".into()),
+    }
+}
+
+async fn count_shares(database: &mut Database, mapping: &Mapping) -> Result<usize> {
+    let name = [prefix(mapping.table.as_deref().unwrap_or_default()), "shares"].concat();
+    let Some(table) = database.find(&[name]).await? else { return Ok(0) };
+    let cells = database.first_cells(&format!("SELECT COUNT(*) FROM {}", table.quoted)).await?;
+    Ok(cells.concat().parse::<usize>()?)
+}
+
 /// The tables that this version of SFTPGo has, with their queries.
 pub(super) struct Tables(BTreeMap<&'static str, (Table, String)>);
 

@@ -24,8 +24,8 @@ const PRESETS: &[Preset] = &[
     Preset {
         id: "help-desk",
         label: "Help desk",
-        explanation: "Also ends sessions, releases addresses and starts scans.",
-        groups: &[VIEW, HELP],
+        explanation: "Also resets passwords, ends sessions, releases addresses and starts scans.",
+        groups: &[VIEW, HELP, &["reset_passwords"]],
     },
     Preset {
         id: "user-manager",
@@ -51,6 +51,7 @@ pub fn description(permission: &str) -> &'static str {
         "*" => "Do everything",
         "add_users" => "Create users",
         "edit_users" => "Change users",
+        "reset_passwords" => "Reset users' passwords",
         "del_users" => "Delete users",
         "view_users" => "See users and quotas",
         "view_conns" => "See sessions and refused logins",

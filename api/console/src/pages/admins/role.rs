@@ -1,10 +1,10 @@
-//! Creates a role, and changes its description and ceilings.
+//! Creates a role, and changes its description, its ceilings and what it may grant.
 
 use std::sync::Arc;
 
 use flotilla_api::ApiError;
 use flotilla_api::human::size;
-use flotilla_model::{Ceilings, RoleSpec};
+use flotilla_model::{Ceilings, PortalRight, RoleSpec};
 use maud::{Markup, html};
 
 use super::{form_card, is_outdated, list_url, parse_name, taken_at};
@@ -16,6 +16,8 @@ use crate::reply::{Outcome, Page, Reply};
 use crate::ui::{self, Form, Tone};
 
 pub const PURPOSE: &str = "An admin with a role sees only the users of that role.";
+const PORTAL: &str = "may_grant_portal";
+const PORTAL_LABEL: &str = "Parts of the portal that its admins may grant";
 const CEILINGS: [(&str, &str); 3] = [
     ("total_quota_size", "Ceiling for space"),
     ("total_sessions", "Ceiling for sessions"),
@@ -42,7 +44,19 @@ fn posted(cx: &Context) -> Result<RoleSpec, ApiError> {
         sessions: cx.form.number("total_sessions")?.unwrap_or(0),
         transfer_size: cx.form.parse("total_transfer_size", size::parse)?.unwrap_or(0),
     };
-    Ok(RoleSpec { description: cx.form.get("description").to_owned(), ceilings })
+    let checked = PortalRight::NAMES.into_iter().filter(|right| cx.form.all(PORTAL).contains(right));
+    let may_grant_portal = checked.map(String::from).collect();
+    Ok(RoleSpec { description: cx.form.get("description").to_owned(), ceilings, may_grant_portal })
+}
+
+fn portal_fields(form: &Form<'_>) -> Markup {
+    html! {
+        fieldset.columns {
+            legend { (PORTAL_LABEL) }
+            @for right in PortalRight::NAMES { (form.checkbox(PORTAL, right, right)) }
+        }
+        small { "Users keep their rights when you withdraw a part." }
+    }
 }
 
 fn ceiling_fields(form: &Form<'_>) -> Markup {
@@ -58,7 +72,7 @@ fn new_page(cx: &Context, error: Option<&ApiError>) -> Reply {
     let fields = html! {
         (form.field("name", "Name").autocomplete("off").required().autofocus().text())
         (form.field("description", "Description").text())
-        (ceiling_fields(&form))
+        (ceiling_fields(&form)) (portal_fields(&form))
     };
     let content = html! { (ui::heading("New role", PURPOSE, "")) (form_card(cx, &form, fields, "Create role")) };
     Page::new("New role", content).with_error(error).into()
@@ -71,13 +85,17 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
 async fn stored_values(cx: &Context) -> Result<Fields, ApiError> {
     let (_, role) = cx.service.record::<RoleSpec>(&cx.caller, cx.query("name"), false).await?;
     let Ceilings { quota_size, sessions, transfer_size } = role.spec.ceilings;
-    Ok(Fields::from_iter([
+    let mut values = Fields::from_iter([
         ("description", role.spec.description.clone()),
         ("total_quota_size", exact_size(quota_size)),
         ("total_sessions", number(sessions)),
         ("total_transfer_size", exact_size(transfer_size)),
         ("revision", role.revision.to_string()),
-    ]))
+    ]);
+    for right in &role.spec.may_grant_portal {
+        values.push(PORTAL, right);
+    }
+    Ok(values)
 }
 
 pub async fn update(cx: Arc<Context>) -> Outcome {
@@ -99,12 +117,16 @@ fn edit_page(cx: &Context, values: &Fields, error: Option<&ApiError>, stored: Op
     let (name, form) = (cx.query("name"), Form::new(values, error));
     let revision = ("revision", stored.unwrap_or(values).get("revision"));
     let fields = html! {
-        (form.field("description", "Description").text()) (ceiling_fields(&form)) (ui::hidden([revision]))
+        (form.field("description", "Description").text()) (ceiling_fields(&form)) (portal_fields(&form))
+        (ui::hidden([revision]))
         @if let Some(stored) = stored {
             (ui::notice(Tone::Warn, html! {
                 "The description is now: " (ui::text(stored.get("description")))
                 @for (name, label) in CEILINGS {
                     @if stored.get(name) != values.get(name) { br; (label) ": " (ui::text(stored.get(name))) }
+                }
+                @if stored.all(PORTAL) != values.all(PORTAL) {
+                    br; (PORTAL_LABEL) ": " (ui::text(stored.all(PORTAL).join(", ")))
                 }
             }, ""))
         }

@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 
-use flotilla_model::{ImportFailure, Phase, Source};
+use flotilla_api::service::wall_ms;
+use flotilla_model::{Phase, Source, State, WallTime};
 use maud::{Markup, html};
 
 use super::{Content, ROWS, cut_note};
@@ -19,13 +20,16 @@ pub fn list(cx: &Context) -> Content {
     sources.sort_by_key(|(source, _)| Reverse(source.run));
     Ok(html! {
         ul.list { @for (source, users) in sources.iter().take(ROWS) {
-            (row(source, *users, state.import_failure(&source.name).map(|failure| &**failure)))
+            (row(&state, source, *users))
         } }
         (cut_note(ROWS, sources.len(), "flotilla import list"))
     })
 }
 
-fn row(source: &Source, users: u32, failure: Option<&ImportFailure>) -> Markup {
+fn row(state: &State, source: &Source, users: u32) -> Markup {
+    let failure = state.import_failure(&source.name);
+    let has_stopped = state.import_has_stopped(&source.name, WallTime(wall_ms()));
+    let suspended = state.suspended_users().filter(|row| row.source == source.name).count();
     let counts = &source.counts;
     html! {
         li {
@@ -39,11 +43,13 @@ fn row(source: &Source, users: u32, failure: Option<&ImportFailure>) -> Markup {
                         ", " (ui::count(counts.undone)) " undone, " (ui::count(counts.left)) " left by the undo"
                     }
                 }
+                @if suspended > 0 { small { (ui::plural(suspended, "user")) " suspended" } }
                 @if let Some(failure) = failure {
                     small { "First failure " (ui::time(failure.since)) ": " (ui::text(&failure.reason)) }
                 }
             }
             @match source.phase {
+                _ if has_stopped => (ui::pill(Tone::Bad, "Stopped")),
                 _ if failure.is_some() => (ui::pill(Tone::Bad, "Failed")),
                 Phase::Staging | Phase::Changing => (ui::pill(Tone::Warn, "Not finished")),
                 Phase::Done => (ui::pill(Tone::Good, "Done")),

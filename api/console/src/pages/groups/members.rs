@@ -122,8 +122,16 @@ async fn risks(cx: &Context, changes: &[(&Arc<User>, UserPatch)]) -> Result<Opti
         risky.extend(Some(preview.map_err(named)?).filter(|it| it.is_risky()).map(|it| (&user.username, it)));
         request_context::clear_warnings();
     }
+
+    if changes.len() > 1 {
+        let updates = Vec::from_iter(changes.iter().map(|(user, patch)| (user.username.clone(), patch.clone())));
+        cx.service.warn_of_joint_reach(&cx.caller, updates).await?;
+    }
+    let joint = request_context::warnings();
+
     let others = Vec::from_iter(risky.iter().skip(MAX_PREVIEWS).map(|(name, _)| name.as_str())).join(", ");
-    Ok((!risky.is_empty()).then(|| html! {
+    Ok((!risky.is_empty() || !joint.is_empty()).then(|| html! {
+        (ui::warnings(&joint, ""))
         @for (name, preview) in risky.iter().take(MAX_PREVIEWS) { h2 { (ui::text(name)) } (preview::render(preview, "home")) }
         @if !others.is_empty() { p { "The change has such effects on these users too: " (ui::text(&others)) "." } }
     }))

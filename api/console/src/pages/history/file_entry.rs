@@ -1,6 +1,6 @@
 //! Describes file operations, alone and in runs.
 
-use flotilla_api::human::event::verb;
+use flotilla_api::human::event::{file_words, is_move_to_folder};
 use flotilla_api::human::size;
 use flotilla_api::service::events::EventView;
 use maud::{Markup, html};
@@ -12,10 +12,11 @@ use crate::ui::{self, Icon, Tone};
 
 pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
     let target = event.details.get("target");
+    let (verb, place) = file_words(&event.kind, detail(event, "protocol"));
     let sentence = html! {
-        (subject(cx, event, verb(&event.kind), names_user)) " "
+        (subject(cx, event, verb, names_user)) " "
         @if event.kind.starts_with("ssh_cmd") { (ui::code(detail(event, "command"))) " " }
-        (ui::code(&event.object_name))
+        (ui::code(&event.object_name)) (place)
         @if let Some(target) = target {
             @if ["upload", "download", "truncate"].iter().any(|kind| event.kind.starts_with(kind)) {
                 ", which leads"
@@ -40,10 +41,22 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
                 _ => {},
             }
             @if let Some(origin) = origin(event) { (origin) ". " }
+            @if is_move_to_folder(&event.kind, detail(event, "protocol")) {
+                a href=(outcomes_url(event)) { "Show the target" } " "
+            }
             @if is_about_one_file(event) && cx.path != "/history/file" { a href=(life) { "Follow the file" } }
         }
     };
     Entry { at: event.timestamp, mark: mark(event), sentence, notes }
+}
+
+/// Returns the address of the outcomes that automations had around an event. Only an outcome names a move's target.
+fn outcomes_url(event: &EventView) -> String {
+    const MARGIN_MS: u64 = 60_000;
+
+    let from = time_input(event.timestamp.saturating_sub(MARGIN_MS));
+    let until = time_input(event.timestamp + MARGIN_MS);
+    ui::url("/history", &[("user", username(event)), ("kind", "automation_fired"), ("from", &from), ("until", &until)])
 }
 
 /// Returns whether two events are the same successful operation by one user in one folder, over one protocol.
@@ -57,11 +70,12 @@ pub fn are_similar(one: &EventView, other: &EventView) -> bool {
 /// Describes similar events, which are newest first and not empty. With `may_go_on`, older ones may belong to them.
 pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool) -> Entry {
     let (newest, oldest) = (&run[0], &run[run.len() - 1]);
+    let (verb, place) = file_words(&newest.kind, detail(newest, "protocol"));
     let sentence = html! {
-        (subject(cx, newest, verb(&newest.kind), names_user)) " " @if may_go_on { "at least " }
+        (subject(cx, newest, verb, names_user)) " " @if may_go_on { "at least " }
         (ui::plural(run.len(), "file"))
         @match newest.kind.as_str() { "upload" => " to ", "rename" => " in ", _ => " from " }
-        (ui::code(folder(newest)))
+        (ui::code(folder(newest))) (place)
     };
     let from = if may_go_on { String::new() } else { time_input(oldest.timestamp) };
     let until = time_input(newest.timestamp + 1_000);

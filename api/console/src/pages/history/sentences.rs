@@ -12,7 +12,7 @@ use crate::ui::{self, Icon, Tone};
 
 pub fn of(cx: &Context, event: &EventView) -> Markup {
     html! {
-        @for (position, part) in template(&event.kind).split(['{', '}']).enumerate() {
+        @for (position, part) in template(&event.kind, detail(event, "outcome")).split(['{', '}']).enumerate() {
             @if position % 2 == 0 { (part) } @else { (placeholder(cx, event, part)) }
         }
     }
@@ -42,7 +42,7 @@ fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
         "size" | "bytes" => size::display(number(event, name)).render(),
         "files" | "records" => ui::plural(number(event, name), name.trim_end_matches('s')).render(),
         "calls" => ui::plural(number(event, "count"), "hook call").render(),
-        "root" | "from" | "to" => ui::code(detail(event, name)),
+        "root" | "from" | "to" | "moved_to" => ui::code(detail(event, name)),
         _ => ui::text(detail(event, name)),
     }
 }

@@ -26,7 +26,7 @@ pub fn cause(code: &str) -> Cause {
         "access_time" => ("Outside the access times", "Widen the access times, or check the time zone."),
         "address" => ("Address not allowed", "Allow the address if it is the partner's."),
         "method" => ("Method not allowed", "Allow the method, or ask the partner to use the other one."),
-        "protocol" => ("Protocol not allowed", "Allow the protocol, or ask the partner to use the other one."),
+        "protocol" => ("Protocol not allowed", "Allow the protocol, or ask the partner to use another one."),
         "unknown_user" => ("No such user", "Check the spelling of the name."),
         "wrong_credential" => ("Wrong password or key", "Ask the partner to check it, or set a new one."),
         "one_time_code" => {

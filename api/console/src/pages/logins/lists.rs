@@ -82,7 +82,7 @@ pub async fn show_new(cx: Arc<Context>) -> Outcome {
 fn form_page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
     let (title, form) = ("Block an address, or make it safe", Form::new(values, error));
     let address = form.field("address", "Address or range").hint("Such as 192.0.2.0/24. Its former entry is replaced.");
-    let protocols = [("", "All"), ("SSH", "SFTP only"), ("FTP", "FTP only"), ("HTTP", "The portal only")];
+    let protocols = ui::protocol_options();
     let fields = html! {
         div.columns {
             (address.required().autofocus().text())

@@ -126,6 +126,9 @@ async fn automations(cx: &Context) -> Finding {
             () if status.missed > 0 => {
                 (Tone::Bad, " has missed a file", format!("Of {}", ui::plural(status.missed, "user")))
             }
+            () if !status.removed_users.is_empty() => {
+                (Tone::Warn, " names a removed user", status.removed_users.join(", "))
+            }
             () if status.given_up > 0 => (Tone::Warn, " has given up", ui::plural(status.given_up, "job")),
             () if !status.problem.is_empty() && !status.runners.is_empty() => {
                 (Tone::Warn, " is behind", status.problem)

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use flotilla_api::human::permissions::{Level, display};
 use flotilla_api::human::rules::display_access_times;
 use flotilla_api::human::settings::login_methods;
-use flotilla_api::human::{date, size};
-use flotilla_model::{KeyFingerprint, State, User};
+use flotilla_api::human::{date, protocols, size};
+use flotilla_model::{KeyFingerprint, Protocol, State, User};
 use http::uri::Authority;
 use maud::{Markup, html};
 
@@ -64,10 +64,8 @@ impl Connection {
                 key.fingerprint.clone(),
             )
         });
-        let has_ssh = !user.filters.denied_protocols.iter().any(|denied| denied == "SSH");
-        let has_portal = user.rules.portal_rights().next().is_some()
-            && !user.filters.denied_protocols.iter().any(|denied| denied == "HTTP");
-        let portal = config.portal_url.clone().filter(|_| has_portal);
+        let has_ssh = may_use(user, Protocol::Ssh);
+        let portal = config.portal_url.clone().filter(|_| may_use(user, Protocol::Http));
         Connection { sftp: has_ssh.then_some(sftp), ftps, portal, host_keys: host_keys.collect(), note }
     }
 
@@ -116,17 +114,26 @@ pub async fn sheet(cx: Arc<Context>) -> Outcome {
     Ok(Page::new(format!("Sheet for {name}"), content).into())
 }
 
+fn may_use(user: &User, protocol: Protocol) -> bool {
+    let is_granted = match protocol {
+        Protocol::Ssh | Protocol::Ftp => true,
+        Protocol::Http => user.rules.portal_rights().next().is_some(),
+    };
+    is_granted && !protocol.is_in(&user.filters.denied_protocols)
+}
+
 fn line(label: &str, value: impl ToString) -> Markup {
     html! { div.line { span.soft { (ui::text(label)) ": " } (ui::text(value.to_string())) } }
 }
 
 fn login(state: &State, user: &User) -> Markup {
     let (methods, times) = (&user.filters.denied_login_methods, display_access_times(&user.rules.access_times));
+    let with_code = protocols::list("and", |one| may_use(user, one) && state.needs_code(user, one.filter_name()));
     html! {
         @for key in user.public_keys.iter().filter_map(|line| KeyFingerprint::of(line)) { (line("Your key", key)) }
         @if user.password_hash.is_some() { (line("Password", "It is sent separately.")) }
         @if !methods.is_empty() { (line("Logs in with", login_methods(methods))) }
-        @if ["SSH", "FTP"].iter().any(|it| state.needs_code(user, it)) { (line("One-time code", "It is asked for.")) }
+        @if !with_code.is_empty() { (line("One-time code", format!("It is asked for over {with_code}."))) }
         @if !user.filters.allowed_ip.is_empty() { (line("Only from", user.filters.allowed_ip.join(", "))) }
         @if !times.is_empty() { (line("Only at, in the server's time", times.join(", ").replace('=', " "))) }
         @if user.expiration_date != 0 { (line("Valid until", date::display(user.expiration_date))) }

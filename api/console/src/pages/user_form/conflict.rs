@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use flotilla_api::human::protocols;
 use flotilla_api::human::settings::login_methods;
 use maud::{Markup, Render, html};
 
@@ -41,7 +42,7 @@ impl Conflict {
             // A typed secret stays out of the table.
             ("filesystem", text) if !text.is_empty() => value("A store"),
             ("denied_login_methods", denied) => value(&login_methods(&words(denied))),
-            ("denied_protocols", denied) if !denied.is_empty() => value(&format!("not {denied}")),
+            ("denied_protocols", denied) => value(&protocols::denied(&words(denied))),
             (_, text) => value(text),
         };
         html! { tr {

@@ -62,7 +62,11 @@ pub async fn submit(cx: Arc<Context>) -> Outcome {
 pub async fn make_folders(cx: Arc<Context>) -> Outcome {
     let name = cx.form.get("name");
     cx.service.make_folders(&cx.caller, name).await?;
-    Ok(Notice::good(format!("All folders of {name} exist.")).at(ui::url("/user", &[("name", name)])))
+    let notice = match flotilla_api::service::request_context::warnings().first() {
+        Some(warning) => Notice::warning(ui::warning(warning)),
+        None => Notice::good(format!("All folders of {name} exist.")),
+    };
+    Ok(notice.at(ui::url("/user", &[("name", name)])))
 }
 
 async fn read(cx: &Context) -> Result<(Arc<User>, Settings), ApiError> {

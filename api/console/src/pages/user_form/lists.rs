@@ -13,6 +13,9 @@ use super::settings::Settings;
 
 pub const ALL: [List; 5] = [GROUPS, MOUNTS, PATTERNS, RETENTION, ACCESS_TIMES];
 
+/// The most entries of one kind that apply stores.
+const MAX_ENTRIES: usize = 64;
+
 const ACCESS: [&str; 2] = ["Writable", "Read only"];
 const DENIED_FILES: [&str; 2] = ["Listed", "Hidden"];
 const EMPTY_FOLDERS: [&str; 2] = ["Kept", "Deleted"];
@@ -106,6 +109,10 @@ fn parse<T: Clone, const N: usize>(
     to_line: fn(&T) -> String,
     from_cells: fn([&str; N]) -> Result<T, String>,
 ) -> Result<Vec<T>, ApiError> {
+    if settings.get(name).lines().count() > MAX_ENTRIES {
+        return Err(ApiError::field(name, format_args!("more than {MAX_ENTRIES} entries")));
+    }
+
     let stored = std::collections::BTreeMap::from_iter(stored.iter().map(|value| (to_line(value), value)));
     let row = |line: &str| stored.get(line).map_or_else(|| from_cells(cells(line)), |value| Ok(T::clone(value)));
     settings.get(name).lines().map(row).collect::<Result<_, _>>().map_err(|why| ApiError::field(name, why))
@@ -135,14 +142,16 @@ fn patterns_line(rule: &FilePatterns) -> String {
 }
 
 fn patterns([path, allowed, denied, policy]: [&str; 4]) -> Result<FilePatterns, String> {
-    let split = |text: &str| Vec::from_iter(spell_out(text).into_iter().map(|(_, one)| one.replace("\\,", ",")));
-    if spell_out(allowed).iter().any(|(is_denied, _)| *is_denied) {
+    let allowed = spell_out(allowed)?;
+    let denied = spell_out(denied)?;
+    let texts = |list: Vec<(bool, String)>| Vec::from_iter(list.into_iter().map(|(_, one)| one.replace("\\,", ",")));
+    if allowed.iter().any(|(is_denied, _)| *is_denied) {
         return Err("a pattern with ! belongs under Denied, without the !".into());
     }
     Ok(FilePatterns {
         path: path.into(),
-        allowed: split(allowed),
-        denied: split(denied),
+        allowed: texts(allowed),
+        denied: texts(denied),
         hides: policy == DENIED_FILES[1],
     })
 }

@@ -1,11 +1,16 @@
 //! The settings that are lists, as tables of inputs. A list's text has one line per row, with tabs between the cells.
 
+use std::collections::BTreeSet;
+
 use flotilla_model::RecordKind;
 use maud::{Markup, html};
 
 use super::grid::ADD_ROW;
 use crate::fields::Fields;
 use crate::ui::{self, Form, Icon};
+
+/// The most rows that a form shows. Each repeats all choices, and no list that long can be stored.
+const MAX_ROWS: usize = 256;
 
 /// A list setting. Each column is one repeated field, named `LIST.COLUMN`.
 pub struct List {
@@ -48,7 +53,7 @@ impl List {
         row.iter().zip(self.columns).all(|(text, (.., cell))| matches!(cell, Cell::Choice(_)) || text.trim().is_empty())
     }
 
-    fn removed(&self, form: &Fields) -> Vec<usize> {
+    fn removed(&self, form: &Fields) -> BTreeSet<usize> {
         form.all(&self.field("remove")).into_iter().filter_map(|index| index.parse().ok()).collect()
     }
 
@@ -87,6 +92,7 @@ impl List {
     /// Renders the rows, which end with an empty one. `note` stands below them.
     pub fn render(&self, form: &Form<'_>, records: &Records, note: Markup) -> Markup {
         let (mut rows, is_added) = (self.rows(form.values), form.values.get(ADD_ROW) == self.name);
+        rows.truncate(MAX_ROWS);
         if is_added || rows.last().is_none_or(|row| !self.is_blank(row)) {
             rows.push(vec![""; self.columns.len()]);
         }

@@ -8,7 +8,7 @@ use super::input::words;
 use super::rows::List;
 use super::settings::{is_folder, label};
 use super::view::{SettingsForm, stored_value};
-use super::{grid, lists};
+use super::{grid, lists, protocols};
 use crate::ui;
 
 /// The usual lists of denied methods.
@@ -85,20 +85,12 @@ impl SettingsForm<'_> {
     }
 
     fn login_rules(&self, further: impl Fn() -> Markup) -> Markup {
-        let denied = ["SFTP and FTP", "FTP only", "SFTP only", "None", "SFTP and FTP, never the portal"];
-        let code = [
-            "Not required",
-            "Required for SFTP",
-            "Required for FTP",
-            "Required for both",
-            "Required only in the portal",
-        ];
         html! { div.columns {
             (self.field("allowed_ip", "One per line, such as 192.0.2.0/24.").placeholder("No list of its own").textarea(2))
             (self.field("denied_ip", "A denial wins.").placeholder("None").textarea(2))
             (self.methods())
-            (self.protocols("denied_protocols", "FTP includes FTPS. It needs a password.", denied))
-            (self.protocols("two_factor_protocols", "Set it up on the user's page. The portal then asks too.", code))
+            (protocols::ALLOWED.render(self))
+            (protocols::WITH_CODE.render(self))
             (self.choice("allow_certificates", "", &[("", "Not accepted"), ("yes", "Of trusted authorities")]))
             (further())
             (self.field("external_auth_cache_time", "How long a login is remembered.").placeholder("None").text())
@@ -147,14 +139,6 @@ impl SettingsForm<'_> {
             (self.choice("portal", "In a browser and over HTTPS. It needs a password.", &rights))
             (self.field("web_client", "SFTPGo's denials, such as shares-disabled.").placeholder("Nothing").text())
         } }
-    }
-
-    /// Renders a choice of no protocol, SSH, FTP, both, or only HTTP. A stored list gets the label of its effect.
-    fn protocols(&self, name: &str, hint: &str, labels: [&str; 5]) -> Markup {
-        let (current, effect) = (self.form.values.get(name), |list: &str| ui::protocols(&words(list)));
-        let values = ["", "SSH", "FTP", "SSH,FTP", "HTTP"]
-            .map(|value| if effect(value) == effect(current) { current } else { value });
-        self.choice(name, hint, &Vec::from_iter(values.into_iter().zip(labels)))
     }
 
     pub fn start_folder(&self) -> Markup {

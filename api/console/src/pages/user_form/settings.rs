@@ -6,7 +6,7 @@ use flotilla_api::human::{date, size};
 use flotilla_api::{ApiError, Service};
 use flotilla_model::{State, Status, UserSpec, Username};
 
-use super::{amounts, grid, lists, rules, store};
+use super::{amounts, grid, lists, protocols, rules, store};
 use crate::fields::Fields;
 use crate::ui;
 
@@ -97,6 +97,11 @@ impl Settings {
                 false => amounts::join(text, form.get(&format!("{name}.unit"))),
             });
             texts.insert(name.to_owned(), posted.unwrap_or_else(|| base.get(name).to_owned()));
+        }
+        for boxes in [protocols::ALLOWED, protocols::WITH_CODE] {
+            if let Some(list) = boxes.read(form, base.get(boxes.name)) {
+                texts.insert(boxes.name.to_owned(), list);
+            }
         }
         texts.extend(lists::ALL.iter().filter_map(|list| Some((list.name.to_owned(), list.read(form)?))));
         if let Some(store) = store::read(form, base.get("filesystem"))? {

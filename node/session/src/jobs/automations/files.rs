@@ -87,12 +87,25 @@ impl Files {
     }
 }
 
+/// Fails if a tenant's job would act with rights that the user's directory does not confirm.
+async fn recheck_user(run: &Run, automation: &Automation, event: &Event) -> Result<(), String> {
+    if automation.spec.owner.is_none() || run.check_user(automation, event).is_err() {
+        return Ok(());
+    }
+    let Some(user) = event.fact.username().and_then(|name| run.state().user(name).cloned()) else { return Ok(()) };
+
+    // The directory's own reason can name other tenants' users.
+    let confirmed = run.core.recheck(&user, None, Duration::ZERO).await;
+    confirmed.map_err(|_| format!("directory {} has not confirmed the user", user.rules.checked_by))
+}
+
 impl Worker for Files {
     const GIVEN_UP: Outcome = Outcome::Failed;
 
     async fn attempt(&self, run: &Run, automation: &Automation, event: &Event) -> Result<OutcomeReport, String> {
         // Such a report names no file, because the user's name may now be somebody else's.
         let failed = |reason| OutcomeReport { outcome: Outcome::Failed, reason, ..OutcomeReport::default() };
+        recheck_user(run, automation, event).await?;
         if let Err(reason) = run.check_user(automation, event) {
             return Ok(failed(reason));
         }

@@ -10,7 +10,6 @@ use super::{Holder, PortalRefusal, digest_of, unavailable};
 use crate::connection::Connection;
 use crate::connection::login_progress::Proof;
 use crate::core::Core;
-use crate::credentials::directory::{Directory, DirectoryVerdict};
 use crate::login::AdmittedSession;
 use crate::rules::wall_time;
 
@@ -27,11 +26,8 @@ pub struct Guest {
 impl Core {
     /// Returns whether something can tell at any time if the user may still log in. Hooks need a credential for that.
     pub fn can_have_links(&self, user: &User) -> bool {
-        user.rules.checked_by.is_empty() || self.searchable_directory(user).is_some()
-    }
-
-    fn searchable_directory(&self, user: &User) -> Option<&dyn Directory> {
-        self.directories().iter().map(|one| &*one.directory).find(|one| one.has_entries() && one.checks(user))
+        user.rules.checked_by.is_empty()
+            || self.directories().iter().any(|one| one.directory.has_entries() && one.directory.checks(user))
     }
 
     pub async fn create_link(
@@ -62,8 +58,17 @@ impl Core {
             let owner = state.user(&link.owner).filter(|_| state.link_obstacle(link, wall_time()).is_none())?;
             Some(Guest { link: Arc::clone(link), owner: Arc::clone(owner) })
         };
+        let known = self.find_fresh(find).await?;
+        if !self.can_have_links(&known.owner) {
+            return Err(PortalRefusal::Unknown);
+        }
+
+        connection.link.get_or_init(|| Arc::clone(&known.link));
+        let max_age = self.recheck_policy(&known.owner).passes.unwrap_or_default();
+        self.confirm_pass(connection, &known.owner, None, max_age).await.map_err(for_guest)?;
+
+        // The directory's answer may have changed the owner, or ended the link.
         let guest = self.find_fresh(find).await?;
-        connection.link.get_or_init(|| Arc::clone(&guest.link));
         let login = self.pass_login(connection, &guest.owner);
         login.check(&guest.owner).map_err(|why| for_guest(login.refuse(why)))?;
         Ok(guest)
@@ -84,18 +89,10 @@ impl Core {
         connection: &Arc<Connection>,
         Guest { link, owner }: &Guest,
     ) -> Result<AdmittedSession, PortalRefusal> {
-        if !owner.rules.checked_by.is_empty() {
-            let directory = self.searchable_directory(owner).ok_or(PortalRefusal::Unknown)?;
-            match self.look_up(directory, owner.username.as_str()).await.map(|found| found.verdict) {
-                Some(Ok(DirectoryVerdict::Accepted(user))) if user.username == owner.username => {}
-                Some(Err(why)) => return Err(for_guest(unavailable(why))),
-                _ => return Err(PortalRefusal::Unknown),
-            }
-        }
         connection.link.get_or_init(|| Arc::clone(link));
         let mut proof = Proof::new(owner);
         proof.steps.push(METHOD);
-        self.open_by_pass(connection, owner, &proof).await.map_err(for_guest)
+        self.open_by_pass(connection, owner, None, &proof).await.map_err(for_guest)
     }
 
     /// Spends a use of the link, unless this transfer has done so before.

@@ -2,10 +2,11 @@
 
 use super::merge::has_key;
 use super::preview::spec_to_store;
+use super::round::narrowed;
 use super::{edits, secret};
 use crate::apply::{Scope, change_user, validate};
 use crate::command::{ImportedUser, LostCredentials, UserSecrets};
-use crate::level::{ACCOUNTS, KEEPS_EDITS, KEEPS_TAKEN_OVER};
+use crate::level::{ACCOUNTS, IMPORT_REVOCATIONS, KEEPS_EDITS, KEEPS_TAKEN_OVER};
 use crate::{
     CommandOutput, ImportState, ImportedValues, LogIndex, Origin, Reply, SealedSecret, Source, State, Status,
     UndoRecord, User, UserSpec, Username,
@@ -33,12 +34,18 @@ pub(super) fn user(
     let secret_name = SealedSecret::name_for(username);
     let former_secret = secret::read(scope, &secret_name);
     let done = change_user::apply(scope, &user, spec)?;
-    scope.remove::<ImportedValues>(username);
+    let last_values = scope.remove::<ImportedValues>(username);
     secret::save(scope, &secret_name, former_secret.as_deref(), &standing);
     secret::replace(scope, username, secrets);
     let (created, password) =
         scope.state.origin(username).map_or((0, None), |origin| (origin.created, origin.password));
-    let standing = taken_over(scope.state, &user, &standing, kept_password).unwrap_or(standing);
+    let mut standing = taken_over(scope.state, &user, &standing, kept_password).unwrap_or(standing);
+    if let Some(last) = last_values
+        && standing == ImportState::EditedByHand
+        && scope.state.feature_level() >= IMPORT_REVOCATIONS
+    {
+        standing = ImportState::EditedFrom(Box::new(last.given.clone()));
+    }
     let spec = UserSpec { password_hash: user.password_hash.clone().filter(|_| !kept_password), ..user.spec() };
     scope.put(Origin {
         username: username.clone(),
@@ -88,6 +95,7 @@ pub(super) fn revoke(
     username: &Username,
     revision: LogIndex,
     revoked: &LostCredentials,
+    row: Option<&UserSpec>,
 ) -> Reply {
     if scope.state.has_written(&source, username) {
         return Ok(CommandOutput::Nothing);
@@ -96,10 +104,14 @@ pub(super) fn revoke(
     if !scope.state.follows_source(&source.name, username) {
         return Err(validate::invalid("username", "it is no user of this source"));
     }
+    let last = scope.state.imported_spec(&before);
     let without = |mut spec: UserSpec| {
         spec.public_keys.retain(|line| !has_key(&revoked.keys, line));
         spec.password_hash.take_if(|_| revoked.password);
-        spec
+        match row {
+            Some(now) => narrowed(spec, &last, now),
+            None => spec,
+        }
     };
     let spec = without(before.spec());
     let password = scope.state.origin(username).and_then(|origin| origin.password).filter(|_| !revoked.password);

@@ -4,8 +4,9 @@
 //! key or mount, a changed password, a closed account, a sooner expiry and narrower access.
 
 use super::Difference;
+use super::rights::Rights;
 use crate::command::{ImportedUser, LostCredentials};
-use crate::level::MERGES_IMPORTS;
+use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use crate::record::session::key_text;
 use crate::{
     ImportState, MergedAnswer, Mount, Name, PasswordDigest, Refusal, State, Status, User, UserSpec, Username, WallTime,
@@ -120,11 +121,28 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
     if is_sooner && (has_new_expiry || end <= wall.0) {
         (spec.expiration_date, given.expiration_date) = (end, end);
     }
+    if state.feature_level() >= IMPORT_REVOCATIONS {
+        let rights = merged_rights(&user.spec(), known.as_ref(), &row);
+        let expiration_date = spec.expiration_date;
+        let spec = UserSpec { expiration_date, ..rights.into_user(spec) };
+        // The row's rights become the last ones, so that an admin's later grant stays.
+        return Merged { spec, given: Rights::of_user(&row).into_user(given), has_new_password };
+    }
     let is_removed = |mount: &Mount| has_mount(&last, mount) && !has_mount(&row, mount);
     spec.rules.mounts.retain(|mount| !is_removed(mount));
     spec.rules.shrink();
     super::narrower::take((state, user, wall), [&mut spec, &mut given], &row, known.as_ref());
     Merged { spec, given, has_new_password }
+}
+
+fn merged_rights(own: &UserSpec, last: Option<&UserSpec>, row: &UserSpec) -> Rights {
+    let own = Rights::of_user(own);
+    let now = Rights::of_user(row);
+    match last {
+        Some(last) => own.merged(&Rights::of_user(last), &now),
+        // Without the source's last values, each right that the row lacks may be revoked.
+        None => own.clone().narrowed(&own, &now),
+    }
 }
 
 /// Returns the user's keys without those that the source has removed, and with those that it has added.

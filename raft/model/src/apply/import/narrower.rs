@@ -1,4 +1,5 @@
-//! Lets a source's restriction replace an admin's wider value of the same field (protocol rule 3.5).
+//! Lets a source's restriction replace an admin's wider value of the same field below feature level
+//! `IMPORT_REVOCATIONS`. From that level on, `rights.rs` decides.
 
 use crate::apply::narrowing;
 use crate::{Rule, State, User, UserSpec, WallTime, merge};

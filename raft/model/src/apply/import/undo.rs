@@ -67,7 +67,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     if scope.state.origin(&origin.username).is_none() {
         secret::forget_saved_secrets(scope, &SealedSecret::name_for(&origin.username));
     }
-    // A restored user with edits keeps the values that the undone run gave it as the source's.
+    // A restored user with edits keeps the source's values.
     if scope.state.origin(&origin.username).is_none_or(|now| done.is_some() && now.revision != 0) {
         scope.remove::<ImportedValues>(&origin.username);
     }
@@ -80,6 +80,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
 fn discard(scope: &mut Scope<'_>, source: &mut Source, user: &Arc<User>) -> CommandOutput {
     scope.remove::<Origin>(&user.username);
     scope.remove::<User>(&user.username);
+    scope.beside_budget(|scope| scope.remove::<crate::record::tenancy::StatusLock>(&user.username));
     root::forget_filesystem(scope, user);
     secret::remove_totp(scope, user);
     scope.without_events(|scope| account::user_changed(scope, Some(user), None));
@@ -124,6 +125,11 @@ fn restore_user(
         ImportState::InStep => scope.put(as_before(scope.state.user(&user.username)?.revision)),
         ImportState::TakenOver(first) => {
             scope.put(Origin { before: Some(first.clone()), ..as_before(scope.state.user(&user.username)?.revision) });
+        }
+        ImportState::EditedFrom(given) => {
+            // The revocations of the undone run are due again.
+            scope.put(ImportedValues { username: user.username.clone(), given: *given.clone() });
+            scope.put(as_before(0));
         }
         _ => scope.put(as_before(0)),
     }

@@ -6,7 +6,9 @@ use super::secret;
 use crate::apply::{Scope, dispatch};
 use crate::command::{BanCommand, Delete};
 use crate::event::RunTransition;
-use crate::{Command, CommandId, CommandOutput, ImportState, Phase, RecordKey, RecordOrigin, Reply, Source};
+use crate::{
+    Command, CommandId, CommandOutput, ImportState, ImportedGroup, Phase, RecordKey, RecordOrigin, Reply, Source,
+};
 
 /// The number of touched rows after which a batch ends.
 const SLICE_ROWS: u64 = 1_500;
@@ -66,7 +68,21 @@ fn restore(scope: &mut Scope<'_>, origin: &RecordOrigin, all: bool) -> Option<Co
         }
         None => delete(origin.key.clone()),
     };
-    dispatch(scope, CommandId::Unnumbered, &command).ok()
+
+    // A group that gets its edits back also needs the source's values of that time, or it would keep revoked rights.
+    let mut last = None;
+    if let RecordKey::Group(name) = &origin.key
+        && origin.standing == ImportState::EditedByHand
+        && !all
+    {
+        last = scope.state.imported_groups.get(name).map(|row| ImportedGroup::clone(row));
+    }
+
+    let done = dispatch(scope, CommandId::Unnumbered, &command).ok()?;
+    if let Some(row) = last {
+        scope.put(row);
+    }
+    Some(done)
 }
 
 fn delete(key: RecordKey) -> Command {

@@ -47,6 +47,7 @@ impl RecordRules for GroupSpec {
 
     /// Starts to pass the change on to the members, from the first one.
     fn cascade(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
+        crate::apply::import::before_group_change(scope, name, before, after);
         let passed_on =
             |group: &Self| group.is_active.then(|| GroupSpec { description: String::new(), ..group.clone() });
         if scope.state.members_after(name, None).next().is_none() {

@@ -2,10 +2,11 @@
 
 use super::RecordRules;
 use crate::apply::validate;
-use crate::{Refusal, RoleSpec};
+use crate::{PortalRight, Refusal, RoleSpec};
 
 impl RecordRules for RoleSpec {
     fn bounds(&self) -> Result<(), Refusal> {
+        validate::list("may_grant_portal", &self.may_grant_portal, PortalRight::NAMES.len(), 64)?;
         validate::text("description", &self.description, 0, validate::MAX_TEXT)
     }
 }

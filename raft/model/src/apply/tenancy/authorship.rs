@@ -14,6 +14,7 @@ pub(in crate::apply) fn record(scope: &mut Scope<'_>, change: Change<'_>) {
     if !applies(scope.state) {
         return;
     }
+    super::status_lock::record(scope, change);
     let (home, granted) = match change.spec.role {
         Some(_) => (home_mark(scope.state, change), granted(scope.state, change)),
         None => (None, None),

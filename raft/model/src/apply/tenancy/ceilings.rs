@@ -2,6 +2,7 @@
 
 use super::{Change, Writer};
 use crate::apply::validate::invalid;
+use crate::level::DELEGATION;
 use crate::{Ceilings, Name, Refusal, State, Transferred, User, UserSpec, WallTime};
 
 /// The fields of a user that count against [`Ceilings::amounts`], each with the unit of its numbers.
@@ -30,7 +31,9 @@ pub(super) fn check(state: &State, Change { writer, before, merged, now, .. }: C
         let rises = was.is_none_or(|was| was != 0 && (is == 0 || is > was));
         let left = u128::from(ceiling).saturating_sub(allotted[at] - u128::from(was.unwrap_or(0)));
         if ceiling != 0 && rises && (is == 0 || u128::from(is) > left) {
-            let why = format!("role {role} has a ceiling of {ceiling} {unit}, and {left} are left for this user");
+            let ceiling = amount(state, ceiling.into(), unit);
+            let left = if state.feature_level() >= DELEGATION { amount(state, left, unit) } else { left.to_string() };
+            let why = format!("role {role} has a ceiling of {ceiling}, and {left} are left for this user");
             return Err(invalid(field, format_args!("{why}: give a limit within that")));
         }
     }
@@ -55,14 +58,14 @@ fn check_used(state: &State, user: &User, after: Option<&UserSpec>, now: WallTim
         let covers = |other: &User| other.username != user.username && other.quota_size >= stored;
         let mut others = state.users_of_account(user.account).take(crate::apply::root::MAX_NESTED_HOMES);
         if kept < stored.min(user.quota_size) && !others.any(|other| covers(other)) {
-            return refuse("quota_size", format!("stores {stored} bytes"));
+            return refuse("quota_size", format!("stores {}", amount(state, stored.into(), "bytes")));
         }
     }
     let Transferred { upload, download } = state.transfer_usage(user, now).taken();
     let (used, kept) =
         (upload.saturating_add(download), after.map_or(0, |after| after.rules.transfer_quota.total_bytes));
     if ceilings.transfer_size != 0 && kept < used.min(user.rules.transfer_quota.total_bytes) {
-        return refuse("total_data_transfer", format!("has transferred {used} bytes"));
+        return refuse("total_data_transfer", format!("has transferred {}", amount(state, used.into(), "bytes")));
     }
     Ok(())
 }
@@ -75,5 +78,20 @@ pub(in crate::apply) fn check_counters(state: &State, by: Option<&Name>) -> Resu
             format_args!("role {role} has a ceiling, so only an admin without a role may reset the counters"),
         )),
         None => Ok(()),
+    }
+}
+
+/// Formats an amount for a refusal. A size is rounded down, so that a tenant can give out what it reads as left.
+fn amount(state: &State, number: u128, unit: &str) -> String {
+    const SIZE_UNITS: [(&str, u128); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
+
+    // The state holds the replies to requests, so old entries must get their old text.
+    let is_scaled = unit == "bytes" && state.feature_level() >= DELEGATION;
+    let Some((name, one)) = SIZE_UNITS.into_iter().find(|(_, one)| is_scaled && number >= *one) else {
+        return format!("{number} {unit}");
+    };
+    match number % one * 10 / one {
+        0 => format!("{} {name}", number / one),
+        tenths => format!("{}.{tenths} {name}", number / one),
     }
 }

@@ -24,11 +24,40 @@ pub(super) fn check(state: &State, change: Change<'_>) -> Result<(), Refusal> {
     };
     let limit = in_force(&unedited)?;
     check_mounts(merged, &PathEntries::of(merged), &limit)?;
+    let has_new_permissions = before.is_some_and(|user| *user.permissions != merged.permissions);
+    if writer == Writer::Tenant && has_new_permissions && state.feature_level() >= crate::level::BOUND_NAMES {
+        check_no_way_out(merged, &limit.permissions)?;
+    }
     // One group may restrict what another mounts.
     match before.filter(|user| writer == Writer::Tenant && user.groups != spec.groups) {
         Some(user) => check_mounts(merged, &limit, &in_force(&UserSpec { groups: user.groups.clone(), ..unedited })?),
         None => Ok(()),
     }
+}
+
+/// Refuses a first right to rename in the home, if a mount allows renames but no downloads. The user could then rename
+/// the files of others into its home.
+fn check_no_way_out(user: &UserSpec, limit: &Permissions) -> Result<(), Refusal> {
+    let renames = |list: &[Permission]| bits(list) & bits(&[Permission::RenameFiles]) != 0;
+    let renames_in_home = |permissions: &Permissions| {
+        permissions.iter().any(|(path, list)| user.rules.mount_of(path.as_bytes()).is_none() && renames(list))
+    };
+    if renames_in_home(limit) || !renames_in_home(&user.permissions) {
+        return Ok(());
+    }
+
+    for mount in user.rules.mounts.iter().filter(|mount| !mount.read_only) {
+        let top = &mount.virtual_path;
+        for path in user.permissions.keys().filter(|path| is_within(top, path)).chain([top]) {
+            let list = rights::rights_in(&user.permissions, path.as_bytes());
+            if renames(list) && bits(list) & bits(&[Permission::Download]) == 0 {
+                let why =
+                    format_args!("a rename into the home would fetch files that {path} does not let the user read");
+                return Err(invalid("permissions", why));
+            }
+        }
+    }
+    Ok(())
 }
 
 fn check_mounts(user: &UserSpec, new: &PathEntries, limit: &PathEntries) -> Result<(), Refusal> {

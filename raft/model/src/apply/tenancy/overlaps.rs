@@ -1,7 +1,7 @@
 //! Lists the overlaps between roles that exist, with the code that refuses new ones.
 
 use super::reach::{self, Overlap, Resident};
-use super::{applies, authorship};
+use super::{authorship, leftovers};
 use crate::record::tenancy::HomeChoice;
 use crate::{Name, Root, State, User};
 
@@ -21,19 +21,15 @@ impl State {
     pub fn overlaps_of(&self, user: &User) -> Vec<Overlap> {
         let resident = self.resident(user);
         let mounts = user.rules.mounts.iter().flat_map(|mount| reach::around_mount(self, resident, mount));
-        let left = user.role.as_ref().and_then(|_| reach::left_within(self, resident));
+        let may_have_leftovers = user.role.is_some() && !self.was_found_empty(user, resident.choice);
+        let left = if may_have_leftovers { reach::left_within(self, resident) } else { None };
         reach::around_home(self, resident).into_iter().chain(mounts).chain(left).collect()
     }
 
-    /// Returns an overlap of which an admin should hear after giving `user` its home, role or mounts.
-    pub fn notable_overlap(&self, user: &User) -> Option<Overlap> {
-        if !applies(self) {
-            return None;
-        }
-        let resident = self.resident(user);
-        let may_surprise = user.role.is_some() || resident.choice != HomeChoice::Named;
-        let reached = || reach::within(self, resident).or_else(|| reach::left_within(self, resident));
-        self.overlaps_of(user).into_iter().next().or_else(|| may_surprise.then(reached).flatten())
+    /// A tenant or a directory gets a former home of others only after a node has found it empty.
+    fn was_found_empty(&self, user: &User, choice: HomeChoice) -> bool {
+        let left = leftovers::of_others(self, &user.home, user.role.as_ref());
+        choice == HomeChoice::Claimed && left.is_some_and(|row| row.index < user.incarnation)
     }
 
     /// Returns the homes that equal or contain `place`, if they have users with a role, each with one such user.

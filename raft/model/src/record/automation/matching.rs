@@ -56,7 +56,7 @@ impl AutomationSpec {
             () if self.owner.iter().chain(&self.role).any(|role| event.role.as_ref() != Some(role)) => {
                 "role: the user had another role"
             }
-            () if !self.users.is_empty() && !self.users.contains(&event.username) => "users: it is another user",
+            () if !self.means(&event.username) => "users: it is another user",
             () if !self.has_group_of(user) => "groups: the user is in none of them",
             () if self.below(path).is_none() => "path: the file is in another folder",
             () if self.waits_for_arrivals() && is_temporary(&name) => "on: a temporary name never arrives",
@@ -76,13 +76,18 @@ impl AutomationSpec {
         path.strip_prefix(self.path.trim_end_matches('/').as_bytes())?.strip_prefix(b"/")
     }
 
+    /// Returns whether the filter of users takes the present holder of a name.
+    fn means(&self, username: &crate::Username) -> bool {
+        self.users.is_empty() || self.users.contains(username) && !self.replaced_users.contains(username)
+    }
+
     fn has_group_of(&self, user: Option<&User>) -> bool {
         self.groups.is_empty() || user.is_some_and(|user| user.groups.iter().any(|it| self.groups.contains(&it.group)))
     }
 
     pub fn selects(&self, user: &User) -> bool {
         self.owner.iter().chain(&self.role).all(|role| user.role.as_ref() == Some(role))
-            && (self.users.is_empty() || self.users.contains(&user.username))
+            && self.means(&user.username)
             && self.has_group_of(Some(user))
     }
 

@@ -1,7 +1,7 @@
 //! Tests that a source's revocations reach users whom an admin has edited, and that the edits stay.
 
 use flotilla_model::command::*;
-use flotilla_model::level::{ACCOUNTS, MERGES_IMPORTS};
+use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use flotilla_model::*;
 
 use super::user;
@@ -180,4 +180,87 @@ fn a_source_is_failing_until_a_round_succeeds() {
         assert_eq!(world.state.import_failure(&kept("old")).map(|row| row.reason.as_str()), failure);
     }
     assert!(imported_at(ACCOUNTS).step(RunStep::Report { failure: None }).is_err());
+}
+
+/// Returns `ann` after the source has given `last`, an admin has set `own`, and the source has changed to `now`.
+fn after_both_changed<T>(set: impl Fn(&mut UserSpec, T), [last, own, now]: [T; 3]) -> UserSpec {
+    let mut world = imported_at(IMPORT_REVOCATIONS);
+    world.import(&[], vec![row(|spec| set(spec, last))]);
+    world.edit(row(|spec| set(spec, own)).spec.into());
+    world.merge(row(|spec| set(spec, now)));
+    world.ann()
+}
+
+fn words(text: &str) -> Vec<String> {
+    text.split_whitespace().map(String::from).collect()
+}
+
+#[test]
+fn a_revoked_address_leaves_each_range_that_contains_it() {
+    for (values, left) in [
+        (["10.0.0.1", "10.0.0.1 10.0.0.3", "10.0.0.4"], "10.0.0.3 10.0.0.4"),
+        (["10.0.0.1 10.0.0.2", "10.0.0.0/8 ::1", "10.0.0.2"], "10.0.0.2 ::1"),
+        (["10.0.0.0/8", "10.1.0.0/16", "10.0.0.0/9"], "10.1.0.0/16"),
+        (["10.0.0.1 10.0.0.2", "", "10.0.0.2"], "10.0.0.2"),
+    ] {
+        let ann = after_both_changed(|spec, list| spec.filters.allowed_ip = list, values.map(words));
+        assert_eq!(ann.filters.allowed_ip, words(left), "broken promise P3: {values:?}");
+    }
+}
+
+#[test]
+fn shorter_hours_at_the_source_cut_an_edited_period() {
+    let period = |from_minute, to_minute| vec![AccessTime { day_of_week: 1, from_minute, to_minute }];
+    let values = [period(480, 1080), period(600, 1080), period(480, 720)];
+    let ann = after_both_changed(|spec, times| spec.rules.access_times = times, values);
+    assert_eq!(ann.rules.access_times, period(600, 720), "broken promise P3");
+}
+
+#[test]
+fn a_revoked_file_pattern_takes_the_edits_that_overlap_it() {
+    let only = |names: &str| vec![FilePatterns { path: "/".into(), allowed: words(names), ..FilePatterns::default() }];
+    let values = ["*.csv *.xml", "*.csv *.xml *.pdf pay*", "*.xml"].map(only);
+    let ann = after_both_changed(|spec, entries| spec.rules.file_patterns = entries, values);
+    assert_eq!(ann.rules.file_patterns, only("*.xml *.pdf"), "broken promise P3");
+}
+
+#[test]
+fn a_revoked_permission_leaves_an_admins_wildcard_entry() {
+    let with =
+        |path: &str, held| rights::Permissions::from([("/".into(), vec![Permission::Any]), (path.into(), vec![held])]);
+    let values = [with("/in", Permission::Any), with("/*/new", Permission::Upload), with("/in", Permission::List)];
+    let ann = after_both_changed(|spec, permissions| spec.permissions = permissions, values);
+    assert!(rights::rights_in(&ann.permissions, b"/in/new").is_empty(), "broken promise P3");
+    assert_eq!(rights::rights_in(&ann.permissions, b"/in"), [Permission::List], "broken promise P3");
+}
+
+#[test]
+fn the_end_of_a_suspension_restores_the_status_that_an_admin_has_set() {
+    for status in [Status::Enabled, Status::Disabled] {
+        let mut world = imported_at(IMPORT_REVOCATIONS);
+        let session = world.open(1, "ann").unwrap();
+        world.begin(0, 0).unwrap();
+        world.step(RunStep::Suspend { username: name("ann"), reason: "why".into(), locks_out: true }).unwrap();
+        assert_eq!(world.cut(session), Some(CutReason::UserDisabled));
+
+        world.edit(UserPatch { status: Some(status), max_sessions: Some(9), ..UserPatch::default() });
+        assert_eq!(world.state.user(&name("ann")).unwrap().status, Status::Disabled);
+
+        world.step(RunStep::Show).unwrap();
+        world.step(RunStep::Resume { username: name("ann") }).unwrap();
+        assert_eq!(world.state.user(&name("ann")).unwrap().status, status);
+    }
+}
+
+#[test]
+fn a_followed_import_has_stopped_once_its_round_is_overdue() {
+    let mut world = imported_at(IMPORT_REVOCATIONS);
+    world.step(RunStep::Follow { due_in_ms: Some(60_000) }).unwrap();
+    let due_at = world.state.followed_source(&kept("old")).unwrap().due_at;
+    let stopped = [due_at, due_at + 1].map(|now| world.state.import_has_stopped(&kept("old"), WallTime(now)));
+    assert_eq!(stopped, [false, true]);
+
+    world.step(RunStep::Follow { due_in_ms: None }).unwrap();
+    assert!(!world.state.import_has_stopped(&kept("old"), WallTime(due_at + 1)));
+    assert!(imported_at(IMPORT_REVOCATIONS - 1).step(RunStep::Follow { due_in_ms: None }).is_err());
 }

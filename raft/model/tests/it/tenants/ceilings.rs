@@ -41,7 +41,7 @@ fn a_limit_from_a_group_counts_and_cannot_be_left_behind() {
     set_ceilings(&mut world, 10);
     save(&mut world, "main", group(|group| group.settings.max_sessions = 8)).unwrap();
     world.create("ann", of("east", "ann", &["main"]));
-    assert_refused(by_east(&mut world, limited("bob", [3; 3])), "2 are left");
+    assert_refused(by_east(&mut world, limited("bob", [3; 3])), "2 sessions are left");
     assert_refused(by_east(&mut world, edit("ann", |patch| patch.groups = Some(Vec::new()))), "max_sessions");
 }
 

@@ -99,3 +99,15 @@ fn a_tenant_cannot_leave_the_group_that_restricts_and_keep_the_mount() {
     assert_refused(by_east(&mut world, edit("ann", |patch| patch.groups = Some(groups(&["open"])))), "mount /drop");
     by_east(&mut world, edit("ann", |patch| patch.groups = Some(Vec::new()))).unwrap();
 }
+
+#[test]
+fn a_tenant_opens_no_way_to_rename_files_out_of_a_drop_box() {
+    let at_home =
+        |list: &[Permission]| edit("ann", |patch| patch.permissions = Some([("/".into(), list.into())].into()));
+    let mut world = furnished(&["main"]);
+    save(&mut world, "main", plan(&[List, Upload, Permission::Rename])).unwrap();
+    by_operator(&mut world, at_home(&[List])).unwrap();
+
+    assert_refused(by_east(&mut world, at_home(&[Any])), "a rename into the home");
+    by_east(&mut world, at_home(&[List, Download, Upload])).unwrap();
+}

@@ -1,0 +1,50 @@
+//! The page that resets a user's password, also for admins who may change nothing else.
+
+use std::sync::Arc;
+
+use flotilla_api::ApiError;
+use flotilla_api::service::AppliedChange;
+use flotilla_api::service::checks::PasswordKind;
+use maud::html;
+
+use crate::context::Context;
+use crate::failure;
+use crate::reply::{Outcome, Page};
+use crate::ui::{self, Form};
+
+pub async fn show(cx: Arc<Context>) -> Outcome {
+    page(&cx, None).await
+}
+
+pub async fn reset(cx: Arc<Context>) -> Outcome {
+    let user_url = ui::url("/user", &[("name", cx.query("name"))]);
+    match try_reset(&cx).await {
+        Ok(change) => Ok(cx.changed(&change, "The password is changed.").at(user_url)),
+        Err(error) => page(&cx, Some(&failure::for_form(error)?)).await,
+    }
+}
+
+async fn try_reset(cx: &Context) -> Result<AppliedChange, ApiError> {
+    let password = cx.form.get("password").to_owned();
+    if password != cx.form.get("password_again") {
+        return Err(ApiError::field("password_again", "the two passwords differ"));
+    }
+    cx.service.reset_password(&cx.caller, cx.request_id(), cx.query("name"), password, PasswordKind::Clear).await
+}
+
+async fn page(cx: &Context, error: Option<&ApiError>) -> Outcome {
+    let (_, user) = cx.service.user(&cx.caller, cx.query("name"), false).await?;
+    let form = Form::new(&cx.form, error);
+    let content = html! {
+        form.card.narrow.form method="post" action=(cx.visit.target) {
+            h1 { "Reset the password of " (ui::text(&user.username)) }
+            (form.problem())
+            (form.field("password", "New password").required().password())
+            (form.field("password_again", "New password again").required().password())
+            small { "Sessions that were opened with the old password end. Keys, links and one-time codes stay." }
+            (cx.form_tokens())
+            div { (cx.submit("main", "Reset password")) }
+        }
+    };
+    Ok(Page::new("Reset password", content).with_error(error).into())
+}

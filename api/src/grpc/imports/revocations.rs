@@ -1,0 +1,88 @@
+//! Answers the part of `JudgeRows` that says what users lose by refused rows, and who must be suspended.
+
+use flotilla_auth::name;
+use flotilla_model::command::{ImportedUser, LostCredentials};
+use flotilla_model::level::IMPORT_REVOCATIONS;
+use flotilla_model::{PlannedRound, Unapplied, User, Username, codec};
+use flotilla_proto::admin::v1;
+use flotilla_proto::admin::v1::judge_rows_request::Credentials;
+
+use super::GrpcAdapter;
+use super::verdicts::mark;
+use crate::service::vault::PasswordMarker;
+
+/// The number of ways to read one password.
+const MAX_READINGS: usize = 8;
+
+impl GrpcAdapter {
+    /// Adds to `response` what a user of the source loses by a row that is not imported.
+    pub(super) async fn add_revocation(
+        &self,
+        round: &PlannedRound,
+        marker: &PasswordMarker,
+        row: Credentials,
+        response: &mut v1::JudgeRowsResponse,
+    ) {
+        let Ok(username) = name::username(&row.username) else { return };
+        let Some(user) = user_of_source(round, &username) else { return };
+
+        let mut narrowing = Vec::new();
+        if let Some(json) = &row.user_json {
+            let result = match self.service.refused_user(round, user, json, &row.untold_fields).await {
+                Ok(rights) => {
+                    let (narrows, result) = round.check_refused(user, &rights);
+                    if narrows {
+                        narrowing = codec::encode(&rights);
+                    }
+                    result
+                }
+                Err(error) => Err(round.doubt(user, &error.message)),
+            };
+            // If several rows have one name, a failure wins.
+            if result.is_err() || !response.checks.contains_key(&row.username) {
+                response.checks.extend(check_message(round, user, result).map(|check| (row.username.clone(), check)));
+            }
+        }
+
+        let readings = row.password_digests.iter().take(MAX_READINGS);
+        let marks = Vec::from_iter(readings.map(|digest| mark(marker, digest, username.as_str())));
+        let LostCredentials { keys, password } = round.trial.revocation(
+            user,
+            row.tells_keys.then_some(&row.public_keys[..]),
+            row.tells_password.then_some(&marks[..]),
+        );
+        if password || !keys.is_empty() || !narrowing.is_empty() {
+            response.revocations.push(v1::ImportRevocation {
+                username: row.username,
+                revision: user.revision,
+                public_keys: keys,
+                password,
+                narrowing,
+            });
+        }
+    }
+}
+
+/// Checks the user of a row, as if the row were imported.
+pub(super) fn check_imported(round: &PlannedRound, row: &ImportedUser, merges: bool) -> Option<v1::RevocationCheck> {
+    let user = user_of_source(round, &row.username).filter(|_| round.trial.feature_level() >= IMPORT_REVOCATIONS)?;
+    check_message(round, user, round.check_imported(user, row, merges))
+}
+
+fn user_of_source<'a>(round: &'a PlannedRound, username: &Username) -> Option<&'a User> {
+    let user: &User = round.trial.user(username)?;
+    round.trial.follows_source(&round.source, username).then_some(user)
+}
+
+fn check_message(round: &PlannedRound, user: &User, result: Result<(), Unapplied>) -> Option<v1::RevocationCheck> {
+    let is_suspended = user.is_suspended();
+    match result {
+        Ok(()) => {
+            round.trial.suspension(&user.username).map(|_| v1::RevocationCheck { is_suspended, ..Default::default() })
+        }
+        Err(Unapplied { reason, is_doubt, is_recorded }) => {
+            let is_closed = user.status == flotilla_model::Status::Disabled;
+            Some(v1::RevocationCheck { failure: reason, is_doubt, is_recorded, is_suspended, is_closed })
+        }
+    }
+}

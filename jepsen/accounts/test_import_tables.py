@@ -1,0 +1,233 @@
+"""A foreign table does not fail open: unused columns, dates, hashes, salts, and SFTPGo's web access."""
+
+import base64
+import csv
+import hashlib
+import itertools
+import json
+import os
+import re
+import shlex
+import subprocess
+import uuid
+from pathlib import Path
+
+import pytest
+from cluster import PROGRAM
+from databases import Sqlite
+from foreign_tables import PASSWORD, Table, as_csv, from_script
+from ftp_clients import PASSWORD as SFTPGO_PASSWORD
+from portal_cluster import Browser, Client, PortalCluster
+from sftpgo_source import Sftpgo
+
+SEEDS = range(int(os.environ.get("FLOTILLA_SEEDS", "10")))
+VECTORS = Path(__file__).parents[2] / "node/auth/tests/it/foreign.tsv"
+# With the portal, a login takes one request.
+PORTAL = ["--set", 'filters={"portal":["files"]}']
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    yield from PortalCluster(tmp_path_factory.mktemp("tables")).serve(nodes=1)
+
+
+@pytest.fixture
+def plan(cluster, tmp_path):
+    """Runs `flotilla import` as a script does, and checks its exit code."""
+    options = ["--source", uuid.uuid4().hex, "--endpoint", cluster.admins[0]]
+    options += ["--token-file", cluster.folder / "admin.token"]
+
+    def plan(*words, code=0, **streams):
+        streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE} | streams
+        done = subprocess.run([PROGRAM, "import", *words, *options], cwd=tmp_path, text=True, check=False, **streams)
+        assert done.returncode == code, done.stderr
+        return done
+
+    return plan
+
+
+def logs_in(cluster, name, password):
+    with Client(cluster) as client:
+        status = client.get("/files/", auth=(name, password)).status_code
+    assert status in (200, 401, 403)
+    return status == 200
+
+
+def offered(option, text):
+    return [word for offer in re.findall(f"`({option}.*?)`", text) for word in shlex.split(offer)]
+
+
+@pytest.mark.parametrize("options", [[], ["--field", "username=login"], ["--field", "password=pw"]])
+def test_an_error_does_not_show_the_first_row_of_a_file_without_a_header(plan, tmp_path, options):
+    (tmp_path / "old.csv").write_text("ann,Secret-1\nbob,Secret-2\n")
+
+    done = plan("csv", "old.csv", *options, code=1)
+
+    assert "Secret" not in done.stdout + done.stderr
+    assert "add a header" in done.stderr
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_no_column_is_dropped_in_silence_and_no_secret_is_shown(cluster, plan, tmp_path, seed):
+    table = Table(seed)
+    words = table.write(tmp_path)
+    stopped = plan(*words, code=4).stderr
+    assert f"expiration_date={table.start}" not in stopped
+
+    answers = offered("--without", stopped)
+    text = plan(*words, *answers)
+    data = plan(*words, *answers, "-o", "json").stdout
+    for column in table.unused:
+        assert column in answers or column in text.stderr
+    shown = {column["name"]: column["values"] for column in json.loads(data)["unused_values"]}
+    if table.state not in answers:
+        assert shown[table.state] == table.counts
+        assert all(f'"{value}" ({count})' in text.stdout for value, count in table.counts.items())
+
+    said = [stopped, text.stdout, text.stderr, data, plan(*words, "--suggest").stdout]
+    said.append(next(tmp_path.glob("*.plan")).read_text())
+    assert [secret for secret in table.secrets if re.search(rf"\b{re.escape(secret)}", " ".join(said))] == []
+
+    (tmp_path / "map").write_text(f'fields.status = {{ column = "{table.state}", yes = ["{table.open}"] }}')
+    answers += offered("--harmless", text.stderr)
+    assert "warning" not in plan(*words, *answers, *PORTAL, "--map", "map", "--apply").stderr
+    assert [logs_in(cluster, name, PASSWORD) for name in table.users[:2]] == [False, True]
+
+
+def test_a_name_that_suggests_a_secret_hides_words_and_dates(plan, tmp_path):
+    rows = [
+        {"login": f"s{at}", "password": "", "ftppass": word, "pwd2": word, "secret_answer": "12.03.1980", "tila": word}
+        for at, word in enumerate(["Sommer", "Sommer", "Tiger"])
+    ]
+    columns = json.loads(plan(*as_csv(tmp_path, rows), "-o", "json").stdout)["unused_values"]
+    assert [column["name"] for column in columns if column["values"]] == ["tila"]
+
+
+def test_no_hash_of_an_unknown_kind_becomes_a_password_in_silence(plan, tmp_path):
+    table = Table(0)
+    shapes = ["%s", "v2:%s", "{X9}%s", "1000|%s|ab", "0x%s"] * len(SEEDS)
+    rows = [{"login": f"h{at}", "password": shape % table.encoded()} for at, shape in enumerate(shapes)]
+    words = [*as_csv(tmp_path, rows), "-o", "json"]
+    assert "no hash;" not in plan(*words, code=4).stdout
+
+    done = plan(*words, "--password-format", "clear", "--skip-refused")
+    taken = json.loads(done.stdout)["passwords"]["clear text"]["users"]
+    assert f"{taken} of the clear passwords may be hashes" in done.stderr
+    assert not any(row["password"] in done.stdout + done.stderr for row in rows)
+
+
+def test_a_long_password_is_refused_by_its_length(plan, tmp_path):
+    rows = [{"login": "long", "password": "{bcrypt}" * 1100}]
+    assert "longer than 8192 bytes" in plan(*as_csv(tmp_path, rows), code=4).stdout
+
+
+def test_a_terminal_is_asked_once(cluster, plan, tmp_path):
+    (tmp_path / "old.csv").write_text("login,estado,baja,\nana,ACTIVO,\neva,INACTIVO,2020-01-01,n\n")
+    for answer, code in [(b"\n", 1), (b"y\n", 0)]:
+        keyboard, terminal = os.openpty()
+        os.write(keyboard, answer)
+        plan("csv", "old.csv", "--apply", "--skip-refused", code=code, stdin=terminal, stderr=terminal)
+        os.write(terminal, b"END\n")
+        with open(keyboard) as lines:
+            screen = "".join(itertools.takewhile(lambda line: "END" not in line, lines))
+        os.close(terminal)
+
+        assert screen.count("[y/N]") == 1
+        assert all(part in screen for part in ['"INACTIVO" (1)', "#4", "baja"]), screen
+        assert cluster.rest("GET", "users/eva").ok == (code == 0)
+
+
+@pytest.mark.parametrize(
+    ("column", "open_ones"),
+    [("valid_from", ["never", "past"]), ("LockoutEnd", ["never", "past"]), ("valid_to", ["never", "future", "last"])],
+)
+def test_the_offered_field_keeps_the_meaning_of_a_date(cluster, plan, tmp_path, column, open_ones):
+    dates = {"never": "", "past": "2020-01-01", "future": "2098-01-01", "last": "9999-12-31 23:59:59.9999999 +00:00"}
+    rows = [{"login": column + name, "password": PASSWORD, column: date} for name, date in dates.items()]
+    words = [*as_csv(tmp_path, rows), *PORTAL, "--password-format", "clear", "--apply"]
+    plan(*words, *offered("--field", plan(*words, code=4).stderr))
+    assert [name for name in dates if logs_in(cluster, column + name, PASSWORD)] == open_ones
+
+
+def test_the_answer_about_a_column_does_not_drop_the_field_of_its_name(plan, tmp_path):
+    words = [*as_csv(tmp_path, [{"login": "ida", "status": "gold", "frei": "n"}]), "--field", "status=frei"]
+    answer = offered("--(?:without|harmless)", plan(*words, code=4).stderr)
+    assert "0 enabled, 1 disabled" in plan(*words, *answer).stdout
+
+
+def test_a_foreign_hash_admits_its_password_and_not_itself(cluster, plan, tmp_path):
+    vectors = list(csv.DictReader(VECTORS.read_text().splitlines(), delimiter="\t"))
+    vectors += [{"name": name, "password": PASSWORD, "hash": f"{{{name}}}{PASSWORD}"} for name in ["noop", "PLAIN"]]
+    words = as_csv(tmp_path, [{"login": one["name"], "password": one["hash"]} for one in vectors])
+    plan(*words, *PORTAL, "--password-format", "clear", "--skip-refused", "--apply")
+    assert [one["name"] for one in vectors if logs_in(cluster, one["name"], one["hash"])] == []
+    assert [one["name"] for one in vectors if not logs_in(cluster, one["name"], one["password"])] == []
+
+
+def test_guacamoles_first_user_logs_in(cluster, plan, tmp_path):
+    # Guacamole's 002-create-admin-user.sql has these values.
+    digest = "CA458A7D494E3BE824F5E1E175A1556C0F8EEF2C2D7DF3633BEC4A29C4411960"
+    salt = "FE24ADC5E11E2B25288D1704ABE67A79E342ECC26064CE69C5B3177795A82264"
+    script = f"""CREATE TABLE t (name text, password_hash blob, password_salt blob);
+        INSERT INTO t VALUES ('raw', x'{digest}', x'{salt}'), ('exported', '\\x{digest}', '\\x{salt.lower()}'),
+        ('unsalted', x'{hashlib.sha256(b"guacadmin").hexdigest()}', NULL)"""
+    words = [*from_script(tmp_path, script), *PORTAL, "--password-format", "sha256", "--skip-refused"]
+    assert "--salt-order" in plan(*words).stderr
+
+    plan(*words, "--salt-order", "guacamole", "--apply")
+    assert all(logs_in(cluster, name, "guacadmin") for name in ["raw", "exported", "unsalted"])
+
+
+@pytest.mark.parametrize("order", ["salt-password", "password-salt"])
+def test_a_salt_in_another_column_counts_also_in_a_refused_row(cluster, plan, tmp_path, order):
+    functions = ["md5", "sha1", "sha256", "sha512"]
+    rows = []
+    for function, salt in itertools.product(functions, [b"Zq7", b"$\xff\0 "]):
+        parts = {"salt": salt, "password": PASSWORD.encode()}
+        digest = hashlib.new(function, b"".join(parts[part] for part in order.split("-"))).hexdigest()
+        rows.append({"login": f"{order}{len(rows)}", "pw": digest, "sal": base64.b64encode(salt).decode(), "uid": ""})
+    options = [*PORTAL, "--password-format", ",".join(functions), "--salt-order", order, "--skip-refused", "--apply"]
+    options += ["--field", "password_salt=sal", "--unit", "password_salt=base64"]
+    plan(*as_csv(tmp_path, rows), *options)
+
+    rows[0]["uid"] = "no number"
+    plan(*as_csv(tmp_path, rows), *options)
+    for row in rows:
+        assert [logs_in(cluster, row["login"], typed) for typed in [row["pw"], PASSWORD]] == [False, True], row
+
+
+@pytest.mark.parametrize("has_database", [False, True])
+def test_sftpgos_web_access_is_named_and_never_widened(cluster, tmp_path, has_database):
+    old = Sftpgo(cluster, tmp_path)
+    if has_database:
+        old.database = Sqlite(tmp_path)
+        old.database.start()
+        old.database.sql("CREATE TABLE x_shares (share_id text); INSERT INTO x_shares VALUES ('secret-id')")
+    else:
+        old.dump["shares"] = [{"id": "secret-id"}]
+    free = old.user("free")
+    private = old.user("private", old.group("private", filters={"web_client": ["shares-disabled"]}))
+    denials = [{"denied_protocols": ["HTTP"]}, {"denied_login_methods": ["password"]}]
+    for at, filters in enumerate([*denials, {"web_client": ["write-disabled"]}]):
+        old.user(f"own{at}", filters=filters)
+        old.user(f"member{at}", old.group(f"g{at}", filters=filters))
+
+    def admitted(*words):
+        old.move_in(*words)
+        return [one["username"] for one in old.dump["users"] if logs_in(cluster, one["username"], SFTPGO_PASSWORD)]
+
+    def may_share(name):
+        with Browser(cluster) as browser:
+            assert browser.log_in(name).ok
+            return browser.get("/share/?kind=drop").ok
+
+    assert admitted() == []
+    said = old.plan_file.read_text()
+    assert "--web-access" in said and "shares are not imported" in said and "secret-id" not in said
+
+    assert admitted("--web-access") == [free, private]
+    assert [may_share(free), may_share(private)] == [True, False]
+    assert admitted("--web-access", "--without", "filters.web_client") == []
+
+    old.dump["ip_lists"].append({"type": 1, "ipornet": "198.51.100.0/29", "mode": 1, "protocols": 8})
+    assert admitted("--web-access") == []

@@ -1,0 +1,46 @@
+//! Plans the suspensions that a node asks for, within the bound of `--disable-at-most`, and their ends.
+
+use std::collections::BTreeMap;
+
+use flotilla_proto::admin::v1;
+use flotilla_sql_import::plan::{Entry, Verdict};
+
+use super::missing::Tally;
+use super::plan::Scope;
+
+/// The node's checks by user name. A user who neither has nor needs a suspension has none.
+#[derive(Default)]
+pub(super) struct Suspensions(BTreeMap<String, v1::RevocationCheck>);
+
+impl Suspensions {
+    /// Notes a row's check. If several rows have one name, a failure wins.
+    pub fn note(&mut self, username: &str, check: Option<v1::RevocationCheck>) {
+        if let Some(check) = check
+            && self.0.get(username).is_none_or(|earlier| earlier.failure.is_empty())
+        {
+            self.0.insert(username.to_owned(), check);
+        }
+    }
+
+    pub fn into_entries(self, tally: &Tally, scope: Scope) -> Vec<Entry> {
+        let new = self.0.values().filter(|check| !check.failure.is_empty() && !check.is_closed).count();
+        let is_within_bound = tally.allows(new as u64);
+
+        let mut entries = Vec::new();
+        for (username, check) in self.0 {
+            let v1::RevocationCheck { failure, is_doubt, is_recorded, is_suspended, is_closed } = check;
+            if failure.is_empty() {
+                if scope == Scope::Everything {
+                    entries.push(Entry::new(None, username, Verdict::Resume, "it keeps no revoked right".into()));
+                }
+            } else if is_closed || is_within_bound {
+                let entry = Entry::new(None, username, Verdict::Suspend, failure);
+                entries.push(Entry { writes_nothing: is_suspended && is_recorded, ..entry });
+            } else {
+                let entry = Entry::new(None, username, Verdict::Overdue, failure);
+                entries.push(Entry { writes_nothing: is_doubt || is_recorded, ..entry });
+            }
+        }
+        entries
+    }
+}

@@ -1,0 +1,108 @@
+//! Names the parts of the state that a dump in SFTPGo's format leaves out.
+
+use crate::State;
+
+const NEVER_DUMPED: [&str; 3] = [
+    "logins to the portal, users' last activity and SSH clients, retention runs, and postponed or failed hook calls",
+    "the cluster's settings and storages",
+    "events, nodes and the users' files",
+];
+
+impl State {
+    /// Describes all that a dump of this state leaves out, with one text for each kind.
+    pub fn left_out_of_dump(&self) -> Vec<String> {
+        // The pattern names every table, so that a new one does not compile until it is dumped or named.
+        let State {
+            // A dump has these, and the list entries among the bans.
+            users: _,
+            groups: _,
+            folders: _,
+            admins: _,
+            roles: _,
+            // These are counted.
+            tokens,
+            accounts,
+            secrets,
+            totps,
+            ssh_authorities,
+            automations,
+            links,
+            sources,
+            directory_users,
+            directory_links,
+            authorships,
+            reserved_names,
+            status_locks,
+            transfer_usages,
+            uploads,
+            moves,
+            pending_actions,
+            bans,
+            // These belong to the sessions.
+            sessions: _,
+            visits: _,
+            // These belong to the automations.
+            job_blocks: _,
+            lane_runs: _,
+            automation_marks: _,
+            // These belong to the import sources.
+            origins: _,
+            record_origins: _,
+            imported_values: _,
+            import_failures: _,
+            imported_groups: _,
+            suspensions: _,
+            followed_sources: _,
+            // `NEVER_DUMPED` names these.
+            portal_users: _,
+            activities: _,
+            ssh_clients: _,
+            retention_runs: _,
+            action_blocks: _,
+            settings: _,
+            storages: _,
+            history: _,
+            lost_periods: _,
+            nodes: _,
+            // These are bookkeeping that means nothing in another cluster.
+            meta: _,
+            answered_requests: _,
+            marked_requests: _,
+            answered_numbers: _,
+            dead_epochs: _,
+            last_batches: _,
+            group_updates: _,
+            indices: _,
+        } = self;
+
+        let own_secrets = self.secrets().count();
+        let counted = [
+            (tokens.len(), "tokens and API keys: make them anew"),
+            (self.live_sessions().count(), "sessions: clients log in again"),
+            (
+                accounts.len(),
+                "accounts with what is counted as stored: a scan counts it anew (loaddata with scan-quota=1)",
+            ),
+            (own_secrets, "sealed secrets, host keys among them: `flotilla backup save` keeps them"),
+            (secrets.len() - own_secrets, "sealed secrets of single records, such as the credentials of their stores"),
+            (totps.len(), "enrolments for one-time codes: set them up again"),
+            (ssh_authorities.len(), "SSH authorities with their revocations: add them again"),
+            (automations.len(), "automations with their jobs: add them again"),
+            (links.len(), "links for guests: their owners make new ones"),
+            (sources.len(), "import sources: their records are loaded as local ones, which follow no source"),
+            (directory_users.len(), "records of what a directory last gave a user"),
+            (directory_links.len(), "bindings of user names to directory entries"),
+            (authorships.len(), "records of whether a tenant or an operator chose a user's home and rights"),
+            (reserved_names.len(), "user names that are reserved for a role"),
+            (status_locks.len(), "records that an operator, and not a tenant, has disabled a user"),
+            (transfer_usages.len(), "counters of transfer quotas"),
+            (uploads.len(), "accounts with unfinished uploads: clients send them again"),
+            (moves.len(), "moves of homes"),
+            (pending_actions.len(), "hook calls that are still owed"),
+            (bans.rows().filter(|ban| ban.automatic.is_some()).count(), "automatic bans"),
+        ];
+
+        let present = counted.into_iter().filter(|(count, _)| *count > 0);
+        present.map(|(count, what)| format!("{count} {what}")).chain(NEVER_DUMPED.map(String::from)).collect()
+    }
+}
