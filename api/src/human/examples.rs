@@ -128,8 +128,14 @@ pub fn permission_flaw(path: &str, filled: Filled<'_>) -> Option<String> {
 
 /// Says why a path that is taken literally hardly names the meant folder.
 pub fn folder_flaw(path: &str, filled: Filled<'_>) -> Option<String> {
-    let name = filled.components(path).into_iter().find(|name| !is_ordinary(name) || encloses_word(name))?;
-    Some(format!("is no pattern or list, so it matches only a folder that is named {name:?}"))
+    let names = filled.components(path);
+    if let Some(name) = names.iter().find(|name| !is_ordinary(name) || encloses_word(name)) {
+        return Some(format!("is no pattern or list, so it matches only a folder that is named {name:?}"));
+    }
+
+    let last = names.last()?;
+    has_file_ending(&format!("/{last}"))
+        .then(|| format!("applies only inside a folder that is named {last:?}, not to a file"))
 }
 
 /// Says which part of a home, a prefix or another place looks like a placeholder, and stays text.
@@ -208,6 +214,15 @@ mod tests {
             assert_eq!(place_flaw(path, Filled::TEMPLATE), None, "{path}");
         }
         assert_eq!(permission_flaw("/ann@example.com", Filled::Names(&["ann@example.com"])), None);
+    }
+
+    #[test]
+    fn a_path_that_is_named_like_a_file_gets_a_warning() {
+        for path in ["/a.exe", "/in/a.csv", "/in/%username%.csv"] {
+            assert!(permission_flaw(path, Filled::TEMPLATE).is_some(), "{path}");
+            assert!(folder_flaw(path, Filled::TEMPLATE).is_some(), "{path}");
+        }
+        assert_eq!(folder_flaw("/ann@example.com", Filled::Names(&["ann@example.com"])), None);
     }
 
     #[test]
