@@ -1,9 +1,11 @@
 """Imports and dumps say whose files become reachable, and a back office gets the files that it collects."""
 
 import json
+import subprocess
 
 import pytest
 from automations import Automation
+from cluster import PROGRAM
 from ftp_cluster import FtpCluster
 from logins import Console, new_admin
 from processes import soon
@@ -24,6 +26,11 @@ def plan(cluster, folder, **sections):
 
 def load(cluster, *users):
     return ok(cluster.rest("POST", "loaddata", {"version": 16, "users": users})).text
+
+
+def warnings_of(cluster, *words):
+    line = [PROGRAM, *words, "--endpoint", cluster.admins[0], "--token-file", cluster.folder / "admin.token"]
+    return subprocess.run(line, capture_output=True, text=True, timeout=60, check=True).stderr
 
 
 def test_a_plan_names_the_owner_of_a_home(cluster, user, tmp_path):
@@ -105,3 +112,18 @@ def test_a_back_office_that_shares_the_home_gets_a_renamed_file(cluster, user_wi
     client.rename("order.tmp", "order.checked")
     client.rename("order.checked", "order.csv")
     soon((inbox.path / "order.csv").exists, 10)
+
+
+@pytest.mark.parametrize(("name", "target"), [("named", "folder:named/%username%"), ("seen", "/m/%username%")])
+def test_an_automation_names_the_readers_of_a_target_that_its_user_has_mounted(cluster, user, name, target):
+    cluster.cli("folder", "add", name, "--mapped-path", f"{user.home}-{name}")
+    cluster.cli("group", "add", name, "--mount", f"{name}=/m", "--permission", "/m=list,download")
+    cluster.cli("user", "add", f"{name}-reader", "--no-password", "--group", name)
+    cluster.cli("user", "update", user.name, "--group", name)
+    options = [name, "--on", "arrival", "--user", user.name, "--copy-to", target]
+
+    for flags in [["--dry-run"], []]:
+        output = warnings_of(cluster, "automation", "add", *options, *flags)
+        assert f"{name}-reader can reach all files in {user.home}-{name}, among them those of {user.name}" in output
+
+    assert "can reach" not in warnings_of(cluster, "automation", "update", name, "--min-size", "1B")

@@ -40,7 +40,7 @@ impl Changed {
             })),
             Changed::Automation(name) => {
                 let automation = state.record::<AutomationSpec>(name).into_iter();
-                let delivering = automation.filter(|row| row.spec.destinations().any(|to| to.folder.is_some()));
+                let delivering = automation.filter(|row| row.spec.destinations().next().is_some());
                 Box::new(delivering.flat_map(|row| state.users_selected_by(&row.spec)))
             }
         }

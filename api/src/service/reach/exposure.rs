@@ -76,7 +76,7 @@ impl Exposures {
                     self.add_reader(before, user, &place, &had);
                     newcomers.entry((NewSide::Readers, place.root.clone())).or_default().push(user);
                 }
-                if place.has_own_files && !had.iter().any(|old| old.has_own_files && old.holds(&place.root)) {
+                if place.has_own_files && !had.iter().any(|old| old.has_all_files_of(&place)) {
                     newcomers.entry((NewSide::Owners, place.root)).or_default().push(user);
                 }
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::merge::has_placeholder;
-use crate::{Destination, Mount, Name, Permission, Root, State, User, rights};
+use crate::{Automation, Destination, Mount, Name, Permission, Root, State, User, rights};
 
 /// A folder, with its subfolders, as it concerns one user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,8 @@ pub struct Place {
     pub has_own_files: bool,
     /// Whether it is a part of a virtual folder that goes by the user's name.
     pub goes_by_name: bool,
+    /// The automation that delivers the user's files there.
+    pub filled_by: Option<Name>,
 }
 
 impl Place {
@@ -32,6 +34,13 @@ impl Place {
         self.holds(&other.root) && other.rights.iter().all(allows) && (shows_names || !other.has_retention)
     }
 
+    /// Returns whether this place has all files of the user that `other` has. An automation brings files from
+    /// elsewhere, so its target is new even within a folder that the user can fill itself.
+    pub fn has_all_files_of(&self, other: &Place) -> bool {
+        let has_same_source = other.filled_by.is_none() || other.filled_by == self.filled_by;
+        self.has_own_files && has_same_source && self.holds(&other.root)
+    }
+
     pub fn holds(&self, root: &Root) -> bool {
         self.root == *root || self.root.contains(root)
     }
@@ -44,24 +53,26 @@ impl Place {
 impl State {
     /// Returns the user's home, its mounts, and the folders to which automations deliver its files.
     pub fn places_of(&self, user: &User) -> Vec<Place> {
-        let mut places = vec![Place {
-            root: user.home.clone(),
-            rights: rights_from(user, "/"),
-            has_retention: has_retention_in(user, None),
-            has_own_files: true,
-            goes_by_name: false,
-        }];
+        let mut places = vec![home_of(user)];
 
         for mount in &user.rules.mounts {
             places.extend(self.mounted_place(user, mount));
         }
 
         for automation in self.automations_near(user) {
-            if automation.spec.selects(user) {
-                places.extend(automation.spec.destinations().filter_map(|to| self.delivery_place(user, to)));
-            }
+            places.extend(self.targets_of(user, automation));
         }
         places
+    }
+
+    /// Returns the folders to which an automation delivers the user's files while it is enabled.
+    pub(crate) fn targets_of(&self, user: &User, automation: &Automation) -> Vec<Place> {
+        if !automation.spec.selects(user) {
+            return Vec::new();
+        }
+
+        let targets = automation.spec.destinations().filter_map(|to| self.delivery_place(user, to));
+        targets.map(|place| Place { filled_by: Some(automation.name.clone()), ..place }).collect()
     }
 
     fn mounted_place(&self, user: &User, mount: &Mount) -> Option<Place> {
@@ -79,16 +90,32 @@ impl State {
             has_retention: has_retention_in(user, Some(mount)),
             has_own_files: !mount.read_only || is_part,
             goes_by_name: folder.subpath.contains("%username%") || mount.subpath.contains(user.username.as_str()),
+            filled_by: None,
         })
     }
 
-    /// A destination in the user's view is no place of its own, because it lies in the home or in a mount.
     fn delivery_place(&self, user: &User, to: &Destination) -> Option<Place> {
         let subpath = undated_path(to).replace("%username%", user.username.as_str());
-        let mount = Mount { subpath, ..Mount::new(to.folder.clone()?, "/") };
+        let place = match &to.folder {
+            Some(folder) => self.mounted_place(user, &Mount { subpath, ..Mount::new(folder.clone(), "/") })?,
+            None => self.place_in_view(user, &subpath)?,
+        };
 
-        let place = self.mounted_place(user, &mount)?;
         Some(Place { rights: BTreeSet::new(), has_retention: false, ..place })
+    }
+
+    /// Returns the folder at a relative path of the user's view, unless it lies in a read-only mount.
+    fn place_in_view(&self, user: &User, path: &str) -> Option<Place> {
+        let absolute = format!("/{path}");
+        let Some((mount, within)) = user.rules.mount_of(absolute.as_bytes()) else {
+            return Some(Place { root: user.home.join(path).ok()?, ..home_of(user) });
+        };
+        if mount.read_only {
+            return None;
+        }
+
+        let subpath = format!("{}/{}", mount.subpath, str::from_utf8(within).ok()?);
+        self.mounted_place(user, &Mount { subpath: subpath.trim_matches('/').to_owned(), ..mount.clone() })
     }
 
     /// Returns whether the log says that an earlier user may have left files in a place that is new to `user`.
@@ -110,6 +137,17 @@ impl State {
 
         let mut near = [root.clone()].into_iter().chain(inside).chain(root.ancestors());
         near.find_map(|root| homes.get(&root)).map(|row| row.role.as_ref())
+    }
+}
+
+fn home_of(user: &User) -> Place {
+    Place {
+        root: user.home.clone(),
+        rights: rights_from(user, "/"),
+        has_retention: has_retention_in(user, None),
+        has_own_files: true,
+        goes_by_name: false,
+        filled_by: None,
     }
 }
 
