@@ -109,6 +109,7 @@ impl State {
             folders: self.folders.clone(),
             roles: self.roles.clone(),
             reserved_names: self.reserved_names.clone(),
+            former_deliveries: self.former_deliveries.clone(),
             status_locks: self.status_locks.clone(),
             sources: self.sources.clone(),
             origins: self.origins.clone(),

@@ -86,6 +86,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::FollowedSource>(),
     section::<crate::record::tenancy::ReservedName>(),
     section::<crate::record::tenancy::StatusLock>(),
+    section::<crate::record::tenancy::FormerDelivery>(),
 ];
 
 /// An error in reading a snapshot.

@@ -63,6 +63,7 @@ pub struct State {
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
     pub(crate) links: Table<crate::Link>,
     pub(crate) reserved_names: Table<crate::record::tenancy::ReservedName>,
+    pub(crate) former_deliveries: Table<crate::record::tenancy::FormerDelivery>,
     pub(crate) history: History,
     pub(crate) indices: Indices,
 }

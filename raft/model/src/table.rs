@@ -228,3 +228,4 @@ row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
 row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());
 row!(crate::record::tenancy::ReservedName, 60, reserved_names, Username, |row| row.username.clone());
 row!(crate::record::tenancy::StatusLock, 61, status_locks, Username, |row| row.username.clone());
+row!(crate::record::tenancy::FormerDelivery, 62, former_deliveries, crate::Selector, |row| row.users.clone());

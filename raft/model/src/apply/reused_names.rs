@@ -3,8 +3,8 @@
 use super::tenancy::Writer;
 use super::{Scope, validate};
 use crate::level::BOUND_NAMES;
-use crate::record::tenancy::ReservedName;
-use crate::{Automation, AutomationSpec, Effect, Name, Refusal, Selector, State, User, Username};
+use crate::record::tenancy::{FormerDelivery, ReservedName};
+use crate::{Automation, AutomationSpec, Destination, Effect, Name, Refusal, Selector, State, User, Username};
 
 /// Refuses a reserved name to a tenant or a directory. An operator may give it, and is warned of the files.
 pub(super) fn check(state: &State, writer: Writer, username: &Username, role: Option<&Name>) -> Result<(), Refusal> {
@@ -36,12 +36,49 @@ pub(super) fn user_created(scope: &mut Scope<'_>, username: &Username) {
 /// Reserves the name for the user's role, if files may lie in a folder of that name. Call this before a user may lose
 /// such a folder, because the files stay.
 pub(super) fn reserve(scope: &mut Scope<'_>, user: &User) {
-    let state = &*scope.state;
-    if state.feature_level() < BOUND_NAMES || !state.places_of(user).iter().any(|place| place.goes_by_name) {
+    if scope.state.feature_level() < BOUND_NAMES || !may_have_named_folder(scope.state, user) {
         return;
     }
 
     scope.put(ReservedName { username: user.username.clone(), role: user.role.clone(), index: scope.index });
+}
+
+/// Keeps the names reserved that an automation's targets go by. Call this before it is changed or removed.
+///
+/// A group or a role may have a million users. So one row stands for them, and [`reserve`] reads it when a user leaves.
+pub(super) fn reserve_for_automation(scope: &mut Scope<'_>, spec: &AutomationSpec) {
+    if scope.state.feature_level() < BOUND_NAMES || spec.destinations().next().is_none() {
+        return;
+    }
+
+    let has_named_target = spec.destinations().any(|to| has_username(scope.state, to));
+    for selector in spec.selectors() {
+        if let Selector::User(username) = &selector {
+            if let Some(user) = scope.get::<User>(username) {
+                scope.beside_budget(|scope| reserve(scope, &user));
+            }
+        } else if has_named_target {
+            scope.beside_budget(|scope| scope.put(FormerDelivery { users: selector, index: scope.index }));
+        }
+    }
+}
+
+fn has_username(state: &State, to: &Destination) -> bool {
+    let folder = to.folder.as_ref().and_then(|name| state.folders.get(name));
+    to.path.contains("%username%") || folder.is_some_and(|row| row.spec.subpath.contains("%username%"))
+}
+
+fn may_have_named_folder(state: &State, user: &User) -> bool {
+    let mut former = Selector::all_of(user).filter_map(|selector| state.former_deliveries.get(&selector));
+    if former.any(|row| row.index >= user.incarnation) {
+        return true;
+    }
+
+    // A disabled automation may have run before.
+    let disabled = state.all_automations_near(user).filter(|row| row.spec.is_disabled);
+    let mut places = state.places_of(user);
+    places.extend(disabled.flat_map(|automation| state.targets_of(user, automation)));
+    places.iter().any(|place| place.goes_by_name)
 }
 
 impl State {

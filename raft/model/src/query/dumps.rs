@@ -45,6 +45,7 @@ impl State {
             job_blocks: _,
             lane_runs: _,
             automation_marks: _,
+            former_deliveries: _,
             // These belong to the import sources.
             origins: _,
             record_origins: _,

@@ -165,12 +165,21 @@ impl AutomationSpec {
 }
 
 /// A set of users by which the automations are indexed.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Selector {
     All,
     Role(Name),
     Group(Name),
     User(Username),
+}
+
+impl Selector {
+    /// Returns the sets that a user is in.
+    pub(crate) fn all_of(user: &crate::User) -> impl Iterator<Item = Selector> {
+        let groups = user.groups.iter().map(|one| Selector::Group(one.group.clone()));
+        let own = [Selector::All, Selector::User(user.username.clone())];
+        own.into_iter().chain(groups).chain(user.role.clone().map(Selector::Role))
+    }
 }
 
 impl Spec for AutomationSpec {

@@ -64,6 +64,14 @@ pub(crate) struct ReservedName {
     pub index: crate::LogIndex,
 }
 
+/// A set of users for whom an automation may have filled folders of their names, before it was changed or removed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FormerDelivery {
+    pub users: crate::Selector,
+    /// The log index of the last such change. A user who was created later is not in the set.
+    pub index: crate::LogIndex,
+}
+
 /// Marks a user with a role whom an admin without a role has disabled.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StatusLock {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{RecordRules, display_name};
-use crate::apply::Scope;
 use crate::apply::validate::{self, invalid};
+use crate::apply::{Scope, reused_names};
 use crate::{AutomationSpec, Deadline, Destination, FolderSpec, GroupSpec, Lane, LaneRun, Name, NodeId};
 use crate::{RecordKind, Refusal, RoleSpec, Selector, State, Trigger, rights};
 
@@ -75,6 +75,8 @@ impl RecordRules for AutomationSpec {
 
     fn cascade(scope: &mut Scope<'_>, name: &Name, before: &Self, after: Option<&Self>) {
         let Some(row) = scope.state.record::<Self>(name).cloned() else { return };
+        reused_names::reserve_for_automation(scope, before);
+
         match after {
             None => scope.put(scope.state.lane(&row, Lane::Removed)),
             // A deadline counts only if it was in force at its time.

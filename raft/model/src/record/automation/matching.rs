@@ -135,14 +135,21 @@ impl Trigger {
 impl State {
     /// Returns the enabled automations that may concern a user. It reads only the index.
     pub fn automations_near<'a>(&'a self, user: &User) -> impl Iterator<Item = &'a Arc<Automation>> + use<'a> {
+        self.all_automations_near(user).filter(|row| !row.spec.is_disabled)
+    }
+
+    /// Like [`Self::automations_near`], with the disabled ones.
+    pub(crate) fn all_automations_near<'a>(
+        &'a self,
+        user: &User,
+    ) -> impl Iterator<Item = &'a Arc<Automation>> + use<'a> {
         let mut names = BTreeSet::new();
         if !self.indices.automations.is_empty() {
-            let groups = user.groups.iter().map(|one| Selector::Group(one.group.clone()));
-            let own = [Selector::All, Selector::User(user.username.clone())];
-            let selectors = own.into_iter().chain(groups).chain(user.role.clone().map(Selector::Role));
-            names.extend(selectors.filter_map(|selector| self.indices.automations.get(&selector)).flatten());
+            names.extend(
+                Selector::all_of(user).filter_map(|selector| self.indices.automations.get(&selector)).flatten(),
+            );
         }
-        names.into_iter().filter_map(|name| self.automations.get(name)).filter(|row| !row.spec.is_disabled)
+        names.into_iter().filter_map(|name| self.automations.get(name))
     }
 
     /// Returns the enabled automations that an event matches.

@@ -65,6 +65,61 @@ fn a_name_with_a_folder_stays_with_its_role() {
 }
 
 #[test]
+fn a_name_stays_with_its_role_after_the_automation_that_filled_its_folder() {
+    let to = |folder: &str, path: &str| Some(Destination { folder: Some(kept(folder)), path: path.into() });
+    let filters = [
+        AutomationSpec { users: vec![name("orders")], ..moves() },
+        AutomationSpec { groups: vec![kept("crew")], ..moves() },
+        AutomationSpec { role: Some(kept("west")), ..moves() },
+        moves(),
+    ];
+    let targets = [(to("archive", "/%username%"), true), (to("parts", "/"), true), (to("archive", "/all"), false)];
+
+    for filter in filters {
+        for (move_to, is_reserved) in targets.clone() {
+            let first = AutomationSpec { move_to, ..filter.clone() };
+            let endings = [
+                None,
+                Some(filter.clone()),
+                Some(AutomationSpec { users: vec![name("other")], ..first.clone() }),
+                Some(AutomationSpec { is_disabled: true, ..first.clone() }),
+            ];
+
+            for ending in endings {
+                let mut world = after_automation(first.clone(), ending.clone());
+                world.create("later", of("west", "west/later", &["crew"]));
+                by_operator(&mut world, edit("orders", |patch| patch.groups = Some(Vec::new()))).unwrap();
+                by_operator(&mut world, remove("orders")).unwrap();
+                by_operator(&mut world, remove("later")).unwrap();
+
+                let reply = world.run(answer("orders", of("east", "orders", &[])));
+                assert_eq!(reply.is_err(), is_reserved, "{first:?}, then {ending:?}");
+                if ending.is_none() {
+                    world.run(answer("later", of("east", "later", &[]))).unwrap();
+                }
+            }
+        }
+    }
+}
+
+/// Returns a cluster with the user `orders`, in which an automation was replaced by `ending`, or removed.
+fn after_automation(first: AutomationSpec, ending: Option<AutomationSpec>) -> World {
+    let mut world = scene();
+    folder(&mut world, "archive", "archive").unwrap();
+    folder(&mut world, "parts", "parts/%username%").unwrap();
+    save(&mut world, "crew", GroupSpec::default()).unwrap();
+    world.create("orders", of("west", "west/orders", &["crew"]));
+    save(&mut world, "collect", first).unwrap();
+
+    match ending {
+        Some(spec) => save(&mut world, "collect", spec).unwrap(),
+        None => world.run(AutomationSpec::delete(Delete { name: kept("collect"), expected_revision: None })).unwrap(),
+    };
+    world.state = State::from_snapshot(world.state.to_snapshot()).unwrap();
+    world
+}
+
+#[test]
 fn a_former_home_that_was_found_empty_is_no_overlap() {
     let mut world = scene();
     world.create("orders", of("west", "orders", &[]));
