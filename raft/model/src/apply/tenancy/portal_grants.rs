@@ -2,10 +2,12 @@
 
 use super::{Change, Writer};
 use crate::apply::validate::invalid;
-use crate::{Refusal, State, User};
+use crate::level::DELEGATION;
+use crate::record::portal::{NO_OPEN_LINKS, PortalRight};
+use crate::{Refusal, Rules, State, User};
 
 /// Refuses a tenant's change that adds any other right, or lifts a denial. A right that the user has already may stay.
-pub(super) fn check(state: &State, Change { writer, before, spec, .. }: Change<'_>) -> Result<(), Refusal> {
+pub(super) fn check(state: &State, Change { writer, before, spec, merged, .. }: Change<'_>) -> Result<(), Refusal> {
     if writer != Writer::Tenant {
         return Ok(());
     }
@@ -21,6 +23,32 @@ pub(super) fn check(state: &State, Change { writer, before, spec, .. }: Change<'
     }
     if exceeds_role || lifts_denial {
         return Err(invalid("portal", "only an admin without a role can grant it"));
+    }
+
+    match before {
+        Some(user) if state.feature_level() >= DELEGATION => check_groups(state, user, &merged.rules, grantable),
+        _ => Ok(()),
+    }
+}
+
+/// Refuses to leave a group whose denial restricts the user. `after` has the rules in force after the change.
+fn check_groups(state: &State, before: &User, after: &Rules, grantable: &[String]) -> Result<(), Refusal> {
+    // The tenant could grant its role's rights in a later change.
+    let mut open = after.clone();
+    open.portal.extend_from_slice(grantable);
+
+    for (membership, group) in state.active_groups(&before.groups) {
+        let mut denied = open.clone();
+        denied.web_client.extend_from_slice(&group.rules.web_client);
+
+        let gains_right = open.portal_rights().any(|right| !denied.portal_allows(right));
+        let gains_open_links = open.portal_allows(PortalRight::Links)
+            && denied.web_client_has(NO_OPEN_LINKS)
+            && !open.web_client_has(NO_OPEN_LINKS);
+        if gains_right || gains_open_links {
+            let why = format!("{} denies a part of the portal", membership.group);
+            return Err(invalid("groups", format_args!("{why}, so only an admin without a role may take a user out")));
+        }
     }
     Ok(())
 }

@@ -88,3 +88,40 @@ fn a_tenant_grants_only_what_its_own_role_may_and_lifts_no_denial() {
     by_operator(&mut world, rule(Rule::WebClient(vec!["write-disabled".into()]))).unwrap();
     assert_refused(by_east(&mut world, rule(Rule::WebClient(Vec::new()))), "only an admin without a role");
 }
+
+#[test]
+fn a_tenant_leaves_a_group_only_if_its_denial_restricts_nothing() {
+    // Each row has the group's denial, the user's own right, the right that the role may grant, and the outcome.
+    for (denial, own, grantable, may_leave) in [
+        ("shares-disabled", "links", "keys", false),
+        ("shares-disabled", "files", "links", false),
+        ("shares-without-password-disabled", "links", "keys", false),
+        ("write-disabled", "files", "keys", false),
+        ("shares-disabled", "files", "keys", true),
+        ("shares-without-password-disabled", "files", "keys", true),
+    ] {
+        for level in [level::PORTAL, level::DELEGATION] {
+            let mut world = scene_at(level);
+            if level == level::DELEGATION {
+                save(&mut world, "east", granting(grantable)).unwrap();
+            }
+            let denying = group(|group| {
+                group.rules.portal = vec!["links".into()];
+                group.rules.web_client = vec![denial.into()];
+            });
+            save(&mut world, "denying", denying).unwrap();
+            let mut ann = of("east", "ann", &["denying"]);
+            ann.rules.portal = vec![own.into()];
+            world.create("ann", ann);
+            by_east(&mut world, edit("ann", |patch| patch.description = Some("edited".into()))).unwrap();
+
+            let reply = by_east(&mut world, edit("ann", |patch| patch.groups = Some(Vec::new())));
+
+            if may_leave || level < level::DELEGATION {
+                reply.unwrap();
+            } else {
+                assert_refused(reply, "denying denies a part of the portal");
+            }
+        }
+    }
+}
