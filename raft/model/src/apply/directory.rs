@@ -2,7 +2,7 @@
 
 mod link;
 
-use super::{Scope, change_user, create_user, filesystem, replace_user, validate};
+use super::{Scope, change_user, create_user, filesystem, replace_user, tenancy, validate};
 use crate::command::{CreateUser, DirectoryAnswer, DirectoryCommand, ReplaceUser, UserChange, WithFilesystem};
 use crate::event::EventKind;
 use crate::{CommandOutput, DirectoryUser, HookCredentials, LogIndex, Refusal, Reply, Status, UserSpec, Username};
@@ -116,6 +116,9 @@ fn remember(
     credentials: HookCredentials,
 ) -> Result<(), Refusal> {
     let user = change_user::expect(scope, username, None)?;
+    let last = scope.state.last_answer(&user).map(|row| row.given.clone());
+    tenancy::revoke(scope, username, last.as_ref(), &given);
+
     let unedited_revision = if user.spec() == given { user.revision } else { 0 };
     scope.put(DirectoryUser {
         username: username.clone(),

@@ -27,6 +27,7 @@ pub(super) use self::edits::{before_edit, keep_disabled};
 pub(super) use self::groups::before_group_change;
 pub use self::merge::MergePreview;
 pub use self::preview::Difference;
+pub(super) use self::round::narrowed;
 pub use self::round::{PlannedRound, Unapplied};
 pub(super) use self::secret::forget_saved_secrets;
 pub(super) use self::suspension::user_enabled;
@@ -121,11 +122,11 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             store_and_report(scope, Source { phase: Phase::Changing, counts, ..source }, RunTransition::Shown)
         }
         (Phase::Staging, _) => Err(ImportRefusal::NotShown { staged: row.counts.created, of: row.to_create }.into()),
-        (Phase::Changing, RunStep::Change { user, revision }) => {
+        (Phase::Changing, RunStep::Change { user, revision }) => edits::revoking(scope, &user.username, |scope| {
             change::user(scope, source, user, *revision, UserSecrets::NONE)
-        }
+        }),
         (Phase::Changing, RunStep::ChangeWith { user, revision, secrets }) => {
-            change::user(scope, source, user, *revision, secrets)
+            edits::revoking(scope, &user.username, |scope| change::user(scope, source, user, *revision, secrets))
         }
         (Phase::Changing, RunStep::Disable { username, revision }) => {
             let done = change::disable(scope, source, username, *revision)?;
@@ -133,13 +134,15 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
             Ok(done)
         }
         (Phase::Changing, RunStep::Merge { user, revision, secrets }) => {
-            edits::merge(scope, source, user, *revision, secrets)
+            edits::revoking(scope, &user.username, |scope| edits::merge(scope, source, user, *revision, secrets))
         }
         (Phase::Changing, RunStep::Revoke { username, revision, revoked }) => {
             change::revoke(scope, source, username, *revision, revoked, None)
         }
         (Phase::Changing, RunStep::Narrow { username, revision, revoked, row }) => {
-            change::revoke(scope, source, username, *revision, revoked, Some(row.as_ref()))
+            edits::revoking(scope, username, |scope| {
+                change::revoke(scope, source, username, *revision, revoked, Some(row.as_ref()))
+            })
         }
         (Phase::Changing, RunStep::Resume { username }) => Ok(suspension::resume(scope, &source.name, username)),
         (Phase::Changing, RunStep::Finish) => {

@@ -8,6 +8,7 @@ mod mount_access;
 mod overlaps;
 mod portal_grants;
 mod reach;
+mod revocations;
 pub(super) mod status_lock;
 
 pub(super) use authorship::{confirm_home, record};
@@ -15,6 +16,7 @@ pub(super) use ceilings::{check_counters, check_removal};
 pub(super) use groups::{check_joined, is_tenants_doing};
 pub(super) use leftovers::{is_left_by, owner_after, release};
 pub use reach::Overlap;
+pub(super) use revocations::revoke;
 
 use crate::level::TENANTS;
 use crate::{Command, Refusal, State, User, UserSpec, Username, WallTime};

@@ -3,6 +3,7 @@
 mod edits;
 mod memory;
 mod records;
+mod tenants;
 
 use flotilla_model::command::*;
 use flotilla_model::event::EventKind;

@@ -6,7 +6,7 @@ mod mounts;
 mod names;
 mod random;
 mod reach;
-mod scene;
+pub mod scene;
 
 use flotilla_model::command::*;
 use flotilla_model::level::FEATURE_LEVEL;

@@ -54,6 +54,13 @@ impl State {
         merged
     }
 
+    /// Returns the fields in which the user's values in force have a right that a source has revoked.
+    pub(in crate::apply) fn retained_fields(&self, user: &User, last: &UserSpec, now: &UserSpec) -> Vec<&'static str> {
+        let in_force =
+            |spec: &UserSpec| self.with_inherited(user, UserSpec { role: user.role.clone(), ..spec.clone() });
+        retained(&in_force(&user.spec()), &in_force(last), &in_force(now))
+    }
+
     /// Returns the values in force, or `own` if its groups do not fit. Apply refuses to store such values.
     fn with_inherited(&self, user: &User, own: UserSpec) -> UserSpec {
         merge(&user.username, user.created_at, &own, |name| self.group_spec(name)).unwrap_or(own)

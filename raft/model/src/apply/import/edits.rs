@@ -2,12 +2,12 @@
 
 use super::merge::{Merged, merged};
 use super::secret;
-use crate::apply::{Scope, change_user, validate};
+use crate::apply::{Scope, change_user, tenancy, validate};
 use crate::command::{ImportedUser, UserSecrets};
 use crate::level::MERGES_IMPORTS;
 use crate::{
     CommandOutput, DirectoryUser, ImportedValues, LogIndex, MergedAnswer, Origin, PasswordDigest, Reply, Source,
-    Status, User, UserSpec,
+    Status, User, UserSpec, Username,
 };
 
 /// Stores the values of a user who is about to change, if they are still those of the last import.
@@ -27,6 +27,24 @@ pub(in crate::apply) fn keep_disabled(scope: &mut Scope<'_>, user: &User) {
         let given = UserSpec { status: Status::Enabled, ..row.given.clone() };
         scope.put(ImportedValues { username: user.username.clone(), given });
     }
+}
+
+/// Runs a step that takes a user's row. The row's revocations then also limit what the user's tenant may return to.
+pub(super) fn revoking(
+    scope: &mut Scope<'_>,
+    username: &Username,
+    step: impl FnOnce(&mut Scope<'_>) -> Reply,
+) -> Reply {
+    let last = scope.get::<ImportedValues>(username);
+    let done = step(scope)?;
+
+    if let Some(now) = scope.get::<ImportedValues>(username) {
+        tenancy::revoke(scope, username, last.as_ref().map(|row| &row.given), &now.given);
+    } else if let Some(user) = scope.get::<User>(username) {
+        // The row has replaced all edits.
+        tenancy::revoke(scope, username, None, &user.spec());
+    }
+    Ok(done)
 }
 
 pub(super) fn merge(

@@ -170,6 +170,6 @@ impl State {
 }
 
 /// Returns a user's own values without the rights that `last` gives and `now` does not.
-pub(super) fn narrowed(own: UserSpec, last: &UserSpec, now: &UserSpec) -> UserSpec {
+pub(in crate::apply) fn narrowed(own: UserSpec, last: &UserSpec, now: &UserSpec) -> UserSpec {
     Rights::of_user(&own).narrowed(&Rights::of_user(last), &Rights::of_user(now)).into_user(own)
 }

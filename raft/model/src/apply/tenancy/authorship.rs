@@ -34,7 +34,7 @@ pub(in crate::apply) fn confirm_home(scope: &mut Scope<'_>, UpdateUser { usernam
     }
 }
 
-fn store(scope: &mut Scope<'_>, row: Authorship) {
+pub(super) fn store(scope: &mut Scope<'_>, row: Authorship) {
     if row.home.is_none() && row.granted.is_none() {
         scope.remove::<Authorship>(&row.username);
     } else if scope.get::<Authorship>(&row.username).as_deref() != Some(&row) {
@@ -126,9 +126,13 @@ fn copy_changes<T: Clone + PartialEq>(
 
 /// Drops the entries that the tenant has changed where they concern no mount.
 fn forget_outside<T: PartialEq>(granted: &mut BTreeMap<String, T>, own: &BTreeMap<String, T>, mounts: &[Mount]) {
-    let concerns = |path: &str, mount: &Mount| {
+    granted.retain(|path, entry| own.get(path) == Some(&*entry) || concerns_mount(path, mounts));
+}
+
+/// Returns whether an entry's path can match a folder at, above or inside a mount.
+pub(super) fn concerns_mount(path: &str, mounts: &[Mount]) -> bool {
+    mounts.iter().any(|mount| {
         rights::components_match(path, mount.virtual_path.as_bytes())
             || rights::components_match(&path.to_lowercase(), mount.virtual_path.to_lowercase().as_bytes())
-    };
-    granted.retain(|path, entry| own.get(path) == Some(&*entry) || mounts.iter().any(|mount| concerns(path, mount)));
+    })
 }

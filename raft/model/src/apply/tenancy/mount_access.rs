@@ -9,7 +9,7 @@ use crate::apply::narrowing::bits;
 use crate::apply::validate::invalid;
 use crate::record::tenancy::PathEntries;
 use crate::rights::{self, Permissions};
-use crate::{FilePatterns, Permission, Refusal, Retention, State, UserSpec, merge};
+use crate::{FilePatterns, Permission, Refusal, Retention, State, User, UserSpec, merge};
 
 /// Holds the user's access in each mount against what it would be without the tenant's edits.
 pub(super) fn check(state: &State, change: Change<'_>) -> Result<(), Refusal> {
@@ -33,6 +33,15 @@ pub(super) fn check(state: &State, change: Change<'_>) -> Result<(), Refusal> {
         Some(user) => check_mounts(merged, &limit, &in_force(&UserSpec { groups: user.groups.clone(), ..unedited })?),
         None => Ok(()),
     }
+}
+
+/// Returns whether a stored user would pass [`check`] if `granted` were its entries without the tenant's edits.
+pub(super) fn fits(state: &State, user: &User, granted: &PathEntries) -> bool {
+    let in_force = |spec: &UserSpec| merge::merge(&user.username, 0, spec, |name| state.group_spec(name));
+    let own = user.spec();
+    let (Ok(held), Ok(limit)) = (in_force(&own), in_force(&granted.in_spec(&own))) else { return true };
+
+    check_mounts(&held, &PathEntries::of(&held), &PathEntries::of(&limit)).is_ok()
 }
 
 /// Refuses a first right to rename in the home, if a mount allows renames but no downloads. The user could then rename
