@@ -74,7 +74,7 @@ impl State {
         })
     }
 
-    /// Returns the credentials that the source has given to a user, and that its row has no more. `keys` are the row's.
+    /// Returns the credentials that a user loses by a row that is not imported. `keys` are the row's.
     /// `passwords` has a digest for each way to read the row's password. `None` says that the row does not tell.
     pub fn revocation(
         &self,
@@ -83,13 +83,21 @@ impl State {
         passwords: Option<&[PasswordDigest]>,
     ) -> LostCredentials {
         let given = self.imported_spec(user).public_keys;
-        let is_gone = |line: &&String| has_key(&given, line) && keys.is_some_and(|keys| !has_key(keys, line));
+        let now = keys.unwrap_or(&given);
+        let gone = Vec::from_iter(given.iter().filter(|line| !has_key(now, line)));
         let last = self.origin(&user.username).and_then(|origin| origin.password);
         let has_changed = last.zip(passwords).is_some_and(|(last, now)| !now.contains(&last));
-        LostCredentials {
-            keys: user.public_keys.iter().filter(is_gone).cloned().collect(),
-            password: has_changed && user.password_hash.is_some(),
+
+        // The row's new keys do not arrive, so they change no credential yet.
+        let is_lost = |line: &&String| is_lost_key(line, &given, now, has_changed || !gone.is_empty());
+        let mut lost = Vec::from_iter(user.public_keys.iter().filter(is_lost).cloned());
+        if lost.is_empty() {
+            return LostCredentials { keys: lost, password: has_changed && user.password_hash.is_some() };
         }
+
+        // The run also forgets what the user has lost before. Otherwise each round would take its new keys.
+        lost.extend(gone.into_iter().filter(|line| !has_key(&user.public_keys, line)).cloned());
+        LostCredentials { keys: lost, password: has_changed }
     }
 }
 
@@ -107,10 +115,8 @@ pub(super) fn merged(state: &State, user: &User, wanted: &ImportedUser, wall: Wa
     let has_new_password = state.origin(&user.username).is_none_or(|origin| origin.password != wanted.password);
     spec.password_hash = if has_new_password { wanted.spec.password_hash.clone() } else { own.password_hash };
     spec.public_keys = merged_keys(own.public_keys, &last.public_keys, &row.public_keys);
-    // Whoever had a credential that the source has changed may have added keys in the portal.
-    if has_new_password || last.public_keys != row.public_keys {
-        spec.public_keys.retain(|line| !crate::is_own_key(line) || has_key(&row.public_keys, line));
-    }
+    let has_new_credentials = has_new_password || last.public_keys != row.public_keys;
+    spec.public_keys.retain(|line| !is_lost_key(line, &last.public_keys, &row.public_keys, has_new_credentials));
     given.public_keys.clone_from(&row.public_keys);
     // Only an admin ends an admin's disabling.
     if own.status == Status::Enabled {
@@ -143,6 +149,13 @@ fn merged_rights(own: &UserSpec, last: Option<&UserSpec>, row: &UserSpec) -> Rig
         // Without the source's last values, each right that the row lacks may be revoked.
         None => own.clone().narrowed(&own, &now),
     }
+}
+
+/// Returns whether a user loses a key if the source's keys change from `last` to `now`.
+/// Whoever had a credential that the source has changed may have added keys in the portal, so those go too.
+fn is_lost_key(line: &str, last: &[String], now: &[String], has_new_credentials: bool) -> bool {
+    let may_be_planted = has_new_credentials && crate::is_own_key(line);
+    !has_key(now, line) && (has_key(last, line) || may_be_planted)
 }
 
 /// Returns the user's keys without those that the source has removed, and with those that it has added.
