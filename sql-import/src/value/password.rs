@@ -42,8 +42,9 @@ pub(crate) fn read(cell: &[u8], formats: &[PasswordFormat], salt: &Salt) -> Resu
         PasswordForm::Known(_) => hash(bare)?,
         _ if stored::contains_hash(bare) => bail!("it has other text around a hash"),
         _ if formats.contains(&PasswordFormat::AllClear) => clear(text)?,
-        _ if labelled_clear(text) == Some("") => return Ok(None),
-        _ if let Some(password) = labelled_clear(text) => clear(password)?,
+        _ if let Some(password) = labelled_clear(text)? => {
+            return (!password.is_empty()).then(|| clear(&password)).transpose();
+        }
         _ if stored::kind_by_prefix(bare).is_some() => hash(bare)?,
         PasswordForm::UnknownHash => bail!("a hash of a kind that is not known{}", scheme_hint(bare)),
         _ if let Some(digest) = decoded(bare).and_then(|bytes| bare_digest(&bytes, formats, salt)) => digest?,
@@ -71,9 +72,22 @@ fn clear(text: &str) -> Result<Password> {
     Ok(Password::Clear(text.to_owned()))
 }
 
-fn labelled_clear(text: &str) -> Option<&str> {
-    let (scheme, password) = foreign::split_scheme(text)?;
-    super::is_among(scheme, &CLEAR_SCHEMES).then_some(password)
+/// Returns the password after a label such as `{PLAIN}`. Dovecot's label may name an encoding, as in `{PLAIN.B64}`.
+fn labelled_clear(text: &str) -> Result<Option<String>> {
+    let Some((label, rest)) = foreign::split_scheme(text) else { return Ok(None) };
+    let (scheme, encoding) = label.split_once('.').unwrap_or((label, ""));
+    if !super::is_among(scheme, &CLEAR_SCHEMES) {
+        return Ok(None);
+    }
+
+    let bytes = match encoding.to_ascii_uppercase().as_str() {
+        "" => return Ok(Some(rest.to_owned())),
+        "B64" | "BASE64" => STANDARD.decode(rest.trim_end()).ok(),
+        "HEX" => hex::decode(rest.trim_end()).ok(),
+        _ => None,
+    };
+    let password = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
+    password.context("it is labelled as a clear password, and cannot be decoded").map(Some)
 }
 
 fn decoded(text: &str) -> Option<Vec<u8>> {

@@ -93,6 +93,15 @@ fn no_text_that_may_be_a_hash_becomes_a_password_unless_all_are_said_to_be() {
 }
 
 #[test]
+fn an_encoded_clear_password_is_decoded_or_refused() {
+    let clear = "password_formats = ['clear']";
+    for cell in ["{PLAIN}secret", "{PLAIN.B64}c2VjcmV0", "{clear.base64}c2VjcmV0", "{PLAIN.HEX}736563726574"] {
+        assert_eq!(read("password", clear, cell)["clear"], "secret", "{cell}");
+    }
+    refused("password", clear, "{PLAIN.B64}!|{PLAIN.HEX}ff|{PLAIN.B32}ONSWG4TFOQ", "cannot be decoded");
+}
+
+#[test]
 fn homes_move_by_whole_components_and_the_longest_folder_wins() {
     let moved = "homes = { '/srv' = '/a', '/srv/ftp/' = '/b', '.' = '/c' }";
     same("home_dir", moved, "/srv/ftp/ann|/srv//ftp/ann/|/srv/ftp/%username%|/srv/ftp/ann/./in", "/b/ann");
