@@ -67,6 +67,13 @@ def test_a_lookup_finds_exactly_the_named_row(database):
     with pytest.raises(CommandFailed, match="several rows"):
         look_up("twin")
 
+    database.sql("DROP VIEW sftp; ALTER TABLE people ADD vigente int DEFAULT 1")
+    database.sql("CREATE VIEW sftp AS SELECT * FROM people")
+    assert json.loads(look_up("zoë o'hara")) == found
+    database.sql(person("closed", vigente=0))
+    with pytest.raises(CommandFailed, match="looks like a status"):
+        look_up("closed")
+
 
 def test_users_follow_a_view_and_outlast_its_faults(database, node):
     database.sql(person("ann") + person("bob", password=PASSWORD + "!") + person("brief") + person("idle"))

@@ -6,7 +6,7 @@ use flotilla_auth::stored;
 
 use crate::catalog::Catalog;
 use crate::fields::{self, CellType, FIELDS, Field};
-use crate::mapping::{Mapping, PasswordFormat, Rule};
+use crate::mapping::{Mapping, PasswordFormat, REPEATABLE_FIELD, Rule};
 use crate::row::{BoundField, Mapper, Outcome, Password, Row};
 use crate::unused::UnusedColumn;
 use crate::unused::values::{ColumnValues, ValueCounter};
@@ -98,7 +98,12 @@ impl<'a> Intake<'a> {
             mapping.fields.entry("password_salt".into()).or_default();
         }
         mapping.keys.as_deref().map_or(Ok(()), keys::check_template)?;
-        let is_named = |column: &String| mapping.fields.values().any(|rule| rule.column.as_ref() == Some(column));
+        let is_named = |column: &String| {
+            mapping
+                .fields
+                .values()
+                .any(|rule| rule.column.as_ref() == Some(column) || rule.more_columns.contains(column))
+        };
         let free: Vec<String> = columns
             .iter()
             .filter(|column| !is_named(column) && !is_listed(&mapping.without, column))
@@ -113,6 +118,11 @@ impl<'a> Intake<'a> {
             let Some(rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
             let at =
                 rule.column.as_ref().map(|name| position(&columns, name, &choices).context(field.name)).transpose()?;
+            for name in &rule.more_columns {
+                ensure!(field.name == REPEATABLE_FIELD, "{}: only {REPEATABLE_FIELD} takes more_columns", field.name);
+                let at = Some(position(&columns, name, &choices).context(field.name)?);
+                self.mapper.fields.push(BoundField { field, rule: rule.clone(), at });
+            }
             self.mapper.fields.push(BoundField { field, rule, at });
         }
         mapping.fields =
@@ -169,6 +179,24 @@ impl<'a> Intake<'a> {
         (self.take)(row)
     }
 
+    /// Returns the positions of the unused columns that the rows so far do not suffice to judge.
+    pub fn undecided_columns(&self) -> Vec<usize> {
+        self.unused.iter().filter(|column| column.needs_other_rows()).map(|column| column.at).collect()
+    }
+
+    /// Notes the cells at `positions` of a row that is not converted. Returns whether further rows are needed.
+    pub fn note_other_row(&mut self, username: &[u8], positions: &[usize], cells: &[Vec<u8>]) -> bool {
+        let username = String::from_utf8_lossy(username);
+        let mut needs_more = false;
+        for column in self.unused.iter_mut().filter(|column| column.needs_other_rows()) {
+            if let Ok(place) = positions.binary_search(&column.at) {
+                column.note(&cells[place], &username);
+                needs_more |= column.needs_other_rows();
+            }
+        }
+        needs_more
+    }
+
     pub fn finish(self) -> Layout {
         let mut layout = self.layout;
         layout.questions = self.unused.iter().filter_map(|column| column.question(&layout.mapping)).collect();
@@ -202,7 +230,7 @@ fn unused_salt(layout: &Layout) -> Option<String> {
     Some(format!("column {name:?} may hold salts: no salted digest matches its password without --salt-order"))
 }
 
-fn is_listed(names: &[String], column: &str) -> bool {
+pub(crate) fn is_listed(names: &[String], column: &str) -> bool {
     names.iter().any(|name| fields::normalize(name) == fields::normalize(column))
 }
 

@@ -8,6 +8,9 @@ use clap::ValueEnum;
 pub use flotilla_sftpgo::GroupOrder;
 use serde::{Deserialize, Deserializer, Serialize};
 
+/// The field that takes several columns, because a table may have both a start date and a lockout's end.
+pub const REPEATABLE_FIELD: &str = "disabled_until";
+
 /// Selects the rows to read, assigns columns to fields, and defines how their values are interpreted.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, deny_unknown_fields)]
@@ -66,6 +69,9 @@ pub struct Mapping {
 #[serde(default, deny_unknown_fields)]
 pub struct Rule {
     pub column: Option<String>,
+    /// Further columns for [`REPEATABLE_FIELD`]. Each of them can disable the user.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub more_columns: Vec<String>,
     /// A constant for the field, used if no column is mapped or the row's cell is empty. In a home path, `%username%`
     /// is replaced by the user name.
     pub value: Option<String>,

@@ -117,7 +117,8 @@ impl Summary {
         let assumed = assumed(&layout);
         let fields = layout.mapping.fields.into_iter().map(|(field, rule)| {
             let unit = rule.unit.map(|unit| format!(" in {unit}")).unwrap_or_default();
-            (field, rule.column.unwrap_or_else(|| format!("{:?}", rule.value.unwrap_or_default())) + &unit)
+            let first = rule.column.unwrap_or_else(|| format!("{:?}", rule.value.unwrap_or_default()));
+            (field, [vec![first], rule.more_columns].concat().join(" and ") + &unit)
         });
         let counts = <Verdict as clap::ValueEnum>::value_variants().iter().map(|verdict| (*verdict, 0)).collect();
         Summary {

@@ -116,6 +116,16 @@ impl UnusedColumn {
         }
     }
 
+    /// Returns whether only further rows can show that the cells so far close accounts.
+    pub fn needs_other_rows(&self) -> bool {
+        match self.by_name {
+            None => self.by_value.is_none() && !self.has_other_than_flags,
+            Some(RestrictionKind::Status | RestrictionKind::Permission) => self.by_value.is_none(),
+            Some(RestrictionKind::Shell) => self.by_value.is_some() && !self.has_login_shell,
+            Some(_) => false,
+        }
+    }
+
     /// Returns a message that asks the operator to map or exclude this column, if the column seems to restrict users.
     pub fn question(&self, mapping: &Mapping) -> Option<String> {
         let is_flag = self.by_name.is_none() && self.varies && !self.has_other_than_flags;

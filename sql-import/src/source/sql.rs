@@ -38,8 +38,9 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, 
     mapping.query = Some(query.clone());
     intake.layout.notes.extend(preset.and_then(Preset::note).map(Into::into));
     intake.begin(&columns, preset.map(Preset::mapping).unwrap_or_default())?;
+    let of_all = query.clone();
     let query = match only {
-        Some(_) => database.dialect.by_name(&query, &columns[intake.name_column().context("no column has the names")?]),
+        Some(_) => database.dialect.by_name(&query, &columns[name_column(intake)?]),
         None => query,
     };
     let query = database.bounded(&query).await?;
@@ -70,6 +71,40 @@ pub(super) async fn read(url: &str, preset: Option<Preset>, only: Option<&str>, 
         intake.row(number, &cells)?;
     }
     drop(rows);
+    if only.is_some() && number > 0 {
+        judge_unused_columns(&mut database, &of_all, &columns, intake).await?;
+    }
     database.close().await;
+    Ok(())
+}
+
+fn name_column(intake: &Intake<'_>) -> Result<usize> {
+    intake.name_column().context("no column has the names")
+}
+
+/// Reads the unused columns that one row cannot explain, so that a lookup asks what a plan would ask. For example, a
+/// flag counts as a status only if it differs between rows.
+async fn judge_unused_columns(
+    database: &mut Database,
+    query: &str,
+    columns: &[String],
+    intake: &mut Intake<'_>,
+) -> Result<()> {
+    let undecided = intake.undecided_columns();
+    if undecided.is_empty() {
+        return Ok(());
+    }
+
+    let name_at = name_column(intake)?;
+    let wanted = [&name_at].into_iter().chain(&undecided).map(|at| &columns[*at]);
+    let query = database.dialect.only_columns(query, wanted);
+    let query = database.bounded(&query).await?;
+
+    let mut rows = database.rows(&query);
+    while let Some(cells) = with_timeout(rows.try_next()).await?.context("the unused columns cannot be read")? {
+        if !intake.note_other_row(&cells[0], &undecided, &cells[1..]) {
+            break;
+        }
+    }
     Ok(())
 }

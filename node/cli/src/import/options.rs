@@ -4,7 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use flotilla_sql_import::mapping::{BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat, SaltOrder};
+use flotilla_sql_import::mapping::{
+    BlankKeys, DateOrder, GroupOrder, Mapping, PasswordFormat, REPEATABLE_FIELD, SaltOrder,
+};
 use flotilla_sql_import::source::Preset;
 
 use crate::failure::CliError;
@@ -208,9 +210,16 @@ impl MappingOptions {
         {
             let rule = mapping.fields.entry(field).or_default();
             (rule.column, rule.value) = (None, Some(value));
+            rule.more_columns.clear();
         }
-        for (field, column) in self.field.iter().cloned() {
-            mapping.fields.entry(field).or_default().column = Some(column);
+        for (at, (field, column)) in self.field.iter().enumerate() {
+            let rule = mapping.fields.entry(field.clone()).or_default();
+            if field == REPEATABLE_FIELD && self.field[..at].iter().any(|(earlier, _)| earlier == field) {
+                rule.more_columns.push(column.clone());
+            } else {
+                rule.column = Some(column.clone());
+                rule.more_columns.clear();
+            }
         }
         for (field, unit) in self.unit.iter().cloned() {
             mapping.fields.entry(field).or_default().unit = Some(unit);

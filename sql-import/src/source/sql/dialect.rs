@@ -62,9 +62,18 @@ pub(super) const SQLITE: Dialect = Dialect {
 impl Dialect {
     /// Quotes and escapes an identifier, or both parts of `schema.name`.
     pub fn quoted(&self, name: &str) -> String {
+        Vec::from_iter(name.split('.').map(|part| self.identifier(part))).join(".")
+    }
+
+    fn identifier(&self, name: &str) -> String {
         let quote = self.quote;
-        Vec::from_iter(name.split('.').map(|part| [quote, &part.replace(quote, &quote.repeat(2)), quote].concat()))
-            .join(".")
+        [quote, &name.replace(quote, &quote.repeat(2)), quote].concat()
+    }
+
+    /// Narrows a query to some of its columns.
+    pub fn only_columns<'a>(&self, query: &str, columns: impl Iterator<Item = &'a String>) -> String {
+        let columns = Vec::from_iter(columns.map(|column| self.identifier(column))).join(", ");
+        format!("SELECT {columns} FROM ({}\n) flotilla_all", query.trim_end().trim_end_matches(';'))
     }
 
     /// Narrows a query to the rows whose `column` holds one name. The name is not part of the text.
