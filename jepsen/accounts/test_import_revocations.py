@@ -390,3 +390,47 @@ def test_a_stopped_import_raises_an_alert_and_suspends_nobody(node, old):
 
     node.cli("import", "unfollow", old.name)
     assert listed(old)["phase"] == "done"
+
+
+@pytest.mark.parametrize("case", ["new date", "new role"])
+def test_a_new_row_under_an_old_name_inherits_nothing(node, old, case):
+    first, second = (old.add("roles", name)["name"] for name in ["first", "second"])
+    ann = old.user("ann", role=first)
+    row = old.dump["users"][-1]
+    old.move_in()
+    node.cli("user", "update", ann, "--max-sessions", 9)
+
+    if case == "new date":
+        # The cluster learns the date in a round that changes nothing.
+        row["created_at"] = 1_000
+        old.plan("--apply")
+        row.update(created_at=2_000, home_dir="/old/homes/new")
+    else:
+        old.dump["users"].remove(row)
+        old.plan("--apply")
+        old.dump["users"].append(row | {"role": second, "home_dir": "/old/homes/new"})
+
+    for options in [[], ["--overwrite", ann]]:
+        assert "a new user of this name" in old.plan("--apply", *options)["ann"]
+        here = node.get(f"users/{ann}")
+        assert (here["status"], here["role"], here["home_dir"]) == (0, first, f"{old.files}/homes/ann")
+
+    ok(node.rest("DELETE", f"users/{ann}"))
+    assert old.move_in()["ann"].startswith("create")
+    assert node.get(f"users/{ann}")["max_sessions"] == 0
+
+
+def test_a_follower_names_shared_homes_and_fails_for_a_lost_allow_list(node, old):
+    old.move_in()
+    old.user("lodger", home_dir="/old/homes/bystander")
+    connection = ["--endpoint", node.admins[0], "--token-file", node.folder / "admin.token"]
+    options = ["--source", old.name, "--home", f"/old={old.files}", "--apply", "--every=1s"]
+    node.spawn(old.name, PROGRAM, "import", *old.write(), *options, *connection)
+    try:
+        soon(lambda: f"note: {old.name}-lodger: " in (node.folder / f"{old.name}.log").read_text(), 20)
+
+        old.dump["ip_lists"].append({"type": 1, "ipornet": "192.0.2.1/32", "mode": 1, "protocols": 0})
+        old.write()
+        soon(lambda: "--without ip_lists" in listed(old)["failure"], 20)
+    finally:
+        node.kill(old.name)

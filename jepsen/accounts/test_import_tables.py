@@ -67,6 +67,33 @@ def test_an_error_does_not_show_the_first_row_of_a_file_without_a_header(plan, t
     assert "add a header" in done.stderr
 
 
+@pytest.mark.parametrize(("column", "field", "cells"), [("active", "status", "10"), ("is_deleted", "deleted", "01")])
+def test_a_lost_column_opens_no_account_until_its_loss_is_accepted(cluster, plan, tmp_path, column, field, cells):
+    ann, bob = (f"{name}-{field}" for name in ["ann", "bob"])
+    words = ["csv", "old.csv", "--apply", "--password-format=clear", *PORTAL]
+    table = tmp_path / "old.csv"
+    table.write_text(f"login,password,{column}\n{ann},Secret-1,{cells[0]}\n{bob},Secret-1,{cells[1]}\n")
+    plan(*words)
+
+    table.write_text(f"login,password\n{ann},Secret-2\n{bob},Secret-1\n")
+    for _ in range(2):
+        assert f"--without {field}" in plan(*words, code=4).stderr
+    assert logs_in(cluster, ann, "Secret-2")
+    assert not logs_in(cluster, bob, "Secret-1")
+
+    plan(*words, "--without", field)
+    plan(*words)
+    assert logs_in(cluster, bob, "Secret-1")
+
+
+def test_a_start_date_and_a_lockout_both_disable(plan, tmp_path):
+    (tmp_path / "old.csv").write_text("login,valid_from,LockoutEnd\nearly,2100-01-01,\nlocked,,2100-01-01\nfree,,\n")
+
+    done = plan("csv", "old.csv", "--field=disabled_until=valid_from", "--field=disabled_until=LockoutEnd")
+
+    assert "1 enabled, 2 disabled" in done.stdout
+
+
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_column_is_dropped_in_silence_and_no_secret_is_shown(cluster, plan, tmp_path, seed):
     table = Table(seed)

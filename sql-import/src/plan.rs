@@ -34,6 +34,9 @@ pub struct PlanHeader {
     #[serde(with = "hex")]
     pub sealed_key: Vec<u8>,
     pub skip_refused: bool,
+    /// The columns that close accounts, if the cluster has recorded others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub closing_columns: Option<crate::closing::Columns>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
@@ -88,6 +91,12 @@ pub struct Entry {
     /// Whether the entry only reports a suspension or an overdue revocation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub writes_nothing: bool,
+    /// The row's `created_at`, if the cluster has yet to record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_at: Option<u64>,
+    /// Whether the reason for a creation or a change says more than the fields.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_notes: bool,
 }
 
 impl Entry {
@@ -106,6 +115,8 @@ impl Entry {
             revocation: None,
             narrowing: Vec::new(),
             writes_nothing: false,
+            created_at: None,
+            has_notes: false,
         }
     }
 }
@@ -164,6 +175,8 @@ pub struct Plan {
     pub head: PlanHeader,
     pub summary: Summary,
     pub digest: [u8; 32],
+    /// Whether an entry has a `created_at`. This may also be true if none has.
+    pub may_have_dates: bool,
     file: File,
 }
 
@@ -174,8 +187,10 @@ impl Plan {
 
     fn read(file: File) -> Result<Plan> {
         let (mut digest, mut others) = (Sha256::new(), Vec::new());
+        let mut may_have_dates = false;
         for line in BufReader::new(&file).lines() {
             let line = line?;
+            may_have_dates = may_have_dates || line.starts_with(ENTRY_PREFIX) && line.contains("\"created_at\":");
             if others.len() < 2 {
                 digest.update(&line);
                 digest.update("\n");
@@ -187,7 +202,8 @@ impl Plan {
         let digest: [u8; 32] = digest.finalize().into();
         match &others[..] {
             [head, summary, written] if written.trim_matches('"') == hex::encode(digest) => {
-                Ok(Plan { head: serde_json::from_str(head)?, summary: serde_json::from_str(summary)?, digest, file })
+                let head = serde_json::from_str(head)?;
+                Ok(Plan { head, summary: serde_json::from_str(summary)?, digest, may_have_dates, file })
             }
             _ => bail!("the plan was cut off or edited: make a new one"),
         }

@@ -63,7 +63,7 @@ pub struct User {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) mounts: Vec<MountedPlace>,
     /// Unix milliseconds.
-    pub(crate) created_at: Option<u64>,
+    pub created_at: Option<u64>,
     pub password: Option<Password>,
     /// The home folder. `None` means the cluster's default, or an object store.
     pub home: Option<String>,

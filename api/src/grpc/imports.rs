@@ -6,7 +6,7 @@ mod verdicts;
 use std::sync::Arc;
 
 use flotilla_auth::name;
-use flotilla_model::command::{ImportedUser, LostCredentials, RunStep, UserSecrets};
+use flotilla_model::command::{ImportedUser, LostCredentials, MAX_NOTED_ROWS, RunStep, UserSecrets};
 use flotilla_model::level::{ACCOUNTS, IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use flotilla_model::{Name, Origin, Phase, Source, State, User, WallTime, check_plain_name, codec};
 use flotilla_proto::admin::v1;
@@ -51,6 +51,7 @@ impl Imports for GrpcAdapter {
         let login_hooks = Vec::from_iter(self.service.login_hooks().into_iter().filter(|name| name != source.as_str()));
         let merges = state.feature_level() >= MERGES_IMPORTS;
         let revokes_rights = state.feature_level() >= IMPORT_REVOCATIONS;
+        let closing_columns = state.closing_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
         let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
@@ -64,6 +65,7 @@ impl Imports for GrpcAdapter {
                 merges,
                 revokes_rights,
                 login_hooks,
+                closing_columns,
             },
         ))
     }
@@ -150,6 +152,10 @@ impl Imports for GrpcAdapter {
                 self.service.expect_rounds(&caller, &source, request.period_ms).await?;
                 StepsOutcome::default()
             }
+            Step::NoteColumns => {
+                let steps = vec![RunStep::NoteColumns(request.closing_columns)];
+                self.service.advance_run(&caller, &source, request.run, steps).await?
+            }
             _ => self.service.advance_run(&caller, &source, request.run, steps).await?,
         };
         Ok(self.run(&source, advanced))
@@ -168,7 +174,8 @@ impl GrpcAdapter {
             Step::Suspend | Step::NoteOverdue | Step::Resume => {
                 rows.into_iter().map(|row| suspension_step(step, row)).collect::<Result<_, _>>()?
             }
-            Step::Records | Step::Report | Step::Follow => Vec::new(),
+            Step::NoteRows => rows.chunks(MAX_NOTED_ROWS).map(noting_step).collect::<Result<_, _>>()?,
+            Step::Records | Step::Report | Step::Follow | Step::NoteColumns => Vec::new(),
             Step::Show => vec![RunStep::Show],
             Step::Finish => vec![RunStep::Finish],
             Step::Undo | Step::UndoAll => vec![RunStep::Undo { all: step == Step::UndoAll }; UNDO_STEPS_PER_CALL],
@@ -213,6 +220,14 @@ fn suspension_step(step: Step, row: v1::PlannedRow) -> Result<RunStep, ApiError>
         return Ok(RunStep::Resume { username });
     }
     Ok(RunStep::Suspend { username, reason: row.failure, locks_out: step == Step::Suspend })
+}
+
+fn noting_step(rows: &[v1::PlannedRow]) -> Result<RunStep, ApiError> {
+    let mut dates = Vec::new();
+    for row in rows {
+        dates.push((name::username(&row.username)?, row.created_at));
+    }
+    Ok(RunStep::NoteRows(dates))
 }
 
 fn source(text: &str) -> Result<Name, ApiError> {

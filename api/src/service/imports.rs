@@ -16,7 +16,7 @@ use flotilla_model::command::{ImportedUser, UserSecrets};
 use flotilla_model::level::{ACCOUNTS, IMPORTS};
 use flotilla_model::{LogIndex, Name, PasswordDigest, State};
 
-pub(crate) use self::plan::{Verdict, is_adopted, merge_verdict, verdict};
+pub(crate) use self::plan::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 pub(crate) use self::run::{StepsOutcome, stale};
 use super::checks::PasswordKind;
 use super::input::UserInput;

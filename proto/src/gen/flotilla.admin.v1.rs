@@ -11065,7 +11065,7 @@ pub struct PreparePlanRequest {
     #[prost(string, tag = "1")]
     pub source: ::prost::alloc::string::String,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreparePlanResponse {
     #[prost(message, optional, tag = "1")]
     pub base: ::core::option::Option<PlanBase>,
@@ -11087,6 +11087,12 @@ pub struct PreparePlanResponse {
     /// Whether the cluster merges edited groups, takes rights away by refused rows and records, and suspends users.
     #[prost(bool, tag = "9")]
     pub revokes_rights: bool,
+    /// The columns by which the source has closed accounts so far, by field.
+    #[prost(btree_map = "string, string", tag = "10")]
+    pub closing_columns: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// A role, folder, group or address list entry.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11149,6 +11155,9 @@ pub mod judge_rows_request {
         /// Lets the row override manual edits.
         #[prost(bool, tag = "3")]
         pub overwrite: bool,
+        /// When the source has created the row, in milliseconds since 1970-01-01 UTC. 0 means that it does not say.
+        #[prost(uint64, tag = "4")]
+        pub created_at: u64,
     }
     /// What a row that cannot be imported says about its user's credentials.
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -11238,6 +11247,12 @@ pub struct RowVerdict {
     /// Absent if the user neither has nor needs a suspension.
     #[prost(message, optional, tag = "11")]
     pub check: ::core::option::Option<RevocationCheck>,
+    /// For a conflict: whether the row has replaced that of the user here. The plan then disables that user.
+    #[prost(bool, tag = "12")]
+    pub is_another_user: bool,
+    /// Whether the cluster has yet to record the row's created_at.
+    #[prost(bool, tag = "13")]
+    pub has_new_created_at: bool,
 }
 /// Nested message and enum types in `RowVerdict`.
 pub mod row_verdict {
@@ -11394,6 +11409,9 @@ pub struct PlannedRow {
     /// For STEP_SUSPEND and STEP_NOTE_OVERDUE: the failure from the user's check.
     #[prost(string, tag = "7")]
     pub failure: ::prost::alloc::string::String,
+    /// For STEP_NOTE_ROWS: as sent to JudgeRows.
+    #[prost(uint64, tag = "8")]
+    pub created_at: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AdvanceRunRequest {
@@ -11415,6 +11433,12 @@ pub struct AdvanceRunRequest {
     /// For STEP_FOLLOW: the milliseconds that a round and its pause take. 0 means that no round will follow.
     #[prost(uint64, tag = "7")]
     pub period_ms: u64,
+    /// For STEP_NOTE_COLUMNS: the columns by which the source closes accounts, by field.
+    #[prost(btree_map = "string, string", tag = "8")]
+    pub closing_columns: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 /// Nested message and enum types in `AdvanceRunRequest`.
 pub mod advance_run_request {
@@ -11457,6 +11481,10 @@ pub mod advance_run_request {
         Resume = 12,
         /// Records that an import follows the source. It belongs to no run.
         Follow = 13,
+        /// Records the rows' created_at. It belongs to the run in effect, and may follow its end.
+        NoteRows = 14,
+        /// Like STEP_NOTE_ROWS, for closing_columns.
+        NoteColumns = 15,
     }
     impl Step {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -11479,6 +11507,8 @@ pub mod advance_run_request {
                 Self::NoteOverdue => "STEP_NOTE_OVERDUE",
                 Self::Resume => "STEP_RESUME",
                 Self::Follow => "STEP_FOLLOW",
+                Self::NoteRows => "STEP_NOTE_ROWS",
+                Self::NoteColumns => "STEP_NOTE_COLUMNS",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -11498,6 +11528,8 @@ pub mod advance_run_request {
                 "STEP_NOTE_OVERDUE" => Some(Self::NoteOverdue),
                 "STEP_RESUME" => Some(Self::Resume),
                 "STEP_FOLLOW" => Some(Self::Follow),
+                "STEP_NOTE_ROWS" => Some(Self::NoteRows),
+                "STEP_NOTE_COLUMNS" => Some(Self::NoteColumns),
                 _ => None,
             }
         }

@@ -118,6 +118,8 @@ impl State {
             imported_groups: self.imported_groups.clone(),
             suspensions: self.suspensions.clone(),
             followed_sources: self.followed_sources.clone(),
+            row_identities: self.row_identities.clone(),
+            closing_columns: self.closing_columns.clone(),
             activities: self.activities.clone(),
             group_updates: self.group_updates.clone(),
             directory_users: self.directory_users.clone(),

@@ -84,6 +84,8 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::ImportedGroup>(),
     section::<crate::Suspension>(),
     section::<crate::FollowedSource>(),
+    section::<crate::RowIdentity>(),
+    section::<crate::ClosingColumns>(),
     section::<crate::record::tenancy::ReservedName>(),
     section::<crate::record::tenancy::StatusLock>(),
     section::<crate::record::tenancy::FormerDelivery>(),

@@ -36,6 +36,8 @@ pub struct State {
     pub(crate) imported_groups: Table<ImportedGroup>,
     pub(crate) suspensions: Table<Suspension>,
     pub(crate) followed_sources: Table<FollowedSource>,
+    pub(crate) row_identities: Table<crate::RowIdentity>,
+    pub(crate) closing_columns: Table<crate::ClosingColumns>,
     pub(crate) uploads: Table<Uploads>,
     pub(crate) pending_actions: Table<PendingAction>,
     pub(crate) moves: Table<Move>,

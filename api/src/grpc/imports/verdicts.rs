@@ -10,7 +10,7 @@ use super::revocations::check_imported;
 use super::{GrpcAdapter, bounded, plan_base};
 use crate::error::ApiError;
 use crate::service::imports::settle::settle_ascii;
-use crate::service::imports::{Verdict, is_adopted, merge_verdict, verdict};
+use crate::service::imports::{Verdict, another_user_conflict, is_adopted, merge_verdict, verdict};
 use crate::service::preview::flaws_of_settings;
 use crate::service::vault::PasswordMarker;
 use crate::service::wall_ms;
@@ -110,11 +110,17 @@ impl GrpcAdapter {
         let marked = |name: &str| (!digest.is_empty()).then(|| mark(marker, digest, name));
         let wanted = self.service.imported_user(&row.user_json, marked).await?;
         let username = &wanted.0.username;
+        let sign = state.sign_of_another_user(source, &wanted.0, row.created_at);
+        if let Some(field) = sign.filter(|_| state.user(username).is_some()) {
+            let reason = another_user_conflict(field);
+            return Ok(v1::RowVerdict { reason, is_another_user: true, ..of(Kind::Conflict) });
+        }
+
         let is_adopted = is_adopted(state, source, username);
         let merges = may_merge && !row.overwrite && !is_adopted && state.merges_import(source, username);
         let (verdict, kept) = match merges {
             true => merge_verdict(state, source, &wanted)?,
-            false => (verdict(state, source, &wanted, row.overwrite)?, None),
+            false => (verdict(state, source, &wanted, row.overwrite, sign.is_some())?, None),
         };
         let adopted = state.user(username).filter(|_| is_adopted);
         let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));
@@ -129,6 +135,7 @@ impl GrpcAdapter {
             password_mark: wanted.0.password.map(Vec::from).unwrap_or_default(),
             adopted_hash: adopted.and_then(|user| user.password_hash.clone()).unwrap_or_default(),
             merges,
+            has_new_created_at: state.row_created_at(username) != row.created_at,
             ..self.verdict_message(verdict, &row.user_json, is_rewritten, notes)?
         })
     }

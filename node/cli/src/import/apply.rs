@@ -6,7 +6,7 @@
 //! 3. Check: verify that the users to update have not changed since planning.
 //! 4. Show: make all new users visible at once.
 //! 5. Change: update or disable existing users. Then end the suspensions that are no longer needed.
-//! 6. Finish: record the import as done.
+//! 6. Finish: record what later plans compare the source with, and that the import is done.
 //!
 //! If one of the first three steps finds the plan out of date, the import is rolled back.
 
@@ -20,7 +20,7 @@ use flotilla_sql_import::plan::{Entry, Plan, PlanHeader, Verdict};
 
 use super::link::{RetryingClient, batch};
 use super::{records, report, undo};
-use crate::failure::CliError;
+use crate::failure::{CONFLICT, CliError};
 use crate::output::Output;
 use crate::progress::ProgressBar;
 
@@ -71,6 +71,14 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     let records = plan.summary.count_records(WRITTEN);
     if to_create + to_change + records == 0 && !changes_suspensions(plan)? {
         // Start no run, so that the previous one can still be undone.
+        if follows != 0 {
+            let mut last = v1::ImportSource { name: source.clone(), run: follows, ..Default::default() };
+            match send_notes(plan, link, &mut last).await {
+                // A later run has overtaken the plan, and has brought its own notes.
+                Err(error) if error.exit_code() == CONFLICT.into() => {}
+                other => other?,
+            }
+        }
         return Ok(Output::done(format!("{source}: the plan changes nothing")));
     }
     let base = Some(v1::PlanBase { cluster_id, source, follows, sealed_key });
@@ -88,6 +96,7 @@ pub(super) async fn write(plan: &Plan, link: &mut RetryingClient) -> Result<Outp
     if misfits.is_empty() {
         send_suspensions(plan, link, &mut run, Verdict::Resume, Step::Resume).await?;
     }
+    send_notes(plan, link, &mut run).await?;
     link.advance(&mut run, Step::Finish, Vec::new()).await?;
     let others = if records > 0 { format!("; {records} other records stored") } else { String::new() };
     let suspended = if run.suspended > 0 { format!("; {} users are suspended", run.suspended) } else { String::new() };
@@ -200,6 +209,26 @@ async fn send_suspensions(
     Ok(())
 }
 
+/// Sends the closing columns and the rows' dates, as far as the cluster lacks them.
+async fn send_notes(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
+    if let Some(closing_columns) = plan.head.closing_columns.clone() {
+        let step = Step::NoteColumns.into();
+        link.send(run, v1::AdvanceRunRequest { step, closing_columns, ..Default::default() }).await?;
+    }
+    if !plan.may_have_dates {
+        return Ok(());
+    }
+
+    let row = |Entry { username, created_at, .. }: Entry| {
+        Some(v1::PlannedRow { username, created_at: created_at?, ..Default::default() })
+    };
+    let mut due = plan.entries(&[])?.filter_map(|entry| entry.map(row).transpose());
+    while let Some(rows) = batch(&mut due, size)? {
+        link.advance(run, Step::NoteRows, rows).await?;
+    }
+    Ok(())
+}
+
 /// Sends the records other than users. Returns the first that has changed in the cluster since planning.
 async fn send_records(
     plan: &Plan,
@@ -253,6 +282,7 @@ fn planned(
         username,
         user_json: user.map(|json| json.get().to_owned()).unwrap_or_default(),
         failure: String::new(),
+        created_at: 0,
         password_mark,
         revision,
     }

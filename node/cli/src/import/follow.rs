@@ -15,7 +15,7 @@ use crate::Globals;
 use crate::failure::CliError;
 use crate::output::Output;
 
-/// The number of suspensions, refused rows and conflicts that a round names.
+/// The number of suspensions, refused rows, conflicts and notes that a round names.
 const MAX_NAMED: usize = 10;
 
 pub(super) async fn run(job: &Job<'_>, pause: Duration, globals: &Globals) -> ! {
@@ -32,7 +32,7 @@ pub(super) async fn run(job: &Job<'_>, pause: Duration, globals: &Globals) -> ! 
     }
 }
 
-/// Adds a line to `skipped` for each of the first rows that are not imported.
+/// Adds a line to `skipped` for each of the first rows that are not imported, or that have notes.
 async fn one_round(
     job: &Job<'_>,
     pause: Duration,
@@ -55,6 +55,7 @@ async fn one_round(
                 skipped.push(format!("{label}: {}: {}", row.username, row.reason));
             }
         }
+        skipped.extend(notes(plan)?);
         anyhow::Ok(())
     };
     let outcome = round::run(job, &mut link, name_rows).await;
@@ -62,6 +63,28 @@ async fn one_round(
     // An older node cannot record this. Any other failure shows as a stopped import.
     let _ = link.expect_rounds(&job.name, Some(pause.saturating_add(begun.elapsed()))).await;
     outcome
+}
+
+/// Returns what the plan says about the first rows that it writes, such as whose files they reach.
+fn notes(plan: &Plan) -> anyhow::Result<Vec<String>> {
+    let verdicts = [Verdict::Create, Verdict::Change, Verdict::Disable];
+    let written = plan.summary.count(&verdicts) + plan.summary.count_records(&verdicts);
+
+    let mut lines = Vec::new();
+    let mut left_out = 0;
+    for row in plan.entries(&verdicts)?.take(written as usize) {
+        let row = row?;
+        if row.has_notes && lines.len() < MAX_NAMED {
+            lines.push(format!("note: {}: {}", row.username, row.reason));
+        } else if row.has_notes {
+            left_out += 1;
+        }
+    }
+
+    if left_out > 0 {
+        lines.push(format!("note: {left_out} more rows have notes"));
+    }
+    Ok(lines)
 }
 
 /// Ends the alerts about a source whose import was stopped on purpose.

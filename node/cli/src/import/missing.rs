@@ -58,9 +58,9 @@ fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), CliError>
         return Ok(());
     }
     Err(CliError::conflict(format!(
-        "{going} of the {all} users imported from this source are missing from it or have no readable status or password, so \
-         nothing is planned. Is it the right table? Another table needs its own --source NAME; --missing keep leaves \
-         them; --disable-at-most {going} disables them"
+        "{going} of the {all} users imported from this source are missing from it, have another created_at, or have no \
+         readable status or password, so nothing is planned. Is it the right table? Another table needs its own \
+         --source NAME; --missing keep leaves them; --disable-at-most {going} disables them"
     )))
 }
 

@@ -10,7 +10,7 @@ use flotilla_sql_import::row::Row;
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
 use flotilla_sql_import::survey::Survey;
-use flotilla_sql_import::{ClusterFacts, Layout};
+use flotilla_sql_import::{ClusterFacts, Layout, closing};
 use futures::{StreamExt, TryStreamExt};
 
 use super::doubts::Doubts;
@@ -63,7 +63,8 @@ impl Job<'_> {
 
         let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
         let mut bar = ProgressBar::new(format!("plan of {name}"));
-        let (survey, mut layout) = self.read(prepared.default_parent, scope, &mut bar).await?;
+        let earlier = prepared.closing_columns;
+        let (survey, mut layout) = self.read(prepared.default_parent, &earlier, scope, &mut bar).await?;
         // The bar would share its line with the question.
         drop(bar);
         if scope == Scope::Everything {
@@ -77,11 +78,13 @@ impl Job<'_> {
         let (catalog, mapping) = (layout.catalog.take().unwrap_or_default(), layout.mapping.clone());
         // Flotilla's own dump has each user's ASCII mode.
         let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
-        let (hold, mut revocations) = (
+        let (mut hold, mut revocations) = (
             layout.hold.take(),
             Revocations::new(&base, &mapping, prepared.log_index, prepared.merges, prepared.revokes_rights),
         );
-        let (mut file, mut summary) = (self.create_file(&base, scope)?, Summary::of(layout, seen.rows));
+        let columns =
+            Some(closing::columns(&mapping, &earlier)).filter(|now| prepared.revokes_rights && *now != earlier);
+        let (mut file, mut summary) = (self.create_file(&base, columns, scope)?, Summary::of(layout, seen.rows));
         if !prepared.takes_records && !catalog.records.is_empty() {
             summary.notes.push("only users are imported until all nodes are upgraded".into());
         }
@@ -93,13 +96,19 @@ impl Job<'_> {
             false => PlannedRecords::unserved(),
         };
         records.entries.iter().try_for_each(|entry| file.add(entry, &mut summary))?;
+        if options.every.is_some() {
+            // Nobody reads a follower's plan, so a lost restriction fails its round even if no user is new.
+            hold = hold.or_else(|| records.lost_lists());
+            summary.held.clone_from(&hold);
+        }
 
         let mut rows = rows.map(|row| row.map(|row| master_key.open_row(seen.check_conflicts(records.check(row)))));
         let mut needed = BTreeSet::new();
         while let Some(rows) = batch(&mut rows, |row| size(row, &records, &mut needed))? {
             rows.iter().for_each(|row| trials.note(row));
+            let known = records.take_needed(&mut needed);
             let mut checked =
-                fetch_verdicts(link, &base, records.take_needed(&mut needed), rows, options, ftp_ascii.clone()).await?;
+                fetch_verdicts(link, &base, known, rows, options, ftp_ascii.clone(), prepared.revokes_rights).await?;
             for checked in &mut checked {
                 checked.count(&mut summary);
                 if checked.may_reach_more() {
@@ -139,12 +148,14 @@ impl Job<'_> {
     async fn read(
         &self,
         default_parent: String,
+        earlier: &closing::Columns,
         scope: Scope,
         bar: &mut ProgressBar,
     ) -> Result<(Survey, Layout), CliError> {
         let mut survey = Survey::new(folder_of(&self.path), default_parent)?;
         let mut take = |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"));
-        let layout = self.source.read(self.mapping.clone(), &mut take).await?;
+        let mut layout = self.source.read(self.mapping.clone(), &mut take).await?;
+        layout.questions.extend(closing::questions(&layout.mapping, earlier));
         if !layout.questions.is_empty() && scope == Scope::Everything {
             let questions = layout.questions.join("; ");
             return Err(CliError::conflict(format!(
@@ -154,10 +165,16 @@ impl Job<'_> {
         Ok((survey, layout))
     }
 
-    fn create_file(&self, base: &v1::PlanBase, scope: Scope) -> anyhow::Result<Writer> {
+    fn create_file(
+        &self,
+        base: &v1::PlanBase,
+        closing_columns: Option<closing::Columns>,
+        scope: Scope,
+    ) -> anyhow::Result<Writer> {
         let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
         let skip_refused = self.options.skip_refused;
-        Writer::create(&self.path_of(scope), &PlanHeader { source, cluster_id, follows, sealed_key, skip_refused })
+        let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, closing_columns };
+        Writer::create(&self.path_of(scope), &head)
     }
 }
 

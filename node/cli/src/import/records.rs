@@ -176,11 +176,13 @@ impl PlannedRecords {
         verdict: Verdict,
         judged: v1::RowVerdict,
     ) -> anyhow::Result<()> {
+        let has_notes = note.is_some() || !judged.reason.is_empty();
         let reason = reason(&judged, note);
         let json = if judged.sealed_json.is_empty() { message.json.clone() } else { judged.sealed_json };
         self.entries.push(Entry {
             revision: judged.revision,
             merges: judged.merges,
+            has_notes,
             depth_in_home: Some(message.depth_in_home),
             user: Some(RawValue::from_string(json)?),
             ..entry(&key, verdict, reason)
@@ -217,6 +219,13 @@ impl PlannedRecords {
             }
             None => None,
         })
+    }
+
+    /// Returns why the cluster may admit addresses that the source keeps out.
+    pub fn lost_lists(&self) -> Option<String> {
+        let is_lost = |entry: &&Entry| entry.kind == Some(Kind::IpListEntry) && entry.verdict == Verdict::Refused;
+        let lost = self.entries.iter().filter(is_lost).count();
+        (lost > 0).then(|| format!("{lost} address list entries are refused: `--without ip_lists` accepts their loss"))
     }
 
     pub fn check(&self, mut row: Row) -> Row {

@@ -24,6 +24,8 @@ pub(super) struct RowFacts {
     pub rights: Option<Rights>,
     /// The node's check, which holds only if the row is imported.
     pub check: Option<v1::RevocationCheck>,
+    /// Whether the row has replaced that of the user here.
+    pub is_another_user: bool,
 }
 
 /// A row that is not imported, and that no node has compared with its user yet.
@@ -50,8 +52,8 @@ pub(super) struct Revocations<'a> {
     enabled: Option<HashMap<String, u64>>,
     pending: Vec<PendingRow>,
     pub suspensions: Suspensions,
-    /// The number of users who lose access because their status or password is unreadable. They count toward the
-    /// `--disable-at-most` limit.
+    /// The number of users who lose access because their row was replaced, or their status or password is unreadable.
+    /// They count toward the `--disable-at-most` limit.
     pub in_doubt: u64,
 }
 
@@ -86,6 +88,13 @@ impl<'a> Revocations<'a> {
         if !matches!(entry.verdict, Verdict::Refused | Verdict::Conflict) {
             self.suspensions.note(&entry.username, facts.check);
             return Ok(entry);
+        }
+
+        // The user's own row is gone, and this one says nothing about its rights.
+        if facts.is_another_user {
+            let Some(revision) = self.take_enabled(link, &entry.username).await? else { return Ok(entry) };
+            self.in_doubt += 1;
+            return Ok(Entry { verdict: Verdict::Disable, revision, has_notes: true, ..entry });
         }
 
         if facts.access != Access::Open

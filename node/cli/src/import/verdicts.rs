@@ -29,6 +29,7 @@ pub(super) async fn fetch_verdicts(
     rows: Vec<Row>,
     options: &PlanOptions,
     ftp_ascii: Option<String>,
+    records_dates: bool,
 ) -> Result<Vec<CheckedRow>, CliError> {
     let to_request = |row: &Row| {
         let user = user_of(row)?;
@@ -37,6 +38,7 @@ pub(super) async fn fetch_verdicts(
             user_json: user.json(),
             password_digest,
             overwrite: options.overwrites(&row.username),
+            created_at: user.created_at.filter(|_| records_dates).unwrap_or_default(),
         })
     };
     let request = v1::JudgeRowsRequest {
@@ -70,6 +72,7 @@ impl CheckedRow {
     /// the source would clear that field for all users.
     ///
     /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
+    /// [`flotilla_sql_import::closing`] finds the loss of such a column.
     pub fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
         let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {
@@ -114,6 +117,7 @@ impl CheckedRow {
             credentials: credentials.or_else(|| rejected.map(Credentials::of)),
             rights: rights.or_else(|| rejected.map(Rights::of)),
             check: self.1.check.take(),
+            is_another_user: self.1.is_another_user,
         }
     }
 
@@ -129,6 +133,8 @@ impl CheckedRow {
 
     pub async fn entry(self) -> anyhow::Result<Entry> {
         let has_new_password = self.has_new_password();
+        let dated = user_of(&self.0).filter(|_| self.1.has_new_created_at);
+        let created_at = dated.map(|user| user.created_at.unwrap_or_default());
         let CheckedRow(Row { number, username, mut outcome, .. }, node_verdict) = self;
         if let Outcome::User(user) = &mut outcome {
             user.notes.extend(Some(node_verdict.reason.clone()).filter(|note| !note.is_empty()));
@@ -141,7 +147,9 @@ impl CheckedRow {
                 return Ok(entry(Verdict::Refused, with_advice(node_verdict.reason)));
             }
             (_, Kind::Conflict) => return Ok(entry(Verdict::Conflict, node_verdict.reason)),
-            (Outcome::User(user), Kind::Unchanged) => return Ok(entry(Verdict::Unchanged, user.notes.join("; "))),
+            (Outcome::User(user), Kind::Unchanged) => {
+                return Ok(Entry { created_at, ..entry(Verdict::Unchanged, user.notes.join("; ")) });
+            }
             (Outcome::User(user), Kind::Create) => (user, Verdict::Create),
             (Outcome::User(user), Kind::Change) => (user, Verdict::Change),
         };
@@ -163,12 +171,15 @@ impl CheckedRow {
         let json = RawValue::from_string(user.json())?;
         let changes = (!node_verdict.fields.is_empty())
             .then(|| node_verdict.fields.join(", ") + if node_verdict.cuts { " (ends sessions)" } else { "" });
+        let has_notes = !user.notes.is_empty();
         let reason = Vec::from_iter(changes.into_iter().chain(user.notes)).join("; ");
         Ok(Entry {
             revision: node_verdict.revision,
             password_mark: node_verdict.password_mark,
             user: Some(json),
             merges: node_verdict.merges,
+            created_at,
+            has_notes,
             ..entry(verdict, reason)
         })
     }

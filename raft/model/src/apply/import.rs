@@ -11,6 +11,7 @@ mod answers;
 mod change;
 mod edits;
 mod groups;
+mod identity;
 mod merge;
 mod narrower;
 mod preview;
@@ -23,8 +24,11 @@ mod suspension;
 mod undo;
 mod undo_records;
 
+use std::collections::BTreeMap;
+
 pub(super) use self::edits::{before_edit, keep_disabled};
 pub(super) use self::groups::before_group_change;
+pub(super) use self::identity::before_removal;
 pub use self::merge::MergePreview;
 pub use self::preview::Difference;
 pub(super) use self::round::narrowed;
@@ -36,13 +40,15 @@ use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
 use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use crate::{
-    CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret,
-    Source,
+    ClosingColumns, CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply,
+    RunCounts, SealedSecret, Source,
 };
 
 /// The maximum number of import sources. Each adds a secret, and all of the cluster's secrets must fit into the one
 /// command that re-encrypts them.
 const MAX_SOURCES: usize = super::MAX_SECRETS / 2;
+/// The maximum size of all names in a source's [`ClosingColumns`].
+const MAX_COLUMN_BYTES: usize = 4_096;
 
 pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
     let name = command.source.clone();
@@ -85,6 +91,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.remove::<Source>(&name);
     scope.remove::<ImportFailure>(&name);
     scope.remove::<FollowedSource>(&name);
+    scope.beside_budget(|scope| scope.remove::<ClosingColumns>(&name));
     Ok(())
 }
 
@@ -96,12 +103,17 @@ pub(super) fn advance(scope: &mut Scope<'_>, command: &AdvanceRun) -> Reply {
         return Err(validate::invalid("step", format_args!("it needs feature level {IMPORT_REVOCATIONS}")));
     }
     let overtaken = || ImportRefusal::Overtaken { name: command.source.clone() };
-    let is_meant = |run| run == command.run || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. });
-    let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row.run)).ok_or_else(overtaken)?;
+    let is_meant = |row: &Source| {
+        let run = if command.step.is_note() { row.effective_run() } else { row.run };
+        run == command.run || matches!(command.step, RunStep::Report { .. } | RunStep::Follow { .. })
+    };
+    let row = scope.get::<Source>(&command.source).filter(|row| is_meant(row)).ok_or_else(overtaken)?;
     let source = Source::clone(&row);
     match (&row.phase, &command.step) {
         (_, RunStep::Report { failure }) => report_round(scope, source.name, failure.as_deref()),
         (_, RunStep::Follow { due_in_ms }) => Ok(expect_round(scope, source.name, *due_in_ms)),
+        (_, RunStep::NoteRows(rows)) => identity::note(scope, &source.name, rows),
+        (_, RunStep::NoteColumns(columns)) => note_columns(scope, source.name, columns),
         (_, RunStep::Undo { all }) => undo::slice(scope, source, *all),
         (Phase::Undoing { .. } | Phase::UndoingRecords { .. } | Phase::Undone, _) => Err(overtaken().into()),
         (Phase::Staging, RunStep::Stage(users)) => {
@@ -160,6 +172,16 @@ fn expect_round(scope: &mut Scope<'_>, source: Name, due_in_ms: Option<u64>) -> 
         None => _ = scope.remove::<FollowedSource>(&source),
     }
     CommandOutput::Nothing
+}
+
+fn note_columns(scope: &mut Scope<'_>, source: Name, columns: &BTreeMap<String, String>) -> Reply {
+    let bytes: usize = columns.iter().map(|(field, column)| field.len() + column.len()).sum();
+    if bytes > MAX_COLUMN_BYTES {
+        return Err(validate::invalid("closing_columns", format_args!("more than {MAX_COLUMN_BYTES} bytes")));
+    }
+
+    scope.put(ClosingColumns { source, columns: columns.clone() });
+    Ok(CommandOutput::Nothing)
 }
 
 fn report_round(scope: &mut Scope<'_>, source: Name, failure: Option<&str>) -> Reply {

@@ -1,11 +1,15 @@
 //! The steps of an import. Each is idempotent, so an importer that was killed sends them all again.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{GroupSpec, ImportedRecord, LogIndex, Name, NewSecret, PasswordDigest, UserSpec, Username};
 
 /// The maximum number of users in one [`RunStep::Stage`]. Each touches 24 rows.
 pub const MAX_STAGED_USERS: usize = 80;
+/// The maximum number of users in one [`RunStep::NoteRows`].
+pub const MAX_NOTED_ROWS: usize = 250;
 
 /// Begins an import run, or returns the existing run of the same plan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +108,10 @@ pub enum RunStep {
     Follow {
         due_in_ms: Option<u64>,
     },
+    /// Records when the source has created the row of each user. It may follow the end of the run in effect.
+    NoteRows(Vec<(Username, u64)>),
+    /// Records the source's [`crate::ClosingColumns`]. It may follow the end of the run in effect.
+    NoteColumns(BTreeMap<String, String>),
 }
 
 /// A group as its source has it.
@@ -120,6 +128,11 @@ impl RunStep {
     pub fn needs_revocations(&self) -> bool {
         use RunStep::{ChangeGroup, Follow, Narrow, Resume, Suspend};
         matches!(self, Narrow { .. } | ChangeGroup { .. } | Suspend { .. } | Resume { .. } | Follow { .. })
+            || self.is_note()
+    }
+
+    pub(crate) fn is_note(&self) -> bool {
+        matches!(self, RunStep::NoteRows(_) | RunStep::NoteColumns(_))
     }
 
     pub(crate) fn needs_merges(&self) -> bool {

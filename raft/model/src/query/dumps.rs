@@ -54,6 +54,8 @@ impl State {
             imported_groups: _,
             suspensions: _,
             followed_sources: _,
+            row_identities: _,
+            closing_columns: _,
             // `NEVER_DUMPED` names these.
             portal_users: _,
             activities: _,

@@ -22,6 +22,11 @@ impl State {
         self.followed_sources.get(source)
     }
 
+    /// Returns the columns by which a source has closed accounts. They no longer count once it has no users.
+    pub fn closing_columns(&self, source: &Name) -> Option<&Arc<crate::ClosingColumns>> {
+        self.closing_columns.get(source).filter(|_| self.imported_count(source) > 0)
+    }
+
     /// Returns whether an import has followed the source, and its next round is overdue.
     pub fn import_has_stopped(&self, source: &Name, now: WallTime) -> bool {
         self.followed_source(source).is_some_and(|row| row.due_at < now.0)

@@ -1,5 +1,7 @@
 //! The provenance of imported users: a [`Source`] for each table or file, and an [`Origin`] for each user.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{GroupSpec, LogIndex, Name, User, UserSpec, Username};
@@ -160,6 +162,26 @@ pub struct FollowedSource {
     pub source: Name,
     /// The import counts as stopped after this time, in Unix milliseconds. Its rounds move the time on.
     pub due_at: u64,
+}
+
+/// What tells the row of an imported user from a later row of the same name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RowIdentity {
+    pub username: Username,
+    /// When the source has created the row, in Unix milliseconds. 0 means that this is not known.
+    pub created_at: u64,
+    /// Whether an admin has removed the user while it was disabled.
+    pub is_removed: bool,
+    /// The role that the source last gave to the removed user.
+    pub role: Option<Name>,
+}
+
+/// The columns by which a source closes accounts. A round that lacks one of them would open those accounts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClosingColumns {
+    pub source: Name,
+    /// The column of each field.
+    pub columns: BTreeMap<String, String>,
 }
 
 /// A source whose last round has failed.

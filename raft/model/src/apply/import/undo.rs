@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{secret, undo_records};
+use super::{identity, secret, undo_records};
 use crate::apply::{Scope, account, change_user, delete_user, root};
 use crate::command::DeleteUser;
 use crate::event::EventKind;
@@ -66,6 +66,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     }
     if scope.state.origin(&origin.username).is_none() {
         secret::forget_saved_secrets(scope, &SealedSecret::name_for(&origin.username));
+        identity::forget(scope, &origin.username);
     }
     // A restored user with edits keeps the source's values.
     if scope.state.origin(&origin.username).is_none_or(|now| done.is_some() && now.revision != 0) {

@@ -173,6 +173,25 @@ fn a_row_that_is_not_imported_takes_only_the_sources_credentials_away() {
 }
 
 #[test]
+fn a_row_that_is_not_imported_takes_the_portals_keys_once_with_a_revoked_credential() {
+    let planted = format!("ssh-ed25519 planted {OWN_KEY_COMMENT}");
+    for (row_keys, password, loses) in [("a b", 2, true), ("b", 1, true), ("a b new", 1, false)] {
+        let mut world = imported_at(IMPORT_REVOCATIONS);
+        for is_first_round in [true, false] {
+            let public_keys = Some([keys("b own"), vec![planted.clone()]].concat());
+            world.edit(UserPatch { public_keys, ..UserPatch::default() });
+
+            let ann = world.state.user(&name("ann")).unwrap();
+            let revoked = world.state.revocation(ann, Some(&keys(row_keys)), Some(&[[password; 16]]));
+            world.run_on_ann(|revision| RunStep::Revoke { username: name("ann"), revision, revoked });
+
+            let is_gone = world.ann().public_keys == keys("b own");
+            assert_eq!(is_gone, loses && is_first_round, "broken promise P3: {row_keys}");
+        }
+    }
+}
+
+#[test]
 fn a_source_is_failing_until_a_round_succeeds() {
     let mut world = imported_at(MERGES_IMPORTS);
     for failure in [Some("no connection"), Some("a question"), None] {
@@ -263,4 +282,30 @@ fn a_followed_import_has_stopped_once_its_round_is_overdue() {
     world.step(RunStep::Follow { due_in_ms: None }).unwrap();
     assert!(!world.state.import_has_stopped(&kept("old"), WallTime(due_at + 1)));
     assert!(imported_at(IMPORT_REVOCATIONS - 1).step(RunStep::Follow { due_in_ms: None }).is_err());
+}
+
+#[test]
+fn a_row_is_another_user_by_its_date_or_else_by_a_disabled_users_role() {
+    let signs = |world: &World| {
+        [(None, 7), (None, 8), (None, 0), (Some("other"), 7), (Some("other"), 0)].map(|(role, created_at)| {
+            let row = row(|spec| spec.role = role.map(kept));
+            world.state.sign_of_another_user(&kept("old"), &row, created_at).unwrap_or_default()
+        })
+    };
+    for is_disabled in [false, true] {
+        let mut world = imported_at(IMPORT_REVOCATIONS);
+        world.step(RunStep::NoteRows(vec![(name("ann"), 7)])).unwrap();
+        if is_disabled {
+            world.run_on_ann(|revision| RunStep::Disable { username: name("ann"), revision });
+        }
+        let expected = ["", "created_at", "", "", if is_disabled { "role" } else { "" }];
+        assert_eq!(signs(&world), expected);
+
+        world.run(Command::DeleteUser(DeleteUser { username: name("ann"), expected_revision: None })).unwrap();
+        assert_eq!(signs(&world), if is_disabled { expected } else { [""; 5] });
+
+        world.import(&["ann"], vec![]);
+        assert_eq!(signs(&world), [""; 5]);
+    }
+    assert!(imported_at(IMPORT_REVOCATIONS - 1).step(RunStep::NoteRows(Vec::new())).is_err());
 }
