@@ -54,6 +54,24 @@ def test_simultaneous_appends_that_succeed_are_all_in_the_file(cluster, aside, s
     user.assert_exact()
 
 
+def test_a_large_append_to_a_file_that_has_appeared_tears_no_record(user, aside):
+    long, short = b"A" * 29_999 + b"\n", b"b\n"
+    file = user.client().open("log", "a", 0)
+    for _ in range(200):
+        file.write(long)
+    user.client().write("log", short, "a")
+
+    closing = aside(file.sftp.finish, file)
+    with (user.home / "log").open("ab", 0) as log:
+        while not closing.done():
+            log.write(short)
+    closing.result()
+
+    lines = (user.home / "log").read_bytes().splitlines(keepends=True)
+    assert {len(line) for line in lines} == {len(long), len(short)}
+    assert lines.count(long) == 200
+
+
 def test_an_append_needs_overwrite_for_a_file_that_has_appeared(user_with):
     user = user_with(permissions={"/": ["upload", "list"]})
     file = user.client().open("f", "a", 0)

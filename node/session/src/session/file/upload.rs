@@ -295,7 +295,10 @@ impl Upload {
         }
 
         let end = self.file().fstat(&work.guard).await.map_err(|error| mount.failure(error))?.size;
-        self.write_at(mount, work, end, data).await
+        let length = data.len() as u64;
+        self.write_at(mount, work, end, data).await?;
+        self.written().note_append(end + length);
+        Ok(())
     }
 
     /// Returns whether growing to `end` would use quota that was reserved under an outdated limit (protocol rule 4.4).

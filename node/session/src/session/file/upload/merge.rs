@@ -7,7 +7,7 @@ use flotilla_model::Permission;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{FileKind, OpenHow, SetStat};
 
-use super::{COPY_CHUNK_BYTES, IfTaken, Phase, Upload};
+use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::file::stored::{Position, StoredFile};
@@ -86,10 +86,15 @@ impl Upload {
     }
 
     async fn copy_into(&self, mount: &Mount, change: &Change<'_>, stored: &StoredFile) -> Result<(), FileError> {
-        for offset in (0..self.size.load(Ordering::Acquire)).step_by(COPY_CHUNK_BYTES as usize) {
-            let read = self.staged.read(offset, COPY_CHUNK_BYTES as usize, &change.guard).await;
+        let size = self.size.load(Ordering::Acquire);
+        let mut offset = 0;
+        while offset < size {
+            // Others may append between two pieces, so a piece ends where one of the client's writes ended.
+            let end = self.written().piece_end(offset).min(size);
+            let read = self.staged.read(offset, (end - offset) as usize, &change.guard).await;
             let position = if self.if_taken() == IfTaken::Append { Position::End } else { Position::At(offset) };
             stored.write(mount, change, position, read.map_err(|error| mount.failure(error))?).await?;
+            offset = end;
         }
 
         let attributes = *self.attributes.lock();
