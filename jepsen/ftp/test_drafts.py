@@ -278,6 +278,40 @@ def test_a_renamed_draft_that_is_cut_leaves_its_target_alone(user):
     assert {path.name: path.read_bytes() for path in user.home.iterdir()} == {"f": b"good"}
 
 
+@pytest.mark.parametrize("may_delete", [True, False])
+def test_a_renamed_draft_does_not_show_its_old_version_under_the_new_name(user_with, may_delete):
+    user = user_with(permissions={"/": ["*"] if may_delete else ["upload", "overwrite", "rename"]})
+    client = user.client()
+    client.write("f.tmp", b"stale")
+    file = client.open("f.tmp", "w", 0)
+    file.write(b"new")
+    client.rename("f.tmp", "f")
+
+    left = [] if may_delete else ["f.tmp"]
+    assert os.listdir(user.home) == left
+    client.finish(file)
+    assert (user.home / "f").read_bytes() == b"new"
+    user.assert_exact()
+
+
+@pytest.mark.parametrize("has_old_version", [False, True])
+@pytest.mark.parametrize("target", ["free", "public"])
+def test_a_renamed_draft_keeps_its_own_mode(user, has_old_version, target):
+    client = user.client()
+    client.write("public", b"old")
+    client.chmod("public", 0o666)
+    if has_old_version:
+        client.write("tmp", b"old")
+        client.chmod("tmp", 0o600)
+    file = client.open("tmp", "w", 0)
+    mode = file.stat().st_mode
+
+    client.posix_rename("tmp", target)
+    assert file.stat().st_mode == mode
+    client.finish(file)
+    assert (user.home / target).stat().st_mode == mode
+
+
 def test_a_renamed_append_keeps_a_later_one(user):
     file = user.client().open("a", "a", 0)
     file.write(b"first\n")

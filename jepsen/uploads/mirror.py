@@ -324,16 +324,16 @@ class Mirror:
             self.reference.send(step)
             draft.name = ""
         elif step.verb in RENAMES:
-            # A stored target stays until the draft is published.
+            # The old version goes. A stored target stays until the draft is published.
             if not draft.is_overtaken or self.may():
-                self.reference.send(replace(step, verb="remove", target="") if step.target in self.stored else step)
+                self.reference.send(replace(step, verb="remove", target=""))
             draft.name = step.target
             draft.opened_early = False
             # The draft replaces whatever the target holds.
             if not draft.replaces and not draft.continues and step.target in self.stored:
                 draft.held.insert(0, Step("A", "remove"))
-            if self.is_stored(step.target):
-                draft.replaces = draft.has_truncated = True
+            draft.replaces = self.is_stored(step.target)
+            draft.has_truncated |= draft.replaces
 
     def follow_rename(self, name: str, target: str) -> None:
         for upload in self.at(name):

@@ -186,8 +186,12 @@ impl StagedFile {
     }
 
     /// Copies owner, ACL and mode to the upload from the file that it will replace. Returns whether any of them
-    /// changed.
+    /// changed. A renamed upload keeps its own.
     pub(super) fn inherit_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
+        if self.is_renamed() {
+            return Ok(false);
+        }
+
         let old = open_path_at(self.staging.fs_kind, target.place(), guard);
         match old.and_then(|old| copy_attributes(self.staging.fs_kind, &old, file, self.chosen(), guard)) {
             // On NFS, even the opened file vanishes when another node replaces it.

@@ -42,6 +42,8 @@ struct State {
     /// The open file. It is `None` once the upload was discarded, or closed because the node's lease ended.
     descriptor: Option<Arc<Descriptor>>,
     chosen: ExplicitAttributes,
+    /// Whether the client has renamed the upload. It then takes no attributes from a file that it replaces.
+    is_renamed: bool,
     target: Target,
 }
 
@@ -73,7 +75,8 @@ impl StagedFile {
         target: Target,
     ) -> Self {
         let descriptor = Some(Descriptor::new(file, &root.shared.io));
-        let state = State { stage: Stage::Staged, descriptor, chosen: ExplicitAttributes::default(), target };
+        let chosen = ExplicitAttributes::default();
+        let state = State { stage: Stage::Staged, descriptor, chosen, is_renamed: false, target };
         Self {
             root,
             staging,
@@ -119,6 +122,10 @@ impl StagedFile {
 
     pub fn chosen(&self) -> ExplicitAttributes {
         self.state.lock().chosen
+    }
+
+    pub fn is_renamed(&self) -> bool {
+        self.state.lock().is_renamed
     }
 
     /// Records that the file may have changed. Call it after the change.
@@ -190,12 +197,24 @@ impl StagedFile {
 
     fn retarget_now(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
         let _turn = self.lock_publish();
-        self.descriptor()?;
+        let file = self.descriptor()?;
         if self.stage() != Stage::Staged {
             return Err(VfsError::Invalid("the upload is published"));
         }
-        let target = self.target().root.look_up(guard)?.ok_or_else(missing)?.target(path, guard)?;
-        self.set_target(target);
+
+        let old = self.target();
+        let new = old.root.look_up(guard)?.ok_or_else(missing)?.target(path, guard)?;
+
+        let follows_root = !Arc::ptr_eq(&old.root, &new.root) && old.path == path;
+        if !follows_root {
+            // As in rename(2), the file keeps the attributes that it has under its old name.
+            if !old.was_free && self.inherit_attributes(&file, &old, guard)? {
+                self.note_change();
+            }
+            self.state.lock().is_renamed = true;
+        }
+
+        self.set_target(new);
         Ok(())
     }
 

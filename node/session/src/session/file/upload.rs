@@ -416,7 +416,8 @@ impl Upload {
         }
 
         // A replacement gets the old file's mode when it is published.
-        if let Some(old) = self.old_version().filter(|_| !self.is_stored() && self.attributes.lock().mode.is_none()) {
+        let inherits_mode = !self.is_stored() && self.attributes.lock().mode.is_none();
+        if let Some(old) = self.source_of_attributes().filter(|_| inherits_mode) {
             found.mode = (found.mode & !0o777) | (old.mode & 0o777);
         }
         Ok(found)

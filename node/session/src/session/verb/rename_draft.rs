@@ -1,11 +1,11 @@
-//! Renames one of the session's open drafts, together with the version that it replaces (protocol rule 11.9).
+//! Renames one of the session's open drafts, and removes the version that it replaces (protocol rule 11.9).
 
 use std::sync::Arc;
 
 use flotilla_model::Permission;
-use flotilla_vfs::FileKind;
+use flotilla_vfs::{FileKind, VfsError};
 
-use super::{posix_rename, rename};
+use super::posix_rename;
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::session::Work;
@@ -45,29 +45,25 @@ pub(super) async fn run(
         return Err(FileError::Unsupported("renaming a file onto a symbolic link before its CLOSE"));
     }
 
-    let has_version = has_old_version(mount, work, from, &upload).await?;
-    if has_version {
-        mount.authorize_resolved(work, &to.parent(), &[Permission::Overwrite]).await?;
-    }
-    if has_version && is_taken {
-        mount.authorize_resolved(work, &from.parent(), &[Permission::DeleteFiles]).await?;
-    }
+    // The old version must not show under the new name. It stays where it is if the user may not remove it.
+    let removes_version = has_old_version(mount, work, from, &upload).await?
+        && mount.authorize_resolved(work, &from.parent(), &[Permission::DeleteFiles]).await.is_ok();
     if !upload.retarget(mount, &rights, to).await? {
         return Ok(false);
     }
 
-    let moved = match upload.old_version().filter(|_| has_version) {
+    let removed = match upload.old_version().filter(|_| removes_version) {
         None => Ok(()),
-        Some(_) if !is_taken => rename::rename_stored(mount, work, [from, to]).await,
-        // Only the finished draft may replace the target, and its client has given up the old version.
         Some(old) => match mount.remove_refused_upload(from, old.inode).await {
             Ok(()) => mount.report_removal(from, old.size).await,
+            // A collector has just taken it.
+            Err(FileError::NotFound | FileError::Storage(VfsError::NotFound)) => Ok(()),
             failed => failed,
         },
     };
-    if moved.is_err() && has_old_version(mount, work, from, &upload).await.unwrap_or(true) {
+    if removed.is_err() && has_old_version(mount, work, from, &upload).await.unwrap_or(true) {
         upload.end_on_error(mount, upload.retarget(mount, &source_rights, from).await.map(drop)).await?;
-        return moved.map(|()| true);
+        return removed.map(|()| true);
     }
 
     if is_taken {
@@ -75,7 +71,7 @@ pub(super) async fn run(
     }
     posix_rename::replace_own(mount, other).await;
     upload.end_on_error(mount, upload.note_new_name(mount, work).await).await?;
-    moved.map(|()| true)
+    removed.map(|()| true)
 }
 
 /// Returns whether `path` still has the file that the upload replaces. A later arrival is somebody else's.

@@ -30,6 +30,7 @@ pub(super) struct Naming {
     /// The stored file that the draft is meant to replace.
     old_version: Option<FileStat>,
     is_unlinked: bool,
+    is_renamed: bool,
 }
 
 impl Upload {
@@ -47,6 +48,12 @@ impl Upload {
 
     pub fn set_old_version(&self, old_version: Option<FileStat>) {
         self.naming.lock().old_version = old_version;
+    }
+
+    /// Returns the stored file whose attributes the draft gets when it is published. A renamed draft keeps its own.
+    pub(super) fn source_of_attributes(&self) -> Option<FileStat> {
+        let naming = self.naming.lock();
+        naming.old_version.clone().filter(|_| !naming.is_renamed)
     }
 
     pub fn is_unlinked(&self) -> bool {
@@ -119,6 +126,7 @@ impl Upload {
             return Ok(());
         }
 
+        self.naming.lock().is_renamed = true;
         self.end_replacement(mount, NoteStep::Forget).await?;
         self.set_old_version(self.at_name(mount, work).await?.filter(|found| found.kind == FileKind::File));
         if self.old_version().is_some() && mount.session.log_supports_replacements() {
