@@ -91,6 +91,61 @@ def test_a_hook_moves_renames_and_rewrites_its_file(cluster, user_on, tmp_path):
     user.assert_holds({"renamed.done": 1, "rewritten": 2, "summed": 1, "summed.sum": 1})
 
 
+REWRITE = "sed -i s/x/y/ $0"
+COPY = "cp $0 $0.copy"
+
+
+def contents(user, folder=""):
+    return {path.name: path.read_bytes() for path in (user.store.folder / user.place / folder).iterdir()}
+
+
+def run_on_upload(script):
+    """The script is not run for the call that reports a failure."""
+    on("upload", lambda facts: facts["status"] != 1 or run("sh", "-c", script, facts["path"]))
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+@pytest.mark.parametrize("script", [COPY, f"{REWRITE}; {COPY}"])
+def test_a_hook_publishes_nothing_of_an_append_that_was_overtaken(cluster, user_on, is_stored, script):
+    user = user_on(cluster.files)
+    run_on_upload(script)
+    if is_stored:
+        user.client().write("f", b"old ")
+    file = user.client().open("f", "a", 0)
+    file.write(b"late")
+    user.client().write("f", b"first", "a")
+
+    pytest.raises(OSError, file.sftp.finish, file)
+    content = b"old first" if is_stored else b"first"
+    assert contents(user) == {"f": content, "f.copy": content}
+
+
+def test_a_hook_may_take_an_append_that_was_overtaken(cluster, user_on, tmp_path):
+    user = user_on(cluster.files)
+    on("upload")
+    user.client().write("f", b"old ")
+    file = user.client().open("f", "a", 0)
+    file.write(b"late")
+    user.client().write("f", b"new")
+
+    run_on_upload(f"mv $0 {tmp_path}")
+    file.sftp.finish(file)
+    assert (tmp_path / "f").read_bytes() == b"old late"
+
+
+@pytest.mark.parametrize(("script", "stored"), [(REWRITE, {"f": b"y"}), (COPY, {"f": b"x", "f.copy": b"x"})])
+def test_a_hooks_files_bring_a_removed_folder_back(cluster, user_on, script, stored):
+    user = user_on(cluster.files)
+    run_on_upload(script)
+    user.client().mkdir("in")
+    file = user.client().open("in/f", "w", 0)
+    file.write(b"x")
+    user.client().rmdir("in")
+
+    file.sftp.finish(file)
+    assert contents(user, "in") == stored
+
+
 def test_an_scp_upload_outlasts_a_client_that_does_not_wait_for_a_slow_hook(cluster, user_on):
     user = user_on(cluster.files)
     on("upload", lambda facts: time.sleep(6))  # longer than other last requests may take

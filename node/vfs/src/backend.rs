@@ -420,7 +420,7 @@ pub trait StagedUpload: File {
     }
     /// Ends a hook's inspection of the upload, and returns the changes that the hook made. Call [`Self::publish`] or
     /// [`Self::discard`] next.
-    async fn end_review(&self, _is_accepted: bool, _guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+    async fn end_review(&self, _verdict: Verdict, _guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         Ok(ReviewOutcome::default())
     }
     /// Moves the upload to its destination (protocol rules 8.3 and 8.6). Returns the replaced file, if any, so that the
@@ -446,11 +446,23 @@ pub trait StagedUpload: File {
     async fn discard(&self) -> VfsResult<()>;
 }
 
+/// How a hook's inspection of an upload has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Accepted,
+    Refused,
+    /// The hook has accepted the upload, but another has changed its stored file. What the hook made is dropped, unless
+    /// it has moved the upload away.
+    Overtaken,
+}
+
 /// The changes that a hook made while it inspected an unpublished upload.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReviewOutcome {
     /// The hook has moved, removed or replaced the file, so nothing is left to publish.
     pub is_taken: bool,
+    /// The hook has replaced the file, and its own is now at the destination.
+    pub is_rewritten: bool,
     /// Whether the hook created extra files. They are now in the upload's destination folder.
     pub has_added: bool,
 }

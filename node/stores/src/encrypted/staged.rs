@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::ReviewOutcome;
+use flotilla_vfs::{ReviewOutcome, Verdict};
 use flotilla_vfs::*;
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -189,8 +189,8 @@ impl StagedUpload for Upload {
         self.inner.begin_review(guard).await
     }
 
-    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
-        self.inner.end_review(is_accepted, guard).await
+    async fn end_review(&self, verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+        self.inner.end_review(verdict, guard).await
     }
 
     fn is_published(&self) -> bool {

@@ -7,8 +7,8 @@ use std::time::UNIX_EPOCH;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::ReviewOutcome;
 use flotilla_vfs::*;
+use flotilla_vfs::{ReviewOutcome, Verdict};
 use parking_lot::{Mutex, MutexGuard};
 
 use super::home::ObjectRoot;
@@ -222,10 +222,10 @@ impl StagedUpload for Upload {
         self.store_for_review(&mut *self.writer().await?, guard).await
     }
 
-    async fn end_review(&self, _is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+    async fn end_review(&self, _verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         Ok(ReviewOutcome {
             is_taken: self.home.store.head(&self.review_key(), guard).await?.is_none(),
-            has_added: false,
+            ..ReviewOutcome::default()
         })
     }
 

@@ -45,11 +45,16 @@ impl StagedFile {
             return Err(VfsError::Invalid("the upload is published"));
         }
 
+        self.in_destination(guard, |target| self.publish_at(&file, target, durability, guard))
+    }
+
+    /// Runs `place`, which moves a file into the destination's folder. Makes that folder again if it was removed.
+    pub(super) fn in_destination<T>(&self, guard: &GuardRef, place: impl Fn(&Target) -> VfsResult<T>) -> VfsResult<T> {
         self.follow_moved_folder(guard);
         for _ in 0..FOLDER_TRIES {
-            match self.publish_at(&file, &self.target(), durability, guard) {
+            match place(&self.target()) {
                 Err(VfsError::NotFound) if self.stage() == Stage::Staged => {}
-                published => return published,
+                placed => return placed,
             }
 
             match self.target().with_folders_restored(guard) {
@@ -125,7 +130,7 @@ impl StagedFile {
         LocalCapture::new(self.staging.clone(), name, vec![target.folder.clone()])
     }
 
-    fn stat_target(&self, target: &Target, guard: &GuardRef) -> VfsResult<Option<Statx>> {
+    pub(super) fn stat_target(&self, target: &Target, guard: &GuardRef) -> VfsResult<Option<Statx>> {
         self.staging.fs_kind.lstat(guard, &target.folder, &target.name)
     }
 
@@ -144,10 +149,8 @@ impl StagedFile {
                 }
                 self.take_free_name(target, guard)
             }
-            Some(FileKind::Directory) => Err(VfsError::IsDirectory),
-            Some(FileKind::Other) => Err(VfsError::SpecialFile),
-            Some(old @ (FileKind::File | FileKind::Symlink)) => {
-                target.root.authorize(&target.folder, &target.name, NameUse::Replace(old), guard)?;
+            Some(old) => {
+                target.authorize_replace(old, guard)?;
                 if self.inherit_attributes(file, target, guard)? {
                     self.note_change();
                 }
@@ -263,5 +266,18 @@ impl StagedFile {
 
         self.set_published(true);
         Ok(outcome)
+    }
+}
+
+impl Target {
+    /// Fails unless the upload may replace an entry of this kind.
+    pub(super) fn authorize_replace(&self, old: FileKind, guard: &GuardRef) -> VfsResult<()> {
+        match old {
+            FileKind::Directory => Err(VfsError::IsDirectory),
+            FileKind::Other => Err(VfsError::SpecialFile),
+            FileKind::File | FileKind::Symlink => {
+                self.root.authorize(&self.folder, &self.name, NameUse::Replace(old), guard)
+            }
+        }
     }
 }

@@ -9,10 +9,11 @@ use rustix::io::Errno;
 use super::Shared;
 use super::fence::each_name;
 use super::internal_dir::{INTERNAL_DIR, enter_or_make};
+use super::stage::Target;
 use super::staged::StagedFile;
-use super::system::{guarded, identity, vfs_error};
+use super::system::{guarded, identity, kind, vfs_error};
 use super::temporary_names::is_temporary;
-use crate::{FileKind, GuardRef, NameUse, ReviewOutcome, VfsResult};
+use crate::{GuardRef, ReviewOutcome, Verdict, VfsError, VfsResult};
 
 const REVIEW: &str = "review";
 
@@ -40,43 +41,92 @@ impl StagedFile {
 
     /// Removes the link through which a hook inspected the upload, and moves any files that the hook created into the
     /// upload's destination folder.
-    pub(super) fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+    pub(super) fn end_review(&self, verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         // The hook may have written to the file.
         self.note_change();
-        let (target, (folder, parent)) = (self.target(), self.review_folder(guard)?);
-        let found = self.staging.fs_kind.lstat(guard, &folder, &target.name)?;
-        let is_own = found.is_some_and(|found| identity(&found) == self.own);
-        if is_own || (found.is_some() && !is_accepted) {
-            guarded(guard, || rustix::fs::unlinkat(&folder, &target.name, AtFlags::empty()))?;
+        let (folder, parent) = self.review_folder(guard)?;
+        let outcome = self.move_hooks_files(&folder, verdict, guard);
+
+        // What is left belongs to an upload that gets no name.
+        if rustix::fs::unlinkat(parent, &self.name, AtFlags::REMOVEDIR).is_err() {
+            let _ =
+                std::fs::remove_dir_all(self.root.shared.path.join(INTERNAL_DIR).join(self.review_names().join("/")));
         }
-        let mut has_added = false;
-        each_name(&self.root.shared, &folder, guard, |name| {
-            if is_temporary(self.staging.fs_kind, name) {
-                return Ok(());
-            }
-            if name == target.name && self.staging.fs_kind.lstat(guard, &target.folder, name)?.is_some() {
-                target.root.authorize(&target.folder, name, NameUse::Replace(FileKind::File), guard)?;
-                match self.staging.fs_kind.open(
-                    guard,
-                    &folder,
-                    name,
-                    OFlags::RDONLY | OFlags::NONBLOCK,
-                    Mode::empty(),
-                )? {
-                    Ok(rewritten) => _ = self.inherit_attributes(&rewritten, &target, guard)?,
-                    // A symlink has no mode of its own.
-                    Err(Errno::LOOP) => {}
-                    Err(errno) => return Err(vfs_error(errno)),
+        outcome
+    }
+
+    fn move_hooks_files(&self, folder: &OwnedFd, verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+        let name = self.target().name;
+        let found = self.staging.fs_kind.lstat(guard, folder, &name)?;
+        let is_own = found.is_some_and(|found| identity(&found) == self.own);
+        let mut outcome = ReviewOutcome { is_taken: !is_own, ..ReviewOutcome::default() };
+
+        if found.is_some() {
+            match verdict {
+                Verdict::Overtaken => return Ok(ReviewOutcome::default()),
+                Verdict::Refused => {}
+                // The hook's other files must not end up beside somebody else's upload.
+                Verdict::Accepted if is_own => self.authorize_name(&self.target(), guard)?,
+                Verdict::Accepted => {
+                    self.in_destination(guard, |target| self.publish_rewritten(folder, target, guard))?;
+                    outcome.is_rewritten = true;
                 }
             }
-            has_added = true;
-            target.root.overwrite((&folder, name), (&target.folder, name), self.staging.epoch, guard)
+            if !outcome.is_rewritten {
+                guarded(guard, || rustix::fs::unlinkat(folder, &name, AtFlags::empty()))?;
+            }
+        }
+
+        each_name(&self.root.shared, folder, guard, |added| {
+            let is_handled = found.is_some() && added == name;
+            if is_handled || is_temporary(self.staging.fs_kind, added) {
+                return Ok(());
+            }
+            outcome.has_added = true;
+            self.in_destination(guard, |target| {
+                target.root.overwrite((folder, added), (&target.folder, added), self.staging.epoch, guard)
+            })
         })?;
-        if has_added {
+
+        if outcome.has_added || outcome.is_rewritten {
+            let target = self.target();
             guarded(guard, || rustix::fs::fsync(&target.folder))?;
         }
-        let _ = rustix::fs::unlinkat(parent, &self.name, AtFlags::REMOVEDIR);
-        Ok(ReviewOutcome { is_taken: !is_own, has_added })
+        Ok(outcome)
+    }
+
+    /// Fails if the upload may not replace what has its name.
+    fn authorize_name(&self, target: &Target, guard: &GuardRef) -> VfsResult<()> {
+        let Some(old) = self.stat_target(target, guard)? else { return Ok(()) };
+        target.authorize_replace(kind(&old), guard)
+    }
+
+    /// Publishes the file that the hook has put in the upload's place in `folder`.
+    fn publish_rewritten(&self, folder: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<()> {
+        let rewritten = (folder, target.name.as_slice());
+        let flags = OFlags::RDONLY | OFlags::NONBLOCK;
+        let opened = self.staging.fs_kind.open(guard, folder, &target.name, flags, Mode::empty())?;
+        if let Ok(file) = &opened {
+            guarded(guard, || rustix::fs::fsync(file))?;
+        }
+
+        match self.root.shared.move_private(guard, rewritten, target.place()) {
+            Err(VfsError::Exists) => {}
+            moved => return moved,
+        }
+
+        self.authorize_name(target, guard)?;
+        match opened {
+            Ok(file) => {
+                if self.inherit_attributes(&file, target, guard)? {
+                    guarded(guard, || rustix::fs::fsync(&file))?;
+                }
+            }
+            // A symlink has no mode of its own.
+            Err(Errno::LOOP) => {}
+            Err(errno) => return Err(vfs_error(errno)),
+        }
+        target.root.overwrite(rewritten, target.place(), self.staging.epoch, guard)
     }
 }
 

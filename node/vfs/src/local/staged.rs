@@ -12,8 +12,8 @@ use rustix::fs::AtFlags;
 use rustix::io::Errno;
 
 use crate::{
-    CapturedFile, Durability, File, FileStat, GuardRef, InodeName, ReviewOutcome, SetStat, StagedUpload, VfsError,
-    VfsResult,
+    CapturedFile, Durability, File, FileStat, GuardRef, InodeName, ReviewOutcome, SetStat, StagedUpload, Verdict,
+    VfsError, VfsResult,
 };
 
 use super::append::Appender;
@@ -385,9 +385,9 @@ impl StagedUpload for Upload {
         self.0.root.shared.io.run_blocking(move || staged.begin_review(&guard)).await
     }
 
-    async fn end_review(&self, is_accepted: bool, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
+    async fn end_review(&self, verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
         let (staged, guard) = self.0.owned_args(guard);
-        self.0.root.shared.io.run_blocking(move || staged.end_review(is_accepted, &guard)).await
+        self.0.root.shared.io.run_blocking(move || staged.end_review(verdict, &guard)).await
     }
 
     fn is_published(&self) -> bool {

@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use flotilla_vfs::{Durability, LocalOptions, Owner};
+use flotilla_vfs::{Durability, LocalOptions, Owner, Verdict};
 use rustix::fs::{Mode, XattrFlags};
 
 use crate::fixtures::*;
@@ -171,7 +171,7 @@ async fn a_replacement_that_a_hook_rewrites_keeps_the_old_files_mode() {
     let reviewed = fixture.folder.path().join(reviewed);
     std::fs::remove_file(&reviewed).unwrap();
     std::fs::write(&reviewed, "rewritten").unwrap();
-    upload.end_review(true, &free()).await.unwrap();
+    upload.end_review(Verdict::Accepted, &free()).await.unwrap();
 
     assert_eq!(get(&*fixture.root, "f").await.unwrap(), b"rewritten");
     assert_eq!(access(&fixture.inside("f")).1, 0o100_600);

@@ -8,6 +8,7 @@ use flotilla_vfs::{Durability, GuardRef, VfsError};
 
 use super::note::NoteState;
 use super::publish_guard::PublishGuard;
+use super::review::Reviewed;
 use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -71,13 +72,15 @@ impl Upload {
         // Release the quota for bytes that were announced at OPEN but never written.
         self.room.lower_to(self.size.load(Ordering::Acquire)).await;
         let guard = self.publish_guard(mount, change)?;
-        if !self.pass_review(mount, change, &guard).await? {
-            self.end_replacement(mount, NoteStep::Forget).await?;
-            *phase = self.unstage_failed(mount, "the hook has taken the file").await;
-            return Ok(true);
-        }
-
-        let locked_base = self.lock_base(mount, change).await?;
+        let locked_base = match self.pass_review(mount, change, &guard).await? {
+            Reviewed::Passed(locked_base) => locked_base,
+            Reviewed::Taken => return self.leave_to_hook(mount, phase).await.map(|()| true),
+            Reviewed::Rewritten => {
+                mount.note_taken(&VPath::from_storage(self.target().1));
+                self.leave_to_hook(mount, phase).await?;
+                return self.end_outdated_notes(mount).await.map(|()| true);
+            }
+        };
 
         // Register the inode before another session can find and remove the file.
         let inode_handle =
@@ -114,10 +117,18 @@ impl Upload {
         // After an error the old file may still be at the name.
         let step = if credited.is_ok() { NoteStep::Forget } else { NoteStep::DropPart { has_failed: true } };
         credited.and(self.end_replacement(mount, step).await)?;
-        if !self.has_old_bytes() {
-            self.end_other_notes(mount).await?;
-        }
-        Ok(true)
+        self.end_outdated_notes(mount).await.map(|()| true)
+    }
+
+    async fn leave_to_hook(&self, mount: &Mount, phase: &mut Phase) -> Result<(), FileError> {
+        self.end_replacement(mount, NoteStep::Forget).await?;
+        *phase = self.unstage_failed(mount, "the hook has taken the file").await;
+        Ok(())
+    }
+
+    /// Ends the notes of other uploads after a publication, unless bytes of the file that they guard are still there.
+    async fn end_outdated_notes(&self, mount: &Mount) -> Result<(), FileError> {
+        if self.has_old_bytes() { Ok(()) } else { self.end_other_notes(mount).await }
     }
 
     fn has_old_bytes(&self) -> bool {

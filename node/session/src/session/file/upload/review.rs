@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use flotilla_model::FileVerb;
-use flotilla_vfs::{File, FileStat, GuardRef};
+use flotilla_vfs::{File, FileStat, GuardRef, Verdict};
 
 use super::Upload;
 use crate::events::actions::HookCall;
@@ -22,6 +22,16 @@ pub(super) struct Review {
     /// Whether the stored file is only the empty placeholder that this upload's OPEN with EXCL created.
     has_made_base: bool,
     is_called: AtomicBool,
+}
+
+/// What is left to do after a review.
+pub(super) enum Reviewed {
+    /// The draft must be published while this lock on its base is held.
+    Passed(Option<Arc<dyn File>>),
+    /// The hook's file is published in the draft's place.
+    Rewritten,
+    /// The hook has moved the draft away.
+    Taken,
 }
 
 impl Upload {
@@ -50,20 +60,18 @@ impl Upload {
         self.review.get().is_some_and(|review| review.base.is_some())
     }
 
-    /// Lets the `upload` hook accept or refuse the staged file, if a review is needed. Returns whether the file must
-    /// still be published. That is `false` if the hook accepted the file and moved it away.
+    /// Lets the `upload` hook accept or refuse the staged file, if a review is needed.
     pub(super) async fn pass_review(
         &self,
         mount: &Mount,
         change: &Change<'_>,
         guard: &GuardRef,
-    ) -> Result<bool, FileError> {
-        let Some((review, actions)) = self.review.get().zip(mount.config().actions.as_ref()) else {
-            return Ok(true);
+    ) -> Result<Reviewed, FileError> {
+        let review = self.review.get().filter(|_| self.has_new_content.load(Ordering::Acquire));
+        let Some((review, actions)) = review.zip(mount.config().actions.as_ref()) else {
+            return self.lock_base(mount, change).await.map(Reviewed::Passed);
         };
-        if !self.has_new_content.load(Ordering::Acquire) {
-            return Ok(true);
-        }
+
         let (staged, path, failure) =
             (self.staged.writable(change), VPath::from_storage(self.target().1), |error| mount.failure(error));
         let place = staged.begin_review(guard).await.map_err(failure)?;
@@ -79,9 +87,22 @@ impl Upload {
             staged: Some(&place),
         };
         let is_accepted = actions.call(call).await;
-        let (is_cut, lease) = (guard.check().is_err(), mount.session.lease_guard());
-        let reviewed =
-            staged.end_review(is_accepted && !is_cut, if is_cut { &lease } else { guard }).await.map_err(failure)?;
+
+        // The end of the review publishes a file that the hook has rewritten, so the base is locked before.
+        let locked_base = if is_accepted { self.lock_base(mount, change).await } else { Ok(None) };
+        let is_cut = guard.check().is_err();
+        let verdict = if !is_accepted || is_cut {
+            Verdict::Refused
+        } else if locked_base.is_err() {
+            Verdict::Overtaken
+        } else {
+            Verdict::Accepted
+        };
+
+        let lease = mount.session.lease_guard();
+        let reviewed = staged.end_review(verdict, if is_cut { &lease } else { guard }).await;
+        // Some of the hook's files may have been moved before an error.
+        let reviewed = reviewed.inspect_err(|_| change.account.mark()).map_err(failure)?;
         if reviewed.is_taken || reviewed.has_added || staged.stat(&lease).await.map_err(failure)?.size != event.size {
             change.account.mark();
         }
@@ -90,16 +111,21 @@ impl Upload {
             Some(empty) if review.has_made_base => _ = mount.remove_refused_upload(&path, empty.inode).await,
             _ => {}
         }
-        if is_accepted { Ok(!reviewed.is_taken) } else { Err(FileError::RefusedByHook) }
+
+        if !is_accepted {
+            Err(FileError::RefusedByHook)
+        } else if reviewed.is_rewritten {
+            Ok(Reviewed::Rewritten)
+        } else if reviewed.is_taken {
+            Ok(Reviewed::Taken)
+        } else {
+            locked_base.map(Reviewed::Passed)
+        }
     }
 
     /// Fails unless the file that a reviewed upload changes is as it was. The result keeps other versions away from it.
     /// A storage with versions does both by itself.
-    pub(super) async fn lock_base(
-        &self,
-        mount: &Mount,
-        change: &Change<'_>,
-    ) -> Result<Option<Arc<dyn File>>, FileError> {
+    async fn lock_base(&self, mount: &Mount, change: &Change<'_>) -> Result<Option<Arc<dyn File>>, FileError> {
         let base = self.review.get().and_then(|review| review.base.as_ref());
         let Some(base) = base.filter(|_| !mount.root.has_versions()) else { return Ok(None) };
         let locked =
