@@ -82,6 +82,16 @@ def test_an_append_needs_overwrite_for_a_file_that_has_appeared(user_with):
     assert (user.home / "f").read_bytes() == b"first"
 
 
+def test_an_append_without_overwrite_fails_at_its_next_write_once_a_file_has_appeared(user_with):
+    user = user_with(permissions={"/": ["upload", "list"]})
+    file = user.client().open("f", "a", 0)
+    file.write(b"early")
+    user.client().write("f", b"first")
+
+    pytest.raises(OSError, file.write, b"late").match("changed by another")
+    assert (user.home / "f").read_bytes() == b"first"
+
+
 def test_an_append_gives_no_way_to_read_a_file_that_has_appeared(user_with):
     user = user_with(permissions={"/": ["upload", "overwrite"]})
     file = user.client().open("f", "a+", 0)

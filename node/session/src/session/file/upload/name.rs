@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use flotilla_model::Permission;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{FileKind, FileStat};
 
 use super::{Phase, Upload};
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::rules::rights::RightsGuard;
+use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::mount::Mount;
 
@@ -68,7 +69,13 @@ impl Upload {
     /// Fails if CLOSE is already sure to refuse a version or an append, because curl and paramiko ignore its answer.
     pub(super) async fn check_publishable(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let needs_same_file = self.is_version.load(Ordering::Acquire) || self.if_taken() == IfTaken::Append;
-        if !needs_same_file || mount.edits_in_place() || self.unstaged.is_cancelled() || self.is_unlinked() {
+        if !needs_same_file || self.unstaged.is_cancelled() || self.is_unlinked() {
+            return Ok(());
+        }
+
+        // CLOSE can then append the draft to a file that has appeared.
+        let folder = VPath::from_storage(self.target().1).parent();
+        if mount.edits_in_place() && allows(&mount.user()?, &folder, Permission::Overwrite) {
             return Ok(());
         }
 
