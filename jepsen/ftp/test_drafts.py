@@ -184,6 +184,16 @@ def test_scp_beyond_the_quota_leaves_the_old_file(user_with, tmp_path):
     user.assert_exact()
 
 
+def test_scp_beyond_the_quota_leaves_a_file_with_a_second_link(user_with, tmp_path):
+    user = user_with(quota_size=1_000_000)
+    user.client().write("f", old := os.urandom(100_000))
+    os.link(user.home / "f", user.home / "link")
+
+    pytest.raises(CommandFailed, scp, user, tmp_path, bytes(1_500_000)).match("write remote")
+
+    assert (user.home / "f").read_bytes() == old
+
+
 def test_a_patch_reaches_all_links_of_a_file_at_a_full_quota(user_with):
     user = user_with(quota_size=9)
     user.client().write("f", b"old bytes")

@@ -37,7 +37,7 @@ impl Upload {
         under.release(mount).await;
     }
 
-    /// Reserves the quota for a write. The overlay becomes an edit if only an edit can take that write.
+    /// Reserves the quota for a write. The overlay becomes an edit after a gap, or if only a patch fits the quota.
     pub(super) async fn extend_overlay(&self, mount: &Mount, work: &Work, write: Range<u64>) -> Result<(), FileError> {
         if write.start > self.size.load(Ordering::Acquire) {
             return self.become_edit(mount, work).await;
@@ -48,7 +48,12 @@ impl Upload {
             _ => Ok(()),
         };
         // With a loan, an edit would lack the quota too.
-        if matches!(charged, Err(FileError::QuotaExceeded(_))) && !self.room.has_borrowed() {
+        if !matches!(charged, Err(FileError::QuotaExceeded(_))) || self.room.has_borrowed() {
+            return charged;
+        }
+
+        // An edit that outgrows the file may reach the quota later, when the old bytes are gone.
+        if self.stat_under(mount, work).await?.is_some_and(|old| write.end <= old.size) {
             return self.become_edit(mount, work).await;
         }
         charged
