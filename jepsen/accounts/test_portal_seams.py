@@ -13,6 +13,7 @@ from ftp_cluster import make_certificate
 from portal_cluster import Browser, Client, PortalCluster, PortalUser, response_of, sha256
 from processes import soon
 from servers import ok
+from sftp_requests import fsync
 
 DATA = os.urandom(8 * MIB)
 
@@ -65,6 +66,28 @@ def test_an_upload_by_openssh_has_a_checksum(cluster, tmp_path):
     cluster.sftp(user.name, f"put {tmp_path}/a")
     user.await_logout()
     assert [event.get("sha256") for event in user.events("kind=upload")] == [sha256(DATA)]
+
+
+@pytest.mark.parametrize("change", ["times", "handle", "program"])
+def test_a_file_that_has_changed_since_fsync_has_no_checksum(cluster, change):
+    user = PortalUser(cluster)
+    client = user.client()
+    file = client.open("a", "w", 0)
+    file.write(b"one")
+    fsync(file)
+
+    if change == "times":
+        file.utime((1, 1))
+    elif change == "handle":
+        client.write("a", b"two", "r+")
+    else:
+        (user.home / "a").write_bytes(b"longer")
+    fsync(file)
+    client.finish(file)
+
+    user.await_logout()
+    expected = sha256(b"one") if change == "times" else None
+    assert {event.get("sha256") for event in user.events("kind=upload")} == {expected}
 
 
 def test_a_reload_changes_the_certificate_and_a_drain_lets_an_upload_end(cluster):

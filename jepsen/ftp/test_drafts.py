@@ -160,6 +160,18 @@ def test_a_cut_after_fsync_counts_as_close_unless_a_write_came_later(user, later
     assert ("a partial file stands" in str(event)) == bool(later)
 
 
+@pytest.mark.parametrize("mode", ["w", "wx"])
+@pytest.mark.parametrize("second_mode", ["a", "r+"])
+def test_a_cut_after_fsync_fails_if_another_handle_wrote_later(user, mode, second_mode):
+    file = user.client().open("f", mode, 0)
+    file.write(b"synced")
+    fsync(file)
+    second = file.sftp.open("f", second_mode, 0)
+    second.write(b"half")
+
+    assert [event["kind"] for event in uploads(user)] == ["upload_failed"] * 2
+
+
 @pytest.mark.parametrize("size", [0, 100_000, 300_000])
 def test_scp_replaces_a_file_at_a_full_quota_with_one_event(user_with, tmp_path, size):
     user = user_with(quota_size=300_000, quota_files=1)

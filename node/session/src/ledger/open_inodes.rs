@@ -26,6 +26,8 @@ pub(crate) struct OpenInode {
     /// The Raft log index at which this node became the only node using the account, or 0 if another node uses it too.
     /// Recorded at each stat of the file, to detect whether another node may have written since.
     alone_since_at_stat: AtomicU64,
+    /// The number of changes to the content that this node has begun.
+    changes: AtomicU64,
     growing: AsyncMutex<()>,
     handle_state: Mutex<HandleState>,
 }
@@ -46,6 +48,14 @@ impl OpenInode {
     /// before they write. Returns the previous charged size.
     pub fn observe_size(&self, size: u64) -> u64 {
         self.charged.fetch_max(size, Ordering::AcqRel)
+    }
+
+    pub fn changes(&self) -> u64 {
+        self.changes.load(Ordering::Acquire)
+    }
+
+    pub fn count_change(&self) {
+        self.changes.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Records that this node has just created the file.
@@ -229,6 +239,7 @@ impl Table {
             known_at: AtomicU64::new(0),
             own: AtomicBool::new(false),
             alone_since_at_stat: AtomicU64::new(0),
+            changes: AtomicU64::new(0),
             growing: AsyncMutex::default(),
             handle_state: Mutex::default(),
         };

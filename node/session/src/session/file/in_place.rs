@@ -25,8 +25,6 @@ pub(crate) struct InPlaceFile {
     read: bool,
     append: bool,
     state: UploadState,
-    /// Whether the client has synced its changes, and made none since.
-    is_synced: AtomicBool,
     closed: AtomicBool,
     transfer: Transfer,
     handle: Mutex<Option<OwnedSemaphorePermit>>,
@@ -51,7 +49,6 @@ impl InPlaceFile {
             read,
             append: append == Some(true),
             state: UploadState::default(),
-            is_synced: AtomicBool::new(false),
             closed: AtomicBool::new(false),
             transfer,
             handle: Mutex::new(Some(handle)),
@@ -76,7 +73,6 @@ impl InPlaceFile {
     async fn write_charged(&self, offset: u64, data: Bytes) -> Result<(), FileError> {
         self.stored.writable_inode()?;
         if !data.is_empty() {
-            self.is_synced.store(false, Ordering::Release);
             self.transfer.note_change();
         }
         self.mount.session.charge_transfer(crate::Direction::Upload, data.len()).await?;
@@ -94,7 +90,6 @@ impl InPlaceFile {
         self.mount.check_size(size)?;
         let change = self.mount.begin_change(work).await?;
         let old_size = self.stored.file.fstat(&work.guard).await.ok().map(|found| found.size);
-        self.is_synced.store(false, Ordering::Release);
         self.stored.resize(&self.mount, &change, size).await?;
         drop(change);
         if old_size == Some(size) {
@@ -202,7 +197,9 @@ impl OpenFile for InPlaceFile {
     async fn sync(&self) -> Result<(), FileError> {
         let work = self.mount.begin().await?;
         self.state.note(self.stored.file.sync(&work.guard).await.map_err(|error| self.mount.failure(error)))?;
-        self.is_synced.store(self.transfer.has_changed(), Ordering::Release);
+        if self.transfer.has_changed() {
+            self.stored.note_sync().await;
+        }
         Ok(())
     }
 
@@ -227,7 +224,7 @@ impl OpenFile for InPlaceFile {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let reason = self.state.check().err().unwrap_or_else(|| self.transfer.interruption(&self.mount));
-            let counts_as_close = self.state.check().is_ok() && self.is_synced.load(Ordering::Acquire);
+            let counts_as_close = self.state.check().is_ok() && self.stored.is_as_synced().await;
             let _ = self.end(if counts_as_close { Ok(()) } else { Err(reason) }).await;
         }
     }

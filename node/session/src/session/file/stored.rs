@@ -4,6 +4,7 @@
 //! account (protocol rule 6.3).
 
 mod growth;
+mod synced;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +18,7 @@ use crate::files::path::VPath;
 use crate::ledger::open_inodes::{InodeHandle, OpenInode};
 use crate::session::mount::{Change, Mount, ReadOnly};
 use growth::Growth;
+use synced::Synced;
 
 /// Where a write goes.
 #[derive(Clone, Copy)]
@@ -39,6 +41,8 @@ pub(crate) struct StoredFile {
     inode_handle: Mutex<Option<InodeHandle>>,
     has_changed: AtomicBool,
     is_removed: AtomicBool,
+    /// The file as it was at the client's last `fsync`.
+    synced: Mutex<Option<Synced>>,
 }
 
 impl StoredFile {
@@ -57,6 +61,7 @@ impl StoredFile {
             inode_handle: Mutex::new(Some(inode_handle)),
             has_changed: AtomicBool::new(false),
             is_removed: AtomicBool::new(false),
+            synced: Mutex::default(),
         });
         mount.open_stored.add(&stored);
         stored
@@ -92,6 +97,10 @@ impl StoredFile {
         let inode = self.writable_inode()?;
         let file = self.file.writable(change);
         let length = data.len() as u64;
+
+        if length > 0 {
+            inode.count_change();
+        }
 
         let writing = change.account.begin_in_place_write();
         let growth = match position {
@@ -170,6 +179,7 @@ pub(crate) async fn resize(
     inode: &OpenInode,
     size: u64,
 ) -> Result<(), FileError> {
+    inode.count_change();
     let _writing = change.account.begin_in_place_write();
     let growth = Growth::up_to(mount, change, file, inode, size).await?;
     let _moving = if growth.may_shrink() { change.account.begin_shrink() } else { change.account.begin_rename() };

@@ -103,8 +103,6 @@ pub(crate) struct Upload {
     pub(super) has_new_content: AtomicBool,
     /// The number of open handles, initially one.
     handles: AtomicUsize,
-    /// Whether the client has synced the stored file, and not changed it since.
-    pub(super) is_synced: AtomicBool,
     /// The file of [`Phase::Stored`], for readers that take no lock.
     pub(super) stored: OnceLock<Arc<StoredFile>>,
 }
@@ -141,7 +139,6 @@ impl Upload {
             review: OnceLock::new(),
             has_new_content: AtomicBool::new(true),
             handles: AtomicUsize::new(1),
-            is_synced: AtomicBool::new(false),
             stored: OnceLock::new(),
         })
     }
@@ -157,7 +154,6 @@ impl Upload {
 
     pub fn note_new_content(&self) {
         self.has_new_content.store(true, Ordering::Release);
-        self.is_synced.store(false, Ordering::Release);
     }
 
     /// Returns whether the upload has new content, which the caller must then report.

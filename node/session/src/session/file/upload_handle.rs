@@ -87,7 +87,8 @@ impl UploadHandle {
         self.finish().await?;
         if let Some(stored) = self.upload.stored.get() {
             stored.is_unreported.store(self.upload.has_new_content.load(Ordering::Acquire), Ordering::Release);
-            self.upload.is_synced.store(true, Ordering::Release);
+            self.upload.end_outdated_checksum().await;
+            stored.note_sync().await;
             self.transfer.note_partial_file();
         }
         Ok(())
@@ -118,6 +119,7 @@ impl UploadHandle {
         if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(FileError::RefusedByHook)) {
             self.transfer.skip_hook();
         }
+        self.upload.end_outdated_checksum().await;
         if let Some(digest) = self.upload.checksum().filter(|_| self.upload.staged().is_published()) {
             self.transfer.checksum.get_or_init(|| digest);
         }
@@ -267,7 +269,11 @@ impl OpenFile for UploadHandle {
         let _job = self.mount.session.connection().job();
         if !self.closed.swap(true, Ordering::AcqRel) {
             let failure = self.upload.state.check().err().filter(|_| self.flags.write);
-            if self.flags.write && failure.is_none() && self.upload.is_synced.load(Ordering::Acquire) {
+            if self.flags.write
+                && failure.is_none()
+                && let Some(stored) = self.upload.stored.get()
+                && stored.is_as_synced().await
+            {
                 let _ = self.end(Ok(())).await;
                 return;
             }

@@ -65,6 +65,16 @@ impl Upload {
         Ok(())
     }
 
+    /// Ends the checksum if anybody has changed the file since `fsync` published it.
+    pub async fn end_outdated_checksum(&self) {
+        let is_hashed = self.checksum.0.lock().is_some();
+        if let Some(stored) = self.stored.get().filter(|_| is_hashed)
+            && stored.has_changed_since_sync().await
+        {
+            self.checksum.end();
+        }
+    }
+
     /// Returns the SHA-256 of the content, if all of it was hashed.
     pub fn checksum(&self) -> Option<[u8; 32]> {
         let (progress, size) = (self.checksum.0.lock(), self.size.load(Ordering::Acquire));
