@@ -7,6 +7,7 @@ import pytest
 from cluster import MIB, User
 from processes import run, soon
 from servers import ok
+from sftp_requests import open_like_scp
 
 
 def lftp(user, script, node=0):
@@ -68,6 +69,39 @@ def test_lftp_fails_where_its_old_connection_still_seems_alive(size, cluster, us
     held.write(b"new")
     assert subprocess.run(lftp(user, f"set net:max-retries 2; put -c {source} -o f")).returncode != 0
     assert user.client().read("f") == old
+
+
+def test_scp_replaces_a_file_that_cannot_be_edited(swift, cluster, user_on, tmp_path):
+    user, source = user_on(swift), tmp_path / "new"
+    user.client().write("f", bytes(3000))
+
+    for size in [1000, 600_000, 0]:
+        source.write_bytes(new := os.urandom(size))
+        run("scp", "-s", *cluster.ssh_options(), source, f"{user.name}@127.0.0.1:f")
+        assert user.client().read("f") == new
+
+
+def test_only_a_whole_file_replaces_one_that_cannot_be_edited(swift, user_on):
+    user = user_on(swift)
+    client = user.client()
+    client.write("f", b"old")
+
+    append = open_like_scp(client, "f")
+    append.seek(append.stat().st_size)
+    pytest.raises(OSError, append.write, b"a record").match("upload it whole")
+
+    patch = open_like_scp(client, "f")
+    patch.write(b"n")
+    pytest.raises(OSError, client.open, "f", "a").match("upload it whole")
+    pytest.raises(OSError, client.posix_rename, "f", "g").match("before its CLOSE")
+    pytest.raises(OSError, client.finish, patch)
+    assert client.read("f") == b"old"
+
+    overtaken = open_like_scp(client, "f")
+    overtaken.write(b"new")
+    user.client().write("f", b"later and longer")
+    pytest.raises(OSError, client.finish, overtaken).match("changed by another")
+    assert client.read("f") == b"later and longer"
 
 
 @pytest.mark.parametrize("name", ["folder", "vault", "s3", "swift", "tahoe"])

@@ -39,6 +39,7 @@ pub(crate) use name::IfTaken;
 use note::NoteState;
 
 const AFTER_REVIEW: FileError = FileError::Unsupported("changing an upload that another handle has closed");
+pub(crate) const NO_EDITS: FileError = FileError::Unsupported("changing a stored file: upload it whole");
 pub(super) const UNLINKED: &str = "its own session removed it before CLOSE";
 const COPY_CHUNK_BYTES: u64 = 1 << 20;
 
@@ -397,6 +398,7 @@ impl Upload {
         // The client has now given the whole content, unless it has only made room.
         if self.if_taken() != IfTaken::Fail && size <= self.written().prefix_len {
             self.set_if_taken(IfTaken::Replace);
+            self.set_lacks_old_bytes(false);
         }
         self.release_under(mount).await;
         Ok(())
@@ -409,6 +411,9 @@ impl Upload {
         let mut found = self.file().fstat(&work.guard).await.map_err(|error| mount.failure(error))?;
         if let Some(under) = self.stat_under(mount, work).await? {
             found.size = found.size.max(under.size);
+        }
+        if let Some(old) = self.old_version().filter(|_| self.lacks_old_bytes()) {
+            found.size = found.size.max(old.size);
         }
 
         // A replacement gets the old file's mode when it is published.
@@ -435,6 +440,9 @@ impl Upload {
         }
         if let Some(change) = truncation {
             self.resize_staged(mount, change, 0).await?;
+        }
+        if self.lacks_old_bytes() {
+            return Err(NO_EDITS);
         }
         // One of the handles will outlive the first CLOSE, and may then write in place.
         self.staged.mark_writer(&mount.session.lease_guard()).await.map_err(|error| mount.failure(error))?;

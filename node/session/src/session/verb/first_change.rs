@@ -12,7 +12,7 @@ use tokio::sync::Mutex as AsyncMutex;
 
 use super::open_overlay;
 use crate::files::{FileError, OpenFile, OpenFlags};
-use crate::session::file::{InPlaceFile, UploadHandle};
+use crate::session::file::{InPlaceFile, NO_EDITS, UploadHandle};
 use crate::session::mount::Mount;
 
 #[derive(Clone)]
@@ -28,13 +28,17 @@ impl Opened {
             Opened::Upload(file) => file,
         }
     }
+
+    fn lacks_old_bytes(&self) -> bool {
+        matches!(self, Opened::Upload(file) if file.upload.lacks_old_bytes())
+    }
 }
 
 enum Decision {
     Pending(NameState),
     Made,
     Refused(Refusal),
-    /// The overlay could not begin, for this reason.
+    /// The overlay or edit could not begin, for this reason.
     Failed(String),
 }
 
@@ -92,6 +96,7 @@ impl FirstChange {
                 let begun = Box::pin(open_overlay::begin(&self.mount, opened, self.flags, must_cover)).await;
                 begun.map(|overlay| *self.opened.lock() = overlay)
             }
+            Ok(Action::Edit) if self.opened.lock().lacks_old_bytes() => Err(NO_EDITS),
             Ok(_) => Ok(()),
             Err(refusal) => Err(refusal.into()),
         };

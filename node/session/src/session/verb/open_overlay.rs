@@ -61,6 +61,7 @@ pub(super) async fn without_old_bytes(
     let upload = stage(mount, change, rights, &path, SetStat::default(), Begin::Empty).await?;
     upload.min_size.store(found.state.stored.unwrap_or(0), Ordering::Release);
     upload.set_old_version(found.stored.clone());
+    upload.set_lacks_old_bytes(true);
     upload.plan_review(mount, change, None, false).await;
 
     let transfer = Transfer::new(path, rights.reached());

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use flotilla_drafts::{Action, Start, decide};
+use flotilla_drafts::{Action, NameState, Start, decide};
 use flotilla_model::Permission;
 use flotilla_vfs::{Durability, FileKind, FileStat, OpenHow, VfsError};
 
@@ -61,18 +61,22 @@ pub(super) async fn run(
         }
         _ if mount.edits_in_place() => Opened::InPlace(in_place(mount, &change, &rights, path, flags).await?),
         _ => match version::open(mount, &change, &rights, path.clone(), flags, None).await {
-            // Starting again must work even where the old file can have no version, as on Swift.
+            // A whole file must be accepted even where the old file can have no version, as on Swift.
             Err(
                 FileError::Unsupported(_)
                 | FileError::Storage(VfsError::Unsupported(_))
                 | FileError::FileTooLarge { .. },
-            ) if decide(flags.into(), found.state, Start::Never).is_err() => {
+            ) if may_become_overlay(flags, found.state) => {
                 open_overlay::without_old_bytes(mount, &change, &rights, path, flags, &found).await?
             }
             opened => opened?,
         },
     };
     Ok(first_change::watch(mount, opened, flags, found.state))
+}
+
+fn may_become_overlay(flags: OpenFlags, name: NameState) -> bool {
+    flags.continues.is_none() && matches!(decide(flags.into(), name, Start::At(0)), Ok(Action::Overlay { .. }))
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -31,6 +31,8 @@ pub(super) struct Naming {
     /// The stored file that the draft is meant to replace.
     old_version: Option<FileStat>,
     is_unlinked: bool,
+    /// Whether the draft stands for `old_version` without having its bytes. That ends when the client sets a size.
+    lacks_old_bytes: bool,
     is_renamed: bool,
 }
 
@@ -61,6 +63,14 @@ impl Upload {
         self.naming.lock().is_unlinked
     }
 
+    pub fn lacks_old_bytes(&self) -> bool {
+        self.naming.lock().lacks_old_bytes
+    }
+
+    pub fn set_lacks_old_bytes(&self, lacks_old_bytes: bool) {
+        self.naming.lock().lacks_old_bytes = lacks_old_bytes;
+    }
+
     /// Returns what has the draft's name now.
     pub(super) async fn at_name(&self, mount: &Mount, work: &Work) -> Result<Option<FileStat>, FileError> {
         self.staged.in_the_way(&work.guard).await.map_err(|error| mount.failure(error))
@@ -84,6 +94,11 @@ impl Upload {
             return Ok(());
         }
 
+        self.check_same_file(mount, work).await
+    }
+
+    /// Fails unless the name holds what it held when the draft began.
+    pub(super) async fn check_same_file(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
         let found = self.at_name(mount, work).await?;
         if found.map(|found| found.inode) != self.old_version().map(|old| old.inode) {
             return Err(changed_by_another());
@@ -115,7 +130,7 @@ impl Upload {
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
         }
-        if self.has_base() {
+        if self.has_base() || self.lacks_old_bytes() {
             return Err(FileError::Unsupported("renaming this file before its CLOSE"));
         }
         if self.room.borrows().await {

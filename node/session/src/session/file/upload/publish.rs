@@ -63,6 +63,9 @@ impl Upload {
         }
         self.give_up_part(mount).await?;
         self.check_whole()?;
+        if self.lacks_old_bytes() {
+            self.check_same_file(mount, change).await?;
+        }
 
         // The notes of other uploads must guard a stored file until that is gone.
         if self.has_other_notes(mount) && self.at_name(mount, change).await?.is_none() {
