@@ -248,6 +248,24 @@ def test_an_open_replacement_shows_the_mode_that_it_will_keep_and_is_no_link(use
     pytest.raises(OSError, client._request, CMD_EXTENDED, "hardlink@openssh.com", "f", "g").match("before its CLOSE")
 
 
+def test_a_part_outlasts_a_handle_that_writes_nothing(user):
+    file = user.client().open("f", "w", 0)
+    file.write(b"kept?")
+    soon(lambda: user.name in str(user.cluster.get("uploads")))
+    user.await_logout()
+    client = user.client()
+
+    for publish in [client.finish, fsync]:
+        pytest.raises(OSError, publish, open_like_scp(client, "f"))
+        assert client.stat("f").st_size == 4
+
+    idle, busy = open_like_scp(client, "f"), open_like_scp(client, "f")
+    busy.seek(4)
+    busy.write(b"!")
+    client.finish(idle)
+    assert (user.home / "f").read_bytes() == b"kept!"
+
+
 def test_only_clients_that_resume_from_listings_see_a_part_there(user, monkeypatch):
     file = user.client().open("f", "w", 0)
     file.write(b"kept?")

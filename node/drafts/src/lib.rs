@@ -148,6 +148,11 @@ fn change_stored(flags: Flags, name: NameState, start: Start) -> Result<Action, 
 fn continue_draft(flags: Flags, kept: u64, last_size: LastSize, start: Start) -> Result<Action, Refusal> {
     check_length(flags, start, kept)?;
 
+    // A part is never the whole file, so it cannot be published as it is.
+    if start == Start::Never && kept > 0 {
+        return Err(Refusal::MustStartAgain);
+    }
+
     // A client that has not learnt the kept length may have the old file in mind.
     let knows_length = last_size == LastSize::Fits || matches!(start, Start::Length(1..));
     let leaves_gap = matches!(start, Start::At(offset) if offset > kept);

@@ -55,6 +55,15 @@ fn no_file_is_edited_beside_an_unfinished_replacement() {
 }
 
 #[test]
+fn a_part_is_not_continued_without_a_change() {
+    for (flags, name, _) in all_inputs() {
+        let name = NameState { draft: Draft::Cut(4), last_size: LastSize::Fits, ..name };
+
+        assert_ne!(decide(flags, name, Start::Never), Ok(Action::Continue), "{flags:?} {name:?}");
+    }
+}
+
+#[test]
 fn a_whole_upload_is_never_refused() {
     for (_, name, _) in all_inputs() {
         for truncate in [false, true] {

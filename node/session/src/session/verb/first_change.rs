@@ -88,6 +88,18 @@ impl FirstChange {
         Ok(self.file())
     }
 
+    /// Returns whether the handle has made no change yet to the cut draft that it continues.
+    async fn continues_unchanged(&self) -> bool {
+        let Decision::Pending(name) = *self.decision.lock().await else { return false };
+        decide(self.flags.into(), name, Start::Unknown) == Ok(Action::Continue)
+    }
+
+    /// Returns the cut draft for publishing. Another handle or a request by path may have finished it.
+    async fn continued_draft(&self) -> Result<Arc<dyn OpenFile>, FileError> {
+        let is_unfinished = matches!(&*self.opened.lock(), Opened::Upload(file) if file.upload.is_too_short());
+        self.file_from(if is_unfinished { Start::Never } else { Start::Unknown }).await
+    }
+
     /// A failure ends the handle like a cut, so that a part stays for a client that resumes rightly.
     async fn carry_out(&self, action: Result<Action, Refusal>) -> Result<(), FileError> {
         let done = match action {
@@ -144,10 +156,16 @@ impl OpenFile for FirstChange {
     }
 
     async fn sync(&self) -> Result<(), FileError> {
+        if self.mount.edits_in_place() && self.continues_unchanged().await {
+            return self.continued_draft().await?.sync().await;
+        }
         self.file_from(Start::Unknown).await?.sync().await
     }
 
     async fn close(&self) -> Result<(), FileError> {
+        if self.continues_unchanged().await {
+            return self.continued_draft().await?.close().await;
+        }
         self.file_from(Start::Never).await?.close().await
     }
 

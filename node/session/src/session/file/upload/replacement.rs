@@ -86,6 +86,11 @@ impl Upload {
         mount.end_notes(|at| at.covers(&target), |noted| noted.file != self.note_name()).await.map(drop)
     }
 
+    /// Returns whether the draft is too short to be published, as a part is before it grows.
+    pub fn is_too_short(&self) -> bool {
+        !self.is_unlinked() && self.size.load(Ordering::Acquire) < self.min_size.load(Ordering::Acquire)
+    }
+
     /// Fails if the client left out the start of the file to resume an earlier upload whose data is gone (protocol rule
     /// 11.4).
     pub(super) fn check_whole(&self) -> Result<(), FileError> {
