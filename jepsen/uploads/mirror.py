@@ -143,6 +143,7 @@ class Mirror:
 
         upload = Upload(step, name, self.is_stored(name), handles={step.handle})
         upload.began_empty = self.stored.get(name) == b""
+        upload.old_content = self.stored.get(name)
         if not upload.has("trunc") and not upload.has("excl"):
             upload.promised_size = self.promised.get((step.session, name))
             self.choose_beginning(upload)
@@ -173,6 +174,9 @@ class Mirror:
         earlier = upload.earlier = self.unfinished(upload.session, upload.name)
         options: list[tuple[Upload | None, bytes]] = []
         for one in reversed(earlier):
+            # A resume never destroys a file that came later.
+            if upload.replaces and upload.old_content != one.old_content:
+                continue
             for size in one.kept_sizes:
                 # An append has no offset, so only a client that knows of the loss can make up for it.
                 if not upload.has("append") or size in [len(one.content), self.sizes.get((upload.session, one.name))]:
@@ -328,6 +332,7 @@ class Mirror:
             if not draft.is_overtaken or self.may():
                 self.reference.send(replace(step, verb="remove", target=""))
             draft.name = step.target
+            draft.old_content = self.stored.get(step.target, draft.old_content)
             draft.opened_early = False
             # The draft replaces whatever the target holds.
             if not draft.replaces and not draft.continues and step.target in self.stored:

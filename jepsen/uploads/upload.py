@@ -21,6 +21,8 @@ class Upload:
     opened_early: bool = False
     # Whether the stored file was empty at the OPEN, so that no two versions can be joined.
     began_empty: bool = False
+    # What was stored at the name when the upload began or got that name.
+    old_content: object = None
     # Its user's unfinished uploads at the name, at the time of the OPEN.
     earlier: list["Upload"] = field(default_factory=list)
     # The unfinished upload that this one continues, and the bytes that it takes over.

@@ -35,7 +35,7 @@ pub enum Draft {
     None,
     /// It was cut, and this many bytes are kept.
     Cut(u64),
-    /// It still runs, or has failed.
+    /// It still runs, has failed, or was cut and a later file has its name.
     Blocked,
 }
 

@@ -98,6 +98,8 @@ pub const PORTAL: u32 = 13;
 pub const BOUND_NAMES: u32 = 14;
 /// An import takes away each right that its source has taken away, or suspends the user.
 pub const IMPORT_REVOCATIONS: u32 = 14;
+/// The note of an upload records which file had its name (`NoteStep::WithOrigin`).
+pub const NOTE_ORIGINS: u32 = 14;
 /// Users may have wrapped and salted hashes of more kinds.
 pub const MORE_HASHES: u32 = 14;
 /// A role may let its admins grant the portal, and a tenant cannot enable a user whom an operator has disabled.

@@ -38,7 +38,7 @@ pub(crate) use claim::{Claim, side_path};
 pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use name_state::Found;
-pub(crate) use notes::target_of;
+pub(crate) use notes::{replaced_file, target_of};
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
 

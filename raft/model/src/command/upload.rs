@@ -38,6 +38,12 @@ pub enum NoteStep {
         keep_ms: Option<u64>,
         tag: crate::UploadTag,
     },
+    /// Like `Tagged`, for any origin.
+    WithOrigin {
+        target: UploadTarget,
+        keep_ms: Option<u64>,
+        origin: crate::UploadOrigin,
+    },
 }
 
 /// A step in borrowing the quota of the file that an upload replaces.

@@ -37,11 +37,30 @@ pub struct NotedUpload {
     pub length: u64,
     pub modified: WallTime,
     pub expires: LogTime,
-    /// Set while only HTTP clients have written the upload.
-    pub tag: Option<UploadTag>,
+    pub origin: UploadOrigin,
 }
 
-super::extensible::extensible!(NotedUpload: [file + tag] username incarnation target writer length modified expires);
+super::extensible::extensible!(NotedUpload: [file + origin] username incarnation target writer length modified expires);
+
+/// How a noted upload began. The first two variants are encoded like the `Option<UploadTag>` of level 13.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum UploadOrigin {
+    #[default]
+    Unknown,
+    /// Only HTTP clients have written the upload.
+    Tagged(UploadTag),
+    FreeName,
+    Over(ReplacedFile),
+}
+
+/// The file that had an upload's name. Its size and time reveal an edit, or a new file with a reused inode number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ReplacedFile {
+    pub inode: CreditedInode,
+    pub size: u64,
+    /// The storage's time of the last write, in seconds and nanoseconds. It is compared only for equality.
+    pub modified: (i64, u32),
+}
 
 /// What an HTTP client must know to resume an upload (protocol rule 24.6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -94,6 +113,22 @@ impl NotedUpload {
     /// Returns the name for a note that counts as failed from its start, however its upload ends.
     pub fn failed_name(file: &str) -> String {
         format!("{}{file}", Self::FAILED)
+    }
+
+    pub fn tag(&self) -> Option<UploadTag> {
+        match self.origin {
+            UploadOrigin::Tagged(tag) => Some(tag),
+            _ => None,
+        }
+    }
+
+    /// Returns whether `stored` is known to have come to the name after the upload began.
+    pub fn is_overtaken_by(&self, stored: ReplacedFile) -> bool {
+        match self.origin {
+            UploadOrigin::Unknown | UploadOrigin::Tagged(_) => false,
+            UploadOrigin::FreeName => true,
+            UploadOrigin::Over(old) => old != stored,
+        }
     }
 
     /// Returns whether the upload may have a temporary file, because it is running or has left data to resume from.

@@ -17,6 +17,38 @@ fn remove(world: &mut World, user: &str, role: Option<&str>) -> Reply {
 }
 
 #[test]
+fn the_origins_of_level_13_are_encoded_like_its_optional_tag() {
+    let tag = UploadTag { digest: [7; 16], is_guest: true };
+
+    for (origin, released) in [(UploadOrigin::Unknown, None), (UploadOrigin::Tagged(tag), Some(tag))] {
+        assert_eq!(postcard::to_allocvec(&origin).unwrap(), postcard::to_allocvec(&released).unwrap());
+    }
+}
+
+#[test]
+fn a_note_has_an_origin_only_from_its_level_on() {
+    let mut world = World::new(1);
+    world.run(Command::RaiseFeatureLevel(level::NOTE_ORIGINS - 1)).unwrap();
+    world.create("demo", spec("demo"));
+    let account = world.state.user(&name("demo")).unwrap().account;
+    let writer = world.open(1, "demo").unwrap();
+    let inode = CreditedInode { inode: 1, birth_ns: 1 };
+    let old = ReplacedFile { inode, size: 3, modified: (1, 0) };
+    let target = UploadTarget { folder: inode, name: b"f".into() };
+    let step = NoteStep::WithOrigin { target, keep_ms: Some(1_000), origin: UploadOrigin::Over(old) };
+    note(&mut world, writer, step.clone()).unwrap_err();
+
+    world.run(Command::RaiseFeatureLevel(level::NOTE_ORIGINS)).unwrap();
+    note(&mut world, writer, step).unwrap();
+
+    let noted = &world.state.noted_uploads(account)[0];
+    let edited = ReplacedFile { modified: (1, 1), ..old };
+    assert!(!noted.is_overtaken_by(old));
+    assert!(noted.is_overtaken_by(edited));
+    assert!(!NotedUpload { origin: UploadOrigin::Unknown, ..noted.clone() }.is_overtaken_by(edited));
+}
+
+#[test]
 fn an_upload_is_removed_only_at_rest_and_its_note_still_guards_the_old_file() {
     let mut world = World::new(2);
     world.run(Command::RaiseFeatureLevel(level::FULL_HISTORY)).unwrap();

@@ -4,6 +4,7 @@ use flotilla_model::NotedUpload;
 use flotilla_vfs::{DirEntry, FileKind, FileStat, InodeName, VfsError};
 
 use super::Mount;
+use super::notes::replaced_file;
 use super::shown::ShownSize;
 use crate::session::{Work, credited_inode};
 use crate::{FileError, Replacement, ShownStat, StatView, VPath};
@@ -28,6 +29,15 @@ impl Mount {
     /// runs or has failed.
     pub(super) fn kept_length(&self, noted: &NotedUpload) -> Option<u64> {
         (self.session.state().living_writer(noted).is_none() && !noted.has_failed()).then_some(noted.length)
+    }
+
+    /// Like [`Self::kept_length`], at a name that holds `stored`. An upload cannot be resumed over a later file,
+    /// because publishing would destroy that file.
+    pub(super) fn kept_length_over(&self, noted: &NotedUpload, stored: Option<&FileStat>) -> Option<u64> {
+        if stored.is_some_and(|stored| noted.is_overtaken_by(replaced_file(stored))) {
+            return None;
+        }
+        self.kept_length(noted)
     }
 
     /// Returns whether `stored` is a file that a noted upload to its name would replace.
@@ -59,7 +69,8 @@ impl Mount {
         }
         let of_part = |length| Some(ShownSize::of_draft(noted, length));
         let without_size = |stored, why| ShownStat { stat: FileStat { size: 0, ..stored }, size_withheld: Some(why) };
-        match (view, self.kept_length(noted)) {
+        let is_running = !noted.has_failed() && self.kept_length(noted).is_none();
+        match (view, self.kept_length_over(noted, Some(&stored))) {
             (StatView::NoSize | StatView::Stored | StatView::Listing | StatView::PartsListing, _) => {
                 (stored.into(), of_stored)
             }
@@ -69,7 +80,7 @@ impl Mount {
             }
             (StatView::SftpStat, None) => (stored.into(), of_stored),
             (StatView::SftpStat, Some(0)) => (without_size(stored, Replacement::Ended), of_part(0)),
-            (StatView::FtpSize, None) if !noted.has_failed() => (without_size(stored, Replacement::Running), None),
+            (StatView::FtpSize, None) if is_running => (without_size(stored, Replacement::Running), None),
             (StatView::FtpSize, None | Some(0)) => (without_size(stored, Replacement::Ended), None),
             (StatView::SftpStat | StatView::FtpSize, Some(length)) => {
                 (part_stat(noted, length, stored), of_part(length))

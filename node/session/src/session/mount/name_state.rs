@@ -87,7 +87,7 @@ impl Mount {
         // Another session may have finished its upload during the search for notes.
         found.stored = self.stored_at(work, path, true).await?;
         let noted = noted.filter(|_| found.stored.as_ref().is_none_or(|stored| self.is_replaceable(stored)));
-        found.state.draft = self.draft_of(noted.as_ref());
+        found.state.draft = self.draft_of(noted.as_ref(), found.stored.as_ref());
 
         let cut = noted.filter(|_| found.state.draft != Draft::Blocked);
         let content = match &cut {
@@ -103,8 +103,8 @@ impl Mount {
         Ok(())
     }
 
-    fn draft_of(&self, noted: Option<&NotedUpload>) -> Draft {
-        noted.map_or(Draft::None, |noted| self.kept_length(noted).map_or(Draft::Blocked, Draft::Cut))
+    fn draft_of(&self, noted: Option<&NotedUpload>, stored: Option<&FileStat>) -> Draft {
+        noted.map_or(Draft::None, |noted| self.kept_length_over(noted, stored).map_or(Draft::Blocked, Draft::Cut))
     }
 
     /// Forgets the size that an accepted OPEN has used. A wrong one stays, because a client may repeat its request.
@@ -123,7 +123,7 @@ impl Mount {
     ) -> Result<Option<NotedUpload>, FileError> {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(None) };
         match self.current_notes(|at| at.covers(&target)).await.pop() {
-            Some(noted) if noted.has_failed() || noted.tag.is_none_or(|own| own.digest != tag) => Ok(None),
+            Some(noted) if noted.has_failed() || noted.tag().is_none_or(|own| own.digest != tag) => Ok(None),
             Some(noted) if self.kept_length(&noted).is_none() => Err(VfsError::BeingWritten.into()),
             noted => Ok(noted.filter(|noted| noted.length > 0)),
         }
@@ -138,19 +138,21 @@ impl Mount {
         let Some(target) = self.followed_target(work, path).await? else { return Ok(()) };
 
         // The first look spares other downloads the wait for the cluster.
-        let mut name = NameState::default();
+        let mut noted = None;
         let is_part = |noted: &NotedUpload| noted.target == target && self.kept_length(noted) > Some(0);
         if !self.own_notes(&self.session.state(), is_part).is_empty() {
-            name.draft = self.draft_of(self.current_notes(|at| *at == target).await.last());
+            noted = self.current_notes(|at| *at == target).await.pop();
         }
 
         // The clients that resume from listings download until the data ends.
+        let mut name = NameState::default();
         let has_drafts_size = self.shown_sizes.get(&target).is_some_and(|shown| shown.is_of_draft());
         if has_drafts_size && !self.session.connection.resumes_from_listings() {
             name.last_size = LastSize::OfOtherContent;
         }
 
         let stored = self.stored_at(work, path, true).await?;
+        name.draft = self.draft_of(noted.as_ref(), stored.as_ref());
         name.stored = stored.filter(|stored| self.is_replaceable(stored)).map(|stored| stored.size);
         if decide(Flags { read: true, ..Flags::default() }, name, Start::Never) == Err(Refusal::WrongSize) {
             return Err(being_replaced());

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use flotilla_model::command::NoteStep;
-use flotilla_model::{Amount, NotedUpload, State, UploadTarget};
-use flotilla_vfs::{InodeName, Parts, VfsError};
+use flotilla_model::{Amount, NotedUpload, ReplacedFile, State, UploadTarget};
+use flotilla_vfs::{FileStat, InodeName, Parts, VfsError};
 
 use super::Mount;
 use crate::session::{Work, credited_inode};
@@ -17,6 +17,10 @@ pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) fn target_of(folder: InodeName, path: &VPath) -> UploadTarget {
     UploadTarget { folder: credited_inode(folder), name: path.name().to_vec() }
+}
+
+pub(crate) fn replaced_file(stored: &FileStat) -> ReplacedFile {
+    ReplacedFile { inode: credited_inode(stored.inode), size: stored.size, modified: stored.mtime }
 }
 
 impl Mount {
@@ -33,7 +37,7 @@ impl Mount {
 
     /// Returns whether this session's protocol knows of a draft. The portal's drafts exist only for their tag.
     pub(crate) fn sees(&self, noted: &NotedUpload) -> bool {
-        noted.tag.is_some() == self.session.is_http()
+        noted.tag().is_some() == self.session.is_http()
     }
 
     /// Returns the unexpired records of the user's unfinished uploads whose target matches `at`, oldest first. If an
@@ -125,7 +129,7 @@ impl Mount {
         let state = self.session.state();
         let notes = state.noted_uploads(self.account_id).iter();
         let at_rest = notes.filter(|noted| noted.length > 0 && state.is_at_rest(self.account_id, noted)).cloned();
-        let (of_guests, others): (Vec<_>, _) = at_rest.partition(|noted| noted.tag.is_some_and(|tag| tag.is_guest));
+        let (of_guests, others): (Vec<_>, _) = at_rest.partition(|noted| noted.tag().is_some_and(|tag| tag.is_guest));
         if self.session.connection.link.get().is_some() { of_guests } else { [of_guests, others].concat() }
     }
 

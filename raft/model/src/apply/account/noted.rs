@@ -6,9 +6,9 @@ use super::update::AccountUpdate;
 use super::{Scope, edit};
 use crate::command::{NoteStep, RemoveUpload};
 use crate::event::EventKind;
-use crate::level::REPLACEMENTS;
+use crate::level::{NOTE_ORIGINS, REPLACEMENTS};
 use crate::reply::{AccountOutput, AccountRefusal};
-use crate::{CommandOutput, LogTime, NotedUpload, Refusal, Reply, Session, UploadTarget};
+use crate::{CommandOutput, LogTime, NotedUpload, Refusal, Reply, Session, UploadOrigin, UploadTarget};
 
 /// The maximum number of resumable uploads that one account tracks, running and interrupted ones together.
 const MAX_NOTED: usize = 64;
@@ -29,10 +29,15 @@ pub(super) fn apply(
     let noted = update.uploads.noted.iter_mut().find(|noted| noted.file == file);
     let own = noted.filter(|noted| (&noted.username, noted.incarnation) == (&session.username, session.incarnation));
     match (step, own) {
-        (NoteStep::Begin(target), None) => begin(update, session, file, target, None, None)?,
-        (NoteStep::Replace { target, keep_ms }, None) => begin(update, session, file, target, Some(*keep_ms), None)?,
+        (NoteStep::Begin(target), None) => begin(update, session, file, target, None, UploadOrigin::Unknown)?,
+        (NoteStep::Replace { target, keep_ms }, None) => {
+            begin(update, session, file, target, Some(*keep_ms), UploadOrigin::Unknown)?
+        }
         (NoteStep::Tagged { target, keep_ms, tag }, None) => {
-            begin(update, session, file, target, *keep_ms, Some(*tag))?
+            begin(update, session, file, target, *keep_ms, UploadOrigin::Tagged(*tag))?
+        }
+        (NoteStep::WithOrigin { target, keep_ms, origin }, None) if state.feature_level() >= NOTE_ORIGINS => {
+            begin(update, session, file, target, *keep_ms, *origin)?
         }
         (&NoteStep::DropPart { has_failed }, _) => drop_part(update, session, file, has_failed)?,
         (&NoteStep::Synced { length, keep_ms, is_over }, Some(noted)) if noted.writer == Some(session.id) => {
@@ -43,7 +48,9 @@ pub(super) fn apply(
         (&NoteStep::Resume { length }, Some(noted)) if noted.length == length && state.is_at_rest(account, noted) => {
             noted.writer = Some(session.id);
             // Another protocol may go on with other content.
-            noted.tag = noted.tag.filter(|_| session.protocol().name == crate::HTTP);
+            if noted.tag().is_some() && session.protocol().name != crate::HTTP {
+                noted.origin = UploadOrigin::Unknown;
+            }
         }
         (NoteStep::Forget, _) => update.uploads.noted.retain(|noted| noted.file != file),
         _ => return Err(AccountRefusal::UploadTaken),
@@ -89,7 +96,7 @@ fn begin(
     file: &str,
     target: &UploadTarget,
     keep_ms: Option<u64>,
-    tag: Option<crate::UploadTag>,
+    origin: UploadOrigin,
 ) -> Result<(), AccountRefusal> {
     if !evict_if_full(update) || file.len().max(target.name.len()) > keep_ms.map_or(MAX_NAME, |_| MAX_KEY) {
         return Err(AccountRefusal::TooLarge);
@@ -108,7 +115,7 @@ fn begin(
         length: 0,
         modified: update.wall,
         expires: LogTime(update.state().time().0.saturating_add(keep_ms.unwrap_or(0))),
-        tag,
+        origin,
     });
     Ok(())
 }

@@ -4,12 +4,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_model::NotedUpload;
 use flotilla_model::command::NoteStep;
+use flotilla_model::level::NOTE_ORIGINS;
+use flotilla_model::{NotedUpload, UploadOrigin};
 
 use super::{Phase, Upload};
 use crate::FileError;
-use crate::session::mount::Mount;
+use crate::session::mount::{Mount, replaced_file};
 
 impl Upload {
     /// Records in the Raft log that this upload replaces a stored file, and then drops the records of the user's
@@ -62,10 +63,14 @@ impl Upload {
 
         let others = mount.own_notes(&mount.session.state(), |noted| noted.target == target);
         let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.sees(noted));
-        if self.replaces.load(Ordering::Acquire) || is_beside_portal {
-            return NoteStep::Replace { target, keep_ms };
+        let has_lifetime = self.replaces.load(Ordering::Acquire) || is_beside_portal;
+        if mount.session.state().feature_level() >= NOTE_ORIGINS {
+            let old = self.old_version().as_ref().map(replaced_file);
+            let origin = old.map_or(UploadOrigin::FreeName, UploadOrigin::Over);
+            return NoteStep::WithOrigin { target, keep_ms: has_lifetime.then_some(keep_ms), origin };
         }
-        NoteStep::Begin(target)
+
+        if has_lifetime { NoteStep::Replace { target, keep_ms } } else { NoteStep::Begin(target) }
     }
 
     /// An overlay's note counts as failed from the start, so that even a node's death leaves the name blocked.
