@@ -31,9 +31,9 @@ pub(super) struct Naming {
     /// The stored file that the draft is meant to replace.
     old_version: Option<FileStat>,
     is_unlinked: bool,
+    is_renamed: bool,
     /// Whether the draft stands for `old_version` without having its bytes. That ends when the client sets a size.
     lacks_old_bytes: bool,
-    is_renamed: bool,
 }
 
 impl Upload {
