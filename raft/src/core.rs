@@ -16,11 +16,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::config::Config;
-use crate::folder::StoreStart;
 use crate::lease::{LeaderLeaseTask, LeaseKeeper, Renewal};
 use crate::machine::StateMachine;
 use crate::members::MembershipTask;
-use crate::net::PeerRpc;
+use crate::net::{HelloContext, PeerRpc};
 use crate::propose::{ForwardedCommands, Forwarder, LeaderQueue, Outcome, Proposer, Urgency};
 use crate::quorum::QuorumMonitor;
 use crate::read::{self, ReadBarriers};
@@ -55,7 +54,7 @@ pub struct CoreParts {
     pub calls: Arc<dyn PeerRpc>,
     /// The runtime for the tasks that renew and expire leases.
     pub leases: tokio::runtime::Handle,
-    pub start: StoreStart,
+    pub us: Arc<HelloContext>,
 }
 
 impl Core {
@@ -65,7 +64,7 @@ impl Core {
         N: RaftNetworkFactory<TypeConfig>,
         N::Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotFile>,
     {
-        let CoreParts { settings, shared, mut log, machine, calls, leases, start } = parts;
+        let CoreParts { settings, shared, mut log, machine, calls, leases, us } = parts;
         if let Some(snapshot) = machine.snapshot_log_id().map_err(StartError::Store)? {
             log.covered_by(snapshot).await.map_err(StartError::Store)?;
         }
@@ -90,8 +89,9 @@ impl Core {
         let keeper = LeaseKeeper {
             shared: Arc::clone(&shared),
             proposer: proposer.clone(),
-            start,
+            start: us.lineage.start.clone(),
             version: config.version.clone(),
+            us,
         };
         leases.spawn(keeper.run());
         if config.bootstrap {

@@ -168,6 +168,7 @@ impl StateMachine {
         let Some(last) = self.last_applied else { return };
         let entries = batch.answers.len() as u64;
         let changed = StateChange::Rows(std::mem::take(&mut batch.effects));
+        self.shared.rosters.follow_voters(&self.membership, last.index);
         self.shared.publish(self.state.clone(), last.index, &changed);
         self.shared.record_growth(entries, std::mem::take(&mut batch.bytes));
         metric::applied(last.index, began.elapsed());
@@ -237,6 +238,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         }
         let index = meta.last_log_id.map_or(0, |id| id.index);
         tracing::info!(event = "snapshot_installed", index);
+        self.shared.rosters.follow_voters(&self.membership, index);
         self.shared.publish(self.state.clone(), index, &StateChange::Everything);
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use openraft::storage::RaftLogReader;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{oneshot, watch};
@@ -23,7 +24,7 @@ use crate::roster::RosterStore;
 use crate::shared::Shared;
 use crate::start_error::StartError;
 use crate::store::{CloseGuard, LogStore};
-use crate::{engine, lease, members, priority};
+use crate::{engine, lease, members, net, priority};
 
 /// The timeout of the leadership transfer at shutdown.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -156,6 +157,23 @@ fn spawn_start(
     engine.spawn(start(config, listener, leases))
 }
 
+/// Lets the other node of a cluster of two refuse this data folder before its log grows (protocol rule 1.6).
+///
+/// Such a cluster has one voter. A copy of that voter needs no peer in order to commit entries and take a lease.
+async fn greet_only_peer(config: &Config, tls: &Tls, us: &HelloContext, log: &mut LogStore) -> Result<(), StartError> {
+    let vote = log.read_vote().await.map_err(StartError::Store)?;
+    let has_led = vote.is_some_and(|vote| vote.leader_id.voted_for == config.node.0);
+
+    let roster = us.rosters.current();
+    let mut others = roster.members.iter().filter(|(node, _)| **node != config.node);
+    if has_led && let (Some((node, member)), None) = (others.next(), others.next()) {
+        // The handshake records a refusal. A peer that is down must not stop the start.
+        let address = (config.route)(*node, &member.address);
+        let _ = net::reach(tls, us, *node, &address, config.timing.connect).await;
+    }
+    Ok(())
+}
+
 async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Handle) -> Result<NodeParts, StartError> {
     let listen = |error| StartError::Listen(config.listen, error);
     listener.set_nonblocking(true).map_err(listen)?;
@@ -167,7 +185,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let folder = Arc::new(DataFolder::open(&config.data_dir, &config.cluster_id, config.node)?);
     let (open, closed) = oneshot::channel();
     let guard = (Arc::clone(&folder), open);
-    let log = LogStore::open_chosen(config.store, &folder.log_dir(), guard).map_err(StartError::Store)?;
+    let mut log = LogStore::open_chosen(config.store, &folder.log_dir(), guard).map_err(StartError::Store)?;
     tokio::spawn(close_with_runtime(log.close_guard()));
     let rosters = RosterStore::open(&config.cluster_id, &folder.roster_file(), config.first_roster())?;
     let addresses = rosters.current().members.iter().map(|(node, member)| (*node, member.address.clone())).collect();
@@ -182,8 +200,9 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let network = NetworkFactory { peers: Arc::clone(&peers), call_timeout: config.timing.call };
     let stop = CancellationToken::new();
     let calls: Arc<dyn PeerRpc> = Arc::clone(&peers) as Arc<dyn PeerRpc>;
-    let start = folder.start().clone();
-    let parts = core::CoreParts { settings, shared: Arc::clone(&shared), log, machine, calls, leases, start };
+    greet_only_peer(&config, &tls, &us, &mut log).await?;
+    let parts =
+        core::CoreParts { settings, shared: Arc::clone(&shared), log, machine, calls, leases, us: Arc::clone(&us) };
     let core = Core::start(&config, parts, network).await?;
     let join_handler = JoinHandlerSlot::default();
     let manager = Manager {

@@ -12,11 +12,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use flotilla_model::{LogIndex, NodeId, State};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 use crate::folder::{self, FolderError, StoreStart};
 use crate::pki;
+use crate::types::Membership;
 
 /// The delay before a failed write of the roster file is retried.
 const WRITE_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -124,12 +126,20 @@ pub(crate) fn removal_message(node: NodeId) -> String {
     format!("node {node} was removed from the cluster")
 }
 
+/// An applied entry that a cluster with one voter has committed. That voter's log must reach it from then on.
+#[derive(Clone, Copy, Debug)]
+pub struct OnlyVoterCommit {
+    pub voter: NodeId,
+    pub index: LogIndex,
+}
+
 /// The current roster and its file. Reads are cheap, because every request needs one.
 pub struct RosterStore {
     pub cluster_id: String,
     file: PathBuf,
     current: ArcSwap<Roster>,
     changed: watch::Sender<LogIndex>,
+    only_voter_commit: Mutex<Option<OnlyVoterCommit>>,
 }
 
 impl RosterStore {
@@ -140,7 +150,13 @@ impl RosterStore {
         let now = kept.unwrap_or(first);
         let changed = watch::Sender::new(now.index);
         let cluster_id = cluster_id.to_owned();
-        Ok(Arc::new(RosterStore { cluster_id, file: file.to_owned(), current: ArcSwap::from_pointee(now), changed }))
+        Ok(Arc::new(RosterStore {
+            cluster_id,
+            file: file.to_owned(),
+            current: ArcSwap::from_pointee(now),
+            changed,
+            only_voter_commit: Mutex::default(),
+        }))
     }
 
     /// Returns an empty roster without a file.
@@ -151,6 +167,7 @@ impl RosterStore {
             file: PathBuf::new(),
             current,
             changed: watch::Sender::new(0),
+            only_voter_commit: Mutex::default(),
         })
     }
 
@@ -169,6 +186,19 @@ impl RosterStore {
     /// Checks that an admitted peer is still allowed.
     pub fn still_admits(&self, node: NodeId, public_key: &[u8], vouched_by: Option<NodeId>) -> bool {
         self.current.load().still_admits(node, public_key, vouched_by)
+    }
+
+    /// Returns the last entry that this node has applied while the cluster had one voter.
+    pub fn only_voter_commit(&self) -> Option<OnlyVoterCommit> {
+        *self.only_voter_commit.lock()
+    }
+
+    /// Records that the log is applied up to `index`, where it has this membership.
+    pub(crate) fn follow_voters(&self, membership: &Membership, index: LogIndex) {
+        let mut voters = membership.voter_ids();
+        if let (Some(voter), None) = (voters.next(), voters.next()) {
+            *self.only_voter_commit.lock() = Some(OnlyVoterCommit { voter: NodeId(voter), index });
+        }
     }
 
     /// Updates the roster from the state. Ignores an older state, which occurs while the log is replayed.

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::Renewal;
 use crate::folder::StoreStart;
+use crate::net::HelloContext;
 use crate::propose::Proposer;
 use crate::shared::Shared;
 
@@ -31,11 +32,14 @@ pub struct LeaseKeeper {
     /// Identifies this process and its store.
     pub start: StoreStart,
     pub version: String,
+    pub us: Arc<HelloContext>,
 }
 
 impl LeaseKeeper {
+    /// Runs until this node's data folder is refused as a copy. A copy of the only voter is its own quorum, and with a
+    /// lease it would fence the real node's uploads.
     pub async fn run(self) {
-        loop {
+        while self.us.exclusion.check().is_ok() {
             match self.lease() {
                 Some(lease) => {
                     self.renew(&lease).await;
@@ -138,6 +142,10 @@ impl LeaseKeeper {
                     }
                 }
             }
+            if self.us.exclusion.check().is_err() {
+                return lease.kill();
+            }
+
             next = Instant::now() + INTERVAL;
             self.send(lease);
         }

@@ -86,8 +86,9 @@ async fn handshake(
     address: &str,
     within: Duration,
 ) -> io::Result<TlsStream<TcpStream>> {
+    let commit = us.rosters.only_voter_commit();
     let (mut stream, found) = timeout(within, authenticate(tls, tcp, node, address)).await??;
-    timeout(within, us.exchange(&mut stream, &found, std::future::ready(None))).await??;
+    timeout(within, us.exchange(&mut stream, &found, commit, std::future::ready(None))).await??;
     Ok(stream)
 }
 

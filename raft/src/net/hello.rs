@@ -15,11 +15,11 @@ use tokio::sync::watch;
 
 use super::clock_conflicts::ClockConflicts;
 use super::exclusion::Exclusion;
-use super::memory::PeerMemory;
+use super::memory::{PeerMemory, validate_only_voter};
 use super::{codec, tls};
 use crate::config::Config;
 use crate::folder::{FolderError, Lineage, START_FILE, StoreStart, appended};
-use crate::roster::{self, RosterStore, Voucher};
+use crate::roster::{self, OnlyVoterCommit, RosterStore, Voucher};
 use crate::store::LogView;
 
 /// The version of the peer protocol.
@@ -170,10 +170,13 @@ impl HelloContext {
     ///
     /// `occupant` yields the hello of the process at the peer's known address. The side that has dialled that address
     /// needs none.
+    ///
+    /// The caller must read `commit` before the TLS handshake. Otherwise it may be newer than an intact peer's hello.
     pub async fn exchange(
         &self,
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
         peer: &tls::PeerIdentity,
+        commit: Option<OnlyVoterCommit>,
         occupant: impl Future<Output = Option<Hello>>,
     ) -> io::Result<Admitted> {
         let refused = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, why);
@@ -186,7 +189,7 @@ impl HelloContext {
             return Err(refused(why));
         }
 
-        let validated = self.validate(&theirs, peer, occupant).await;
+        let validated = self.validate(&theirs, peer, commit, occupant).await;
         let answer =
             validated.as_ref().map_or_else(|why| HelloResponse::Refused(why.clone()), |_| HelloResponse::Welcome);
         send(stream, &answer).await?;
@@ -233,6 +236,7 @@ impl HelloContext {
         &self,
         theirs: &Hello,
         peer: &tls::PeerIdentity,
+        commit: Option<OnlyVoterCommit>,
         occupant: impl Future<Output = Option<Hello>>,
     ) -> Result<Option<NodeId>, String> {
         if theirs.rpc_version != RPC_VERSION {
@@ -245,6 +249,7 @@ impl HelloContext {
             return Err(format!("it says that it is node {}, its certificate says {}", theirs.node, peer.node));
         }
         let vouched_by = self.rosters.admits(peer.node, &peer.public_key, theirs.voucher.as_ref())?;
+        validate_only_voter(theirs, commit)?;
         self.memory.admit(theirs, self.rosters.current().registered_start(peer.node), occupant).await?;
         Ok(vouched_by)
     }

@@ -1,8 +1,9 @@
 //! Decides whether a peer's process may speak for its node, in order to refuse a wiped, rolled-back or cloned folder.
 //!
-//! A process is refused on one of three proofs:
+//! A process is refused on one of four proofs:
 //! - Its folder has not made the start that the log registers for the node.
 //! - Its log lacks entries that the node acknowledged to this one.
+//! - Its log lacks entries that the node committed as the only voter.
 //! - The process from which it was copied still answers at the node's address.
 //!
 //! A hello alone is never stored, because it may be a clone's. Only what a process has done in the cluster counts
@@ -23,6 +24,7 @@ use super::exclusion::final_refusal;
 use super::hello::Hello;
 use crate::blocking;
 use crate::folder::{self, FolderError, StoreStart};
+use crate::roster::OnlyVoterCommit;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct AckPosition {
@@ -218,6 +220,17 @@ fn validate_start(registered: &StoreStart, hello: &Hello) -> Result<(), String> 
         return Err(format!("its store shows a second start {}: it was set back or copied", registered.counter));
     }
     Ok(())
+}
+
+/// Refuses an only voter that has lost entries. It acknowledges to nobody, so [`validate_log`] cannot see that.
+pub(super) fn validate_only_voter(hello: &Hello, commit: Option<OnlyVoterCommit>) -> Result<(), String> {
+    let Some(OnlyVoterCommit { voter, index }) = commit else { return Ok(()) };
+    if voter != hello.node || hello.last_index >= index {
+        return Ok(());
+    }
+
+    let proof = format!("its log ends at {}, but it committed {index} alone: it lost entries", hello.last_index);
+    Err(final_refusal(voter, &proof))
 }
 
 fn validate_log(acknowledged: &AckPosition, hello: &Hello) -> Result<(), String> {

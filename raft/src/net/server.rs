@@ -198,6 +198,7 @@ impl PeerAcceptor {
     /// client may only request to join the cluster, which a separate task handles.
     async fn handshake(self: Arc<Self>, tcp: TcpStream, from: SocketAddr) -> io::Result<Option<PeerStream>> {
         tcp.set_nodelay(true)?;
+        let commit = self.us.rosters.only_voter_commit();
         let mut stream = timeout(HELLO_TIMEOUT, self.tls.acceptor.accept(tcp)).await??;
         let Some(certificates) = stream.get_ref().1.peer_certificates() else {
             // A join waits for a quorum, so it gets its own task, which later handshakes cannot evict.
@@ -205,7 +206,7 @@ impl PeerAcceptor {
             return Ok(None);
         };
         let peer = self.tls.peer(Some(certificates)).map_err(io::Error::other)?;
-        let exchange = self.us.exchange(&mut stream, &peer, self.peers.occupant(peer.node));
+        let exchange = self.us.exchange(&mut stream, &peer, commit, self.peers.occupant(peer.node));
         let Admitted { start, vouched_by } = timeout(HELLO_TIMEOUT, exchange).await??;
         let peer = PeerNode { identity: peer, vouched_by };
         Ok(Some(PeerStream::new(stream, peer, start, Arc::clone(&self.us))))

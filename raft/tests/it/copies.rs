@@ -4,6 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use flotilla_cluster::Cluster;
+use flotilla_model::command::PutNode;
+use flotilla_model::{Command, NodeId};
 use flotilla_raft::{Handle, RaftNode};
 use rustix::fs::{FlockOperation, flock};
 
@@ -104,4 +106,56 @@ async fn a_clone_is_refused_by_a_peer_that_never_led_and_its_original_goes_on() 
     nodes[1] = bed.start(2).await;
     nodes[2].handle.submit(request(), "test", put_token("after"), LONG).await.expect("the real nodes are a quorum");
     assert!(handle.state().token("after").is_none(), "broken promise P4: the clone takes part");
+}
+
+/// Starts a cluster of node 1, and adds node 2 as a learner.
+async fn voter_and_learner() -> (Testbed, Vec<Running>) {
+    let bed = Testbed::tuned(2, |config| {
+        let is_founder = config.bootstrap;
+        config.peers.retain(|node, _| !is_founder || node.0 == 1);
+    });
+    let mut nodes = vec![bed.start(1).await];
+    leader(&nodes).await;
+
+    let address = bed.peers[&NodeId(2)].clone();
+    let learner = Command::PutNode(PutNode {
+        node: NodeId(2),
+        name: address.name,
+        public_key: address.public_key,
+        peer_address: address.peer,
+        admin_address: address.admin,
+        sftp_address: address.sftp,
+    });
+    let added = nodes[0].handle.submit(request(), "test", learner, LONG).await.expect("a quorum");
+    added.reply.expect("node 2 is added");
+
+    nodes.push(bed.start(2).await);
+    leader(&nodes).await;
+    (bed, nodes)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_the_only_voter_is_refused_before_it_commits_and_takes_no_lease() {
+    let (bed, mut nodes) = voter_and_learner().await;
+    let old = bed.dir.path().join("old");
+    kill(&bed, &mut nodes, 1).await;
+    copy(&closed_folder(&bed, 1).await, &old);
+
+    nodes[0] = bed.start(1).await;
+    leader(&nodes).await;
+    nodes[0].handle.submit(request(), "test", put_token("later"), LONG).await.expect("the intact voter is welcome");
+    soon(|| nodes[1].handle.state().token("later").is_some()).await;
+
+    // The folder now equals a copy of the running node, so its starts prove nothing.
+    fs::copy(bed.config(1).data_dir.join("START"), old.join("START")).expect("the running start");
+    kill(&bed, &mut nodes, 1).await;
+    put_back(&bed, 1, &old).await;
+    let copy = bed.start(1).await;
+
+    let why = copy.handle.peer_refusal().borrow().clone().expect("broken promise P4: the copy is admitted");
+    assert!(why.contains("lost entries") && why.contains("stays refused"), "{why}");
+
+    // The copy leads itself, so it lets the old lease expire unless it takes a new one.
+    soon(|| copy.handle.state().node(NodeId(1)).is_some_and(|row| !row.alive)).await;
+    assert!(copy.handle.lease().is_none(), "broken promise P4: the copy has a lease");
 }

@@ -45,7 +45,7 @@ impl Hellos {
 fn handshake(client: &HelloContext, server: &HelloContext, occupant: Option<&Arc<HelloContext>>) -> bool {
     let side = async |us: &HelloContext, peer: NodeId, mut stream: tokio::io::DuplexStream, occupant| {
         let peer = PeerIdentity { node: peer, public_key: Arc::from([peer.0 as u8]) };
-        us.exchange(&mut stream, &peer, ready(occupant)).await.is_ok()
+        us.exchange(&mut stream, &peer, us.rosters.only_voter_commit(), ready(occupant)).await.is_ok()
     };
     let (near, far) = tokio::io::duplex(8 << 10);
     let occupant = occupant.and_then(|occupant| occupant.hello().ok());

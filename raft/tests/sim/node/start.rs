@@ -47,7 +47,7 @@ impl Starting {
         let start = lineage.start.clone();
         let log = disk.open().map_err(|error| error.to_string())?;
         let us = HelloContext::open(&config, lineage, log.view(), Arc::clone(&rosters));
-        let us = us.map_err(|error| error.to_string())?;
+        let us = Arc::new(us.map_err(|error| error.to_string())?);
         let shared = Shared::new(config.node, start.counter, Arc::clone(&config.clock), rosters);
         let witness: Arc<dyn Witness> =
             Arc::new(NodeWitness { node: config.node.0, start: number, oracle: Arc::clone(&world.oracle) });
@@ -62,10 +62,10 @@ impl Starting {
             machine,
             calls: PeerCalls::of(&network),
             leases: tokio::runtime::Handle::current(),
-            start,
+            us: Arc::clone(&us),
         };
         let started = Core::start(&config, parts, network).await.map_err(|error| error.to_string())?;
-        world.net.listen(Arc::new(us));
+        world.net.listen(us);
         *core.lock().expect("no panic while the core is set") = Some(started.clone());
         if config.node.0 == 1 && number == 1 {
             found(&started, &config).await?;
