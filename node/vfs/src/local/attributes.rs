@@ -34,7 +34,7 @@ pub(super) struct ExplicitAttributes {
 /// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Returns whether the
 /// upload changed.
 ///
-/// A group or an ACL from the folder may be impossible to replace. It then gets only the rights that everybody had.
+/// The upload's group, or an ACL from its folder, may be impossible to replace. It then gets only the rights that everybody had.
 pub(super) fn copy_attributes(
     fs_kind: FsKind,
     old: &OwnedFd,
@@ -49,8 +49,7 @@ pub(super) fn copy_attributes(
     }
 
     let owner = if chosen.owner { Copied::Same } else { copy_owner(&was, &is, new, guard)? };
-    let is_foreign_group = is.stx_gid != was.stx_gid && is.stx_gid != rustix::process::getegid().as_raw();
-    let has_wrong_group = owner == Copied::Refused && is_foreign_group;
+    let has_wrong_group = owner == Copied::Refused && is.stx_gid != was.stx_gid;
 
     let mut posix_acl = read_acl(old, ACL, guard)?;
     if has_wrong_group && let Some(acl) = &mut posix_acl {

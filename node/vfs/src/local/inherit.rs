@@ -53,7 +53,7 @@ pub(super) fn would_lose_setgid(folder: &Statx) -> bool {
     has_setgid(folder) && !is_member && !rustix::process::geteuid().is_root()
 }
 
-fn has_setgid(folder: &Statx) -> bool {
+pub(super) fn has_setgid(folder: &Statx) -> bool {
     Mode::from_raw_mode(folder.stx_mode.into()).contains(Mode::SGID)
 }
 

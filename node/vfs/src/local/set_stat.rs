@@ -7,7 +7,8 @@ use rustix::fs::{AtFlags, CWD, Gid, Mode, OFlags, Timespec, Timestamps, Uid};
 
 use crate::{FileKind, GuardRef, SetStat, VfsError, VfsResult};
 
-use super::inherit::would_lose_setgid;
+use super::fs_kind::fstat_fresh;
+use super::inherit::{has_setgid, would_lose_setgid};
 use super::resolve::{Access, FollowedPath, HOPS, check_path};
 use super::root::OpenRoot;
 use super::system::{MODE_BITS, descriptor_path, guarded, kind, stat_of};
@@ -80,18 +81,30 @@ fn set_folder(folder: &Arc<OwnedFd>, wanted: SetStat, guard: &GuardRef) -> VfsRe
 /// Sets owner, mode and times through `/proc/self/fd`. That works for `O_PATH` descriptors too, and always names the
 /// same inode.
 fn set_by_path(file: impl AsFd, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
-    let path = descriptor_path(file);
+    let path = descriptor_path(&file);
     if let Some((uid, gid)) = wanted.owner {
         let (uid, gid) = (Uid::from_raw(uid), Gid::from_raw(gid));
         guarded(guard, || rustix::fs::chownat(CWD, &path, Some(uid), Some(gid), AtFlags::empty()))?;
     }
     if let Some(mode) = wanted.mode {
-        guarded(guard, || rustix::fs::chmodat(CWD, &path, mode_of(mode), AtFlags::empty()))?;
+        set_mode(&file, mode_of(mode), guard)?;
     }
     if let Some(times) = wanted.times {
         guarded(guard, || rustix::fs::utimensat(CWD, &path, &timestamps(times), AtFlags::empty()))?;
     }
     Ok(())
+}
+
+/// Sets the permission bits. A folder keeps its setgid bit where the kernel allows that, because no client can set it.
+fn set_mode(file: impl AsFd, mut mode: Mode, guard: &GuardRef) -> VfsResult<()> {
+    let found = stat_of(guard, &file)?;
+    if kind(&found) == FileKind::Directory && has_setgid(&found) {
+        if mode_of(fstat_fresh(guard, &file)?.stx_mode.into()) == mode {
+            return Ok(());
+        }
+        mode |= Mode::SGID;
+    }
+    guarded(guard, || rustix::fs::chmodat(CWD, descriptor_path(&file), mode, AtFlags::empty()))
 }
 
 /// Restores the mode bits that the process's umask removed from a new folder. Preserves an inherited setgid bit.

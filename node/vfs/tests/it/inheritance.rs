@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::Command;
 
-use flotilla_vfs::{Durability, LocalOptions, Owner, Verdict};
+use flotilla_vfs::{Durability, LocalOptions, Owner, SetStat, Verdict};
 use rustix::fs::{Mode, XattrFlags};
 
 use crate::fixtures::*;
@@ -70,6 +70,7 @@ async fn a_service_without_rights_gives_new_files_what_their_folder_gives() {
         rustix::fs::setxattr(with_acl, "system.posix_acl_access", &acl_with(6), XattrFlags::empty()).unwrap();
         give_group(&top.path().join("group"));
         give_acl(&top.path().join("acl"));
+        std::fs::set_permissions(top.path().join("acl"), Permissions::from_mode(0o775)).unwrap();
         if top_gives {
             give_group(top.path());
             give_acl(top.path());
@@ -103,7 +104,7 @@ async fn compare_new_files(top: &Path) {
         }
     }
 
-    for (name, gid, mode) in [("group", OFFICE, 0o100_600), ("acl", SERVICE, 0o100_640)] {
+    for (name, gid, mode) in [("group", OFFICE, 0o100_600), ("acl", SERVICE, 0o100_600)] {
         put(&*storage.open_root(name, ACCOUNT).await.unwrap(), "private", b"new").await.unwrap();
         assert_eq!(access(&top.join(name).join("private")), (gid, mode, vec![]), "a replacement opens no file");
     }
@@ -115,6 +116,26 @@ async fn compare_new_files(top: &Path) {
     root.make_dir(b"below", 0o777, Durability::None, &free()).await.unwrap();
     put(&*root, "below/upload", b"x").await.unwrap();
     assert_eq!(access(&top.join("group/below/upload")).0, OFFICE, "a new folder passes the group on");
+
+    let same_mode = SetStat { mode: Some(0o770), ..SetStat::default() };
+    root.set_stat(b"", same_mode, &free()).await.unwrap();
+    assert_eq!(access(&top.join("group")).1, 0o042_770, "a chmod that changes nothing keeps the setgid bit");
+
+    // The last root lies in the storage's top folder, and in a private one.
+    for (path, rights) in [("group/ann/in", 0o750), ("acl/ann/in", 0o770), ("plain/ann", 0o700), ("new/ann", 0o700)] {
+        storage.open_root(path, ACCOUNT).await.unwrap();
+        assert_eq!(access(&top.join(path)).1 & 0o777, rights, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn a_folder_keeps_its_setgid_bit_when_a_client_sets_its_mode() {
+    let fixture = Fixture::new().await;
+    std::fs::create_dir(fixture.inside("in")).unwrap();
+    std::fs::set_permissions(fixture.inside("in"), Permissions::from_mode(0o2770)).unwrap();
+
+    fixture.root.set_stat(b"in", SetStat { mode: Some(0o750), ..SetStat::default() }, &free()).await.unwrap();
+    assert_eq!(access(&fixture.inside("in")).1, 0o042_750);
 }
 
 #[tokio::test]

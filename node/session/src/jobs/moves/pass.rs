@@ -107,9 +107,11 @@ impl<'a> Pass<'a> {
             originals.into_iter().partition(|(_, stat)| stat.kind == FileKind::Directory);
         for (name, stat) in folders {
             let path = folder.join(&name);
+            // A later change of the mode could cost the setgid bit that the folder inherits.
+            let mode = stat.mode | 0o700;
             let made = match copies.contains(&name) {
                 true => Ok(()),
-                false => new.root.make_dir(path.as_bytes(), 0o700, Durability::Close, &new.guard).await,
+                false => new.root.make_dir(path.as_bytes(), mode, Durability::Close, &new.guard).await,
             };
             match made {
                 Ok(()) | Err(VfsError::Exists) => later.push((path, Some(stat))),
