@@ -34,7 +34,8 @@ pub(super) struct ExplicitAttributes {
 /// Copies owner, ACL and mode, in this order, from `old` (opened with `O_PATH`) to the upload. Returns whether the
 /// upload changed.
 ///
-/// The upload's group, or an ACL from its folder, may be impossible to replace. It then gets only the rights that everybody had.
+/// The upload's group, or an ACL from its folder, may be impossible to replace. It then gets only the rights that
+/// everybody had.
 pub(super) fn copy_attributes(
     fs_kind: FsKind,
     old: &OwnedFd,
