@@ -5,7 +5,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flotilla_vfs::{ReviewOutcome, Verdict};
 use flotilla_vfs::*;
 use tokio::sync::{Mutex, MutexGuard};
 
