@@ -63,6 +63,10 @@ def bed(logged, kind):
 @pytest.fixture
 def three_nodes(logged, kind):
     logged.arrange(kind, logged.nodes)
+    # The slowed clocks fall behind, and a cluster refuses admin requests from five minutes ahead.
+    for node in logged.nodes:
+        node.set_clock()
+
     try:
         BALANCER.start()
         yield logged
