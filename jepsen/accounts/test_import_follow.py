@@ -106,3 +106,8 @@ def test_users_follow_a_view_and_outlast_its_faults(database, node):
     database.sql("DELETE FROM people")
     node.await_line("are missing from it")
     assert ann.listdir() == node.log_in("idle").listdir() == []
+
+    # A lookup cannot see what has stopped the round, such as a lost column.
+    soon(lambda: node.metric("flotilla_imports_failing") == 1, 30)
+    database.sql(person("late"))
+    refused("^[45]", node.listeners[0]["required"].log_in, "late")

@@ -416,8 +416,23 @@ def test_a_new_row_under_an_old_name_inherits_nothing(node, old, case):
         assert (here["status"], here["role"], here["home_dir"]) == (0, first, f"{old.files}/homes/ann")
 
     ok(node.rest("DELETE", f"users/{ann}"))
-    assert old.move_in()["ann"].startswith("create")
+    assert old.plan("--apply")["ann"].startswith("conflict"), "broken promise P3: a removed user comes back by itself"
+    assert old.plan("--apply", "--overwrite", ann)["ann"].startswith("create")
     assert node.get(f"users/{ann}")["max_sessions"] == 0
+
+
+def test_a_new_date_is_accepted_only_for_the_named_user(node, old):
+    names = [old.user(name, created_at=1_000) for name in ["same", "replaced", "refused"]]
+    old.move_in()
+
+    for row in old.dump["users"][-3:]:
+        row["created_at"] = 2_000
+    old.dump["users"][-1]["filters"] = {"additional_emails": ["other@example.com"]}
+
+    for options in [["--same-user", names[0]], []]:
+        old.plan("--apply", *options)
+        assert [node.get(f"users/{name}")["status"] for name in names[:2]] == [1, 0]
+        assert listed(old)["suspended"] == 1
 
 
 def test_a_follower_names_shared_homes_and_fails_for_a_lost_allow_list(node, old):

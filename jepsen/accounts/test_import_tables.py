@@ -86,6 +86,24 @@ def test_a_lost_column_opens_no_account_until_its_loss_is_accepted(cluster, plan
     assert logs_in(cluster, bob, "Secret-1")
 
 
+def test_a_lost_allow_list_stays_in_force_beside_an_empty_deny_list(cluster, plan, tmp_path):
+    words = ["csv", "old.csv", "--apply", "--password-format=clear", *PORTAL]
+    table = tmp_path / "old.csv"
+    table.write_text("login,password,allowed_ip,denied_ip\nremote,Secret-1,192.0.2.0/24,\n")
+    plan(*words)
+
+    table.write_text("login,password,denied_ip\nremote,Secret-2,\n")
+
+    assert "--without allowed_ip" in plan(*words, code=4).stderr
+    assert not logs_in(cluster, "remote", "Secret-2")
+
+
+def test_a_creation_date_that_is_no_number_gets_a_note(plan, tmp_path):
+    (tmp_path / "old.csv").write_text("login,made\ndated,2026-01-01\n")
+
+    assert "a reused name is not noticed" in plan("csv", "old.csv", "--field=created_at=made").stdout
+
+
 def test_a_start_date_and_a_lockout_both_disable(plan, tmp_path):
     (tmp_path / "old.csv").write_text("login,valid_from,LockoutEnd\nearly,2100-01-01,\nlocked,,2100-01-01\nfree,,\n")
 

@@ -1,18 +1,35 @@
-//! Compares the columns that close accounts with those of earlier rounds.
+//! Compares the columns that close or restrict accounts with those of earlier rounds.
 //!
-//! Such a column gives no user a value that its loss would clear. Its loss enables and creates users instead, as a
-//! returning row does. So only the cluster's record of the earlier columns can show it.
+//! The loss of a status enables and creates users, as a returning row does. The loss of a restriction looks like an edit
+//! while another column feeds the same field. So only the cluster's record of the earlier columns can show it.
 
 use std::collections::BTreeMap;
 
 use crate::intake::is_listed;
 use crate::mapping::Mapping;
 
-const CLOSING_FIELDS: [&str; 5] = ["status", "disabled", "disabled_until", "deleted", "shell"];
+const CLOSING_FIELDS: [&str; 16] = [
+    "status",
+    "disabled",
+    "disabled_until",
+    "deleted",
+    "shell",
+    "filters",
+    "allowed_ip",
+    "denied_ip",
+    "permissions",
+    "writable",
+    "read_only",
+    "expiration_date",
+    "password_expires",
+    "upload_data_transfer",
+    "download_data_transfer",
+    "total_data_transfer",
+];
 /// The cluster records this many characters of a column's name.
 const MAX_NAME_CHARACTERS: usize = 128;
 
-/// The column of each field that closes accounts.
+/// The column of each field that closes or restricts accounts.
 pub type Columns = BTreeMap<String, String>;
 
 /// Returns the columns to record for a round with this effective mapping. The lost ones among `earlier` stay.
@@ -30,7 +47,7 @@ pub fn columns(mapping: &Mapping, earlier: &Columns) -> Columns {
 pub fn questions(mapping: &Mapping, earlier: &Columns) -> Vec<String> {
     let question = |(field, column): (String, String)| {
         format!(
-            "column {column:?} has closed accounts in an earlier round, and nothing provides {field} now: \
+            "column {column:?} has restricted accounts in an earlier round, and nothing provides {field} now: \
              `--field {field}=COLUMN` names its column, and `--without {field}` lets the users in without it"
         )
     };
@@ -38,7 +55,7 @@ pub fn questions(mapping: &Mapping, earlier: &Columns) -> Vec<String> {
 }
 
 /// Returns the columns whose fields the mapping neither provides nor leaves out on purpose.
-fn lost(mapping: &Mapping, earlier: &Columns) -> Columns {
+pub fn lost(mapping: &Mapping, earlier: &Columns) -> Columns {
     let mut lost = earlier.clone();
     lost.retain(|field, column| {
         !mapping.fields.contains_key(field) && !mapping.excludes(field) && !is_listed(&mapping.without, column)

@@ -11181,6 +11181,9 @@ pub mod judge_rows_request {
         /// Those of "home_dir", "role", "groups" and "virtual_folders" for which the source has no column.
         #[prost(string, repeated, tag = "7")]
         pub untold_fields: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+        /// As in Row. Another date than the recorded one suspends the user.
+        #[prost(uint64, tag = "8")]
+        pub created_at: u64,
     }
 }
 /// The credentials that an imported user has here, and no longer at the source.

@@ -68,10 +68,17 @@ impl<'a> UserBuilder<'a> {
             CellType::Text => self.set(field, text()?),
             CellType::Groups => self.set(field, sftpgo::memberships(text()?)?),
             CellType::Mounts => self.set(field, sftpgo::mounts(text()?, self.mapping)?),
-            CellType::Created => self.user.created_at = text()?.parse().ok(),
+            CellType::Created => self.created_at(text()?),
             CellType::Directory => self.record["filters"][field.name] = text()?.into(),
         }
         Ok(())
+    }
+
+    fn created_at(&mut self, text: &str) {
+        self.user.created_at = text.parse().ok();
+        if self.user.created_at.is_none() && !text.is_empty() {
+            self.user.notes.push("created_at is not in Unix milliseconds, so a reused name is not noticed".into());
+        }
     }
 
     fn set(&mut self, field: &Field, value: impl Into<Value>) {

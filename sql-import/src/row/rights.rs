@@ -33,11 +33,17 @@ pub struct Rights {
     pub has_secrets: bool,
     /// The user's role, folders and groups.
     pub needs: Vec<Key>,
+    pub created_at: Option<u64>,
 }
 
 impl Rights {
     pub fn of(user: &User) -> Rights {
-        Rights { json: user.json.clone(), has_secrets: user.has_secrets, needs: user.needs.clone() }
+        Rights {
+            json: user.json.clone(),
+            has_secrets: user.has_secrets,
+            needs: user.needs.clone(),
+            created_at: user.created_at,
+        }
     }
 }
 

@@ -28,7 +28,11 @@ impl GrpcAdapter {
 
         let mut narrowing = Vec::new();
         if let Some(json) = &row.user_json {
+            let known_at = round.trial.row_created_at(&username);
+            let is_another_user = known_at != 0 && row.created_at != 0 && known_at != row.created_at;
+
             let result = match self.service.refused_user(round, user, json, &row.untold_fields).await {
+                _ if is_another_user => Err(round.doubt(user, "its row has another created_at")),
                 Ok(rights) => {
                     let (narrows, result) = round.check_refused(user, &rights);
                     if narrows {

@@ -110,8 +110,7 @@ impl GrpcAdapter {
         let marked = |name: &str| (!digest.is_empty()).then(|| mark(marker, digest, name));
         let wanted = self.service.imported_user(&row.user_json, marked).await?;
         let username = &wanted.0.username;
-        let sign = state.sign_of_another_user(source, &wanted.0, row.created_at);
-        if let Some(field) = sign.filter(|_| state.user(username).is_some()) {
+        if let Some(field) = state.sign_of_another_user(source, &wanted.0, row.created_at) {
             let reason = another_user_conflict(field);
             return Ok(v1::RowVerdict { reason, is_another_user: true, ..of(Kind::Conflict) });
         }
@@ -120,7 +119,7 @@ impl GrpcAdapter {
         let merges = may_merge && !row.overwrite && !is_adopted && state.merges_import(source, username);
         let (verdict, kept) = match merges {
             true => merge_verdict(state, source, &wanted)?,
-            false => (verdict(state, source, &wanted, row.overwrite, sign.is_some())?, None),
+            false => (verdict(state, source, &wanted, row.overwrite)?, None),
         };
         let adopted = state.user(username).filter(|_| is_adopted);
         let mut notes = Vec::from_iter(kept.into_iter().chain(settled.unwrap_or_default()));

@@ -48,16 +48,14 @@ impl Service {
 }
 
 /// Decides whether importing `user` would create a user, change one, do nothing, or cause a conflict. Manual edits to
-/// the existing user are a conflict, unless `overwrite` is set. `is_new_row` says that an admin has removed the user of
-/// an earlier row, and not that of this one.
+/// the existing user are a conflict, unless `overwrite` is set.
 pub(crate) fn verdict(
     state: &State,
     source: &Name,
     (user, secrets): &(ImportedUser, UserSecrets),
     overwrite: bool,
-    is_new_row: bool,
 ) -> Result<Verdict, ApiError> {
-    let standing = if is_new_row { ImportState::Free } else { state.import_state(source, &user.username) };
+    let standing = state.import_state(source, &user.username);
     let wins =
         (overwrite || is_adopted(state, source, &user.username)) && !matches!(standing, ImportState::OfSource(_));
     if let Some(why) = standing.conflict("user").filter(|_| !wins) {
@@ -88,10 +86,10 @@ pub(crate) fn verdict(
 
 /// Returns the conflict message for a row whose `field` shows that it has replaced the row of the user here.
 pub(crate) fn another_user_conflict(field: &str) -> String {
-    let if_same = if field == "role" { "give it the row's role here" } else { "run once with `--without created_at`" };
+    let if_same = if field == "role" { "give it the row's role here" } else { "run once with `--same-user NAME`" };
     format!(
-        "{field}: the source has a new user of this name. Remove the disabled user here, and the next round creates \
-         the new one. If it is the same user, {if_same}"
+        "{field}: the source has a new user of this name. Remove the disabled user here, and run once with \
+         `--overwrite NAME` to create the new one. If it is the same user, {if_same}"
     )
 }
 

@@ -60,7 +60,8 @@ fn check(staying: u64, going: u64, at_most: Option<u64>) -> Result<(), CliError>
     Err(CliError::conflict(format!(
         "{going} of the {all} users imported from this source are missing from it, have another created_at, or have no \
          readable status or password, so nothing is planned. Is it the right table? Another table needs its own \
-         --source NAME; --missing keep leaves them; --disable-at-most {going} disables them"
+         --source NAME; --missing keep leaves the missing ones; --same-user '*' accepts the dates of a restored source; \
+         --disable-at-most {going} disables them"
     )))
 }
 

@@ -168,6 +168,9 @@ pub struct PlanOptions {
     /// Overwrites manual changes to this user, group:NAME or folder:NAME with the source's data. * selects all.
     #[arg(long, value_name = "NAME", help_heading = RUN)]
     overwrite: Vec<String>,
+    /// Accepts this user's new created_at, because its row is the same user as before. * selects all.
+    #[arg(long, value_name = "NAME", help_heading = RUN)]
+    same_user: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -231,6 +234,12 @@ impl MappingOptions {
 impl PlanOptions {
     pub(super) fn overwrites(&self, username: &str) -> bool {
         self.overwrite.iter().any(|name| name == "*" || name == username)
+    }
+
+    /// Returns the date that a node compares with the recorded one. 0 is not compared.
+    pub(super) fn date_to_compare(&self, username: &str, created_at: Option<u64>) -> u64 {
+        let is_same_user = self.same_user.iter().any(|name| name == "*" || name == username);
+        if is_same_user { 0 } else { created_at.unwrap_or_default() }
     }
 }
 

@@ -80,8 +80,9 @@ impl Job<'_> {
         let ftp_ascii = (!catalog.is_own).then(|| mapping.ftp_ascii.clone().unwrap_or_default());
         let (mut hold, mut revocations) = (
             layout.hold.take(),
-            Revocations::new(&base, &mapping, prepared.log_index, prepared.merges, prepared.revokes_rights),
+            Revocations::new(&base, &mapping, options, prepared.log_index, prepared.merges, prepared.revokes_rights),
         );
+        let has_lost_column = !closing::lost(&mapping, &earlier).is_empty();
         let columns =
             Some(closing::columns(&mapping, &earlier)).filter(|now| prepared.revokes_rights && *now != earlier);
         let (mut file, mut summary) = (self.create_file(&base, columns, scope)?, Summary::of(layout, seen.rows));
@@ -116,7 +117,7 @@ impl Job<'_> {
                 }
                 match scope {
                     Scope::Everything => checked.check_columns(&mapping, options)?,
-                    Scope::Revocations => checked.hold_wider_rights(&mapping, options),
+                    Scope::Revocations => checked.hold_wider_rights(&mapping, options, has_lost_column),
                 }
                 if (hold.is_some() || scope == Scope::Revocations) && checked.hold_new_user() {
                     summary.held.clone_from(&hold);

@@ -10,6 +10,7 @@ use flotilla_sql_import::plan::{Entry, Verdict};
 use flotilla_sql_import::row::{Access, Credentials, Rights};
 
 use super::link::{RetryingClient, batch};
+use super::options::PlanOptions;
 use super::records::PlannedRecords;
 use super::suspensions::Suspensions;
 use crate::failure::CliError;
@@ -41,6 +42,7 @@ struct PendingRow {
 pub(super) struct Revocations<'a> {
     base: &'a v1::PlanBase,
     mapping: &'a Mapping,
+    options: &'a PlanOptions,
     /// The log index at which the plan began.
     log_index: u64,
     /// Whether the cluster takes credentials away.
@@ -61,6 +63,7 @@ impl<'a> Revocations<'a> {
     pub fn new(
         base: &'a v1::PlanBase,
         mapping: &'a Mapping,
+        options: &'a PlanOptions,
         log_index: u64,
         takes_credentials: bool,
         takes_rights: bool,
@@ -68,6 +71,7 @@ impl<'a> Revocations<'a> {
         Revocations {
             base,
             mapping,
+            options,
             log_index,
             takes_credentials,
             takes_rights,
@@ -125,6 +129,11 @@ impl<'a> Revocations<'a> {
             password_digests: credentials.password_digests(),
             public_keys: credentials.keys.unwrap_or_default(),
             user_json: self.takes_rights.then_some(rights.json),
+            created_at: if self.takes_rights {
+                self.options.date_to_compare(&entry.username, rights.created_at)
+            } else {
+                0
+            },
             untold_fields: untold.map(String::from).collect(),
         };
         PendingRow {

@@ -38,7 +38,7 @@ pub(super) async fn fetch_verdicts(
             user_json: user.json(),
             password_digest,
             overwrite: options.overwrites(&row.username),
-            created_at: user.created_at.filter(|_| records_dates).unwrap_or_default(),
+            created_at: if records_dates { options.date_to_compare(&row.username, user.created_at) } else { 0 },
         })
     };
     let request = v1::JudgeRowsRequest {
@@ -96,11 +96,15 @@ impl CheckedRow {
 
     /// Refuses a change, unless it ends sessions or concerns only credentials and the expiry. A change that enables
     /// the user or clears a field is refused too, because a renamed column may cause it.
-    pub fn hold_wider_rights(&mut self, mapping: &Mapping, options: &PlanOptions) {
+    ///
+    /// After the loss of a restricting column, only the credentials and the status may change.
+    pub fn hold_wider_rights(&mut self, mapping: &Mapping, options: &PlanOptions, has_lost_column: bool) {
         let (fields, is_disabled) = (&self.1.fields, user_of(&self.0).is_some_and(User::is_disabled));
         let is_safe = |field: &String| ["password", "public_keys", "expiration_date"].contains(&field.as_str());
         let enables = fields.iter().any(|field| field == "status") && !is_disabled;
-        let revokes = (self.1.cuts || fields.iter().all(is_safe)) && !enables;
+        let is_restriction = |field: &String| !["password", "public_keys", "status"].contains(&field.as_str());
+        let may_widen = enables || (has_lost_column && fields.iter().any(is_restriction));
+        let revokes = (self.1.cuts || fields.iter().all(is_safe)) && !may_widen;
         if self.1.kind() == Kind::Change && !(revokes && self.check_columns(mapping, options).is_ok()) {
             self.0.refuse("it waits for a round that succeeds".into());
         }

@@ -10,7 +10,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     let username = user.username.clone();
     cut::report_all(scope, &username, CutReason::UserDeleted);
     super::reused_names::reserve(scope, &user);
-    super::import::before_removal(scope, &user);
+    super::import::forget_row(scope, &username);
     scope.remove::<User>(&username);
     scope.remove::<crate::Activity>(&username);
     scope.remove::<crate::SshClients>(&username);

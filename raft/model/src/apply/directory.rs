@@ -5,7 +5,10 @@ mod link;
 use super::{Scope, change_user, create_user, filesystem, replace_user, tenancy, validate};
 use crate::command::{CreateUser, DirectoryAnswer, DirectoryCommand, ReplaceUser, UserChange, WithFilesystem};
 use crate::event::EventKind;
-use crate::{CommandOutput, DirectoryUser, HookCredentials, LogIndex, Refusal, Reply, Status, UserSpec, Username};
+use crate::level::IMPORT_REVOCATIONS;
+use crate::{
+    CommandOutput, DirectoryUser, HookCredentials, LogIndex, Name, Refusal, Reply, Status, UserSpec, Username,
+};
 
 /// The maximum length of a directory's name, of an entry's id and of a user's name in lowercase.
 const MAX_NAME: usize = 512;
@@ -55,6 +58,13 @@ fn store(scope: &mut Scope<'_>, answer: &DirectoryAnswer, credentials: HookCrede
 }
 
 fn create(scope: &mut Scope<'_>, answer: &DirectoryAnswer) -> Reply {
+    // A lookup reads the table of the import that has its name. It cannot see that a column has gone.
+    let has_failed_import =
+        Name::parse(&answer.directory).is_ok_and(|name| scope.state.import_failure(&name).is_some());
+    if has_failed_import && scope.state.feature_level() >= IMPORT_REVOCATIONS {
+        return Err(validate::invalid("username", "new users wait, because the last round of their import has failed"));
+    }
+
     let create = CreateUser { username: answer.username.clone(), spec: answer.spec.clone() };
     match answer.sealed.clone() {
         Some(sealed) => filesystem::apply(scope, &WithFilesystem { change: UserChange::Create(create), sealed }),

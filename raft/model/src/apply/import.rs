@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 
 pub(super) use self::edits::{before_edit, keep_disabled};
 pub(super) use self::groups::before_group_change;
-pub(super) use self::identity::before_removal;
+pub(super) use self::identity::forget_row;
 pub use self::merge::MergePreview;
 pub use self::preview::Difference;
 pub(super) use self::round::narrowed;

@@ -170,13 +170,9 @@ pub struct RowIdentity {
     pub username: Username,
     /// When the source has created the row, in Unix milliseconds. 0 means that this is not known.
     pub created_at: u64,
-    /// Whether an admin has removed the user while it was disabled.
-    pub is_removed: bool,
-    /// The role that the source last gave to the removed user.
-    pub role: Option<Name>,
 }
 
-/// The columns by which a source closes accounts. A round that lacks one of them would open those accounts.
+/// The columns by which a source closes or restricts accounts. A round that lacks one of them would open those accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClosingColumns {
     pub source: Name,

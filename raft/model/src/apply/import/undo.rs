@@ -66,7 +66,7 @@ fn undo_user(scope: &mut Scope<'_>, source: &mut Source, origin: &Origin, all: b
     }
     if scope.state.origin(&origin.username).is_none() {
         secret::forget_saved_secrets(scope, &SealedSecret::name_for(&origin.username));
-        identity::forget(scope, &origin.username);
+        identity::forget_row(scope, &origin.username);
     }
     // A restored user with edits keeps the source's values.
     if scope.state.origin(&origin.username).is_none_or(|now| done.is_some() && now.revision != 0) {

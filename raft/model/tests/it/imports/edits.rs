@@ -302,7 +302,7 @@ fn a_row_is_another_user_by_its_date_or_else_by_a_disabled_users_role() {
         assert_eq!(signs(&world), expected);
 
         world.run(Command::DeleteUser(DeleteUser { username: name("ann"), expected_revision: None })).unwrap();
-        assert_eq!(signs(&world), if is_disabled { expected } else { [""; 5] });
+        assert_eq!(signs(&world), [""; 5]);
 
         world.import(&["ann"], vec![]);
         assert_eq!(signs(&world), [""; 5]);
