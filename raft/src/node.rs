@@ -157,7 +157,7 @@ fn spawn_start(
     engine.spawn(start(config, listener, leases))
 }
 
-/// Lets the other node of a cluster of two refuse this data folder before its log grows (protocol rule 1.6).
+/// Lets the only other node that has ever run refuse this data folder before its log grows (protocol rule 1.6).
 ///
 /// Such a cluster has one voter. A copy of that voter needs no peer in order to commit entries and take a lease.
 async fn greet_only_peer(config: &Config, tls: &Tls, us: &HelloContext, log: &mut LogStore) -> Result<(), StartError> {
@@ -165,7 +165,7 @@ async fn greet_only_peer(config: &Config, tls: &Tls, us: &HelloContext, log: &mu
     let has_led = vote.is_some_and(|vote| vote.leader_id.voted_for == config.node.0);
 
     let roster = us.rosters.current();
-    let mut others = roster.members.iter().filter(|(node, _)| **node != config.node);
+    let mut others = roster.members.iter().filter(|(node, member)| **node != config.node && member.start.is_some());
     if has_led && let (Some((node, member)), None) = (others.next(), others.next()) {
         // The handshake records a refusal. A peer that is down must not stop the start.
         let address = (config.route)(*node, &member.address);

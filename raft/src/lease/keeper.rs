@@ -122,16 +122,22 @@ impl LeaseKeeper {
         let mut leadership = self.shared.leadership.subscribe();
         let mut renewed = self.shared.renewed.subscribe();
         let mut lease_changes = self.shared.lease.subscribe();
+        let mut refusals = self.us.refused.subscribe();
         leadership.borrow_and_update();
         renewed.borrow_and_update();
         lease_changes.borrow_and_update();
         let mut next = Instant::now() + INTERVAL;
         while !lease.is_dead() {
+            if self.us.exclusion.check().is_err() {
+                return lease.kill();
+            }
+
             let death = Instant::now() + Duration::from_nanos(lease.remaining_ns());
             tokio::select! {
                 () = sleep_until(next) => {}
                 () = sleep_until(death) => continue,
                 Ok(()) = lease_changes.changed() => continue,
+                Ok(()) = refusals.changed() => continue,
                 Ok(()) = renewed.changed() => {
                     next = Instant::now() + INTERVAL;
                     continue;
@@ -142,10 +148,6 @@ impl LeaseKeeper {
                     }
                 }
             }
-            if self.us.exclusion.check().is_err() {
-                return lease.kill();
-            }
-
             next = Instant::now() + INTERVAL;
             self.send(lease);
         }
