@@ -11,7 +11,6 @@ use crate::{GuardRef, NoGuard, Owner, VfsError, VfsResult};
 
 use super::Shared;
 use super::fs_kind::fstat_fresh;
-use super::inherit::has_setgid;
 use super::internal_dir::is_internal;
 use super::owner::Ownership;
 use super::resolve::check_path;
@@ -83,7 +82,12 @@ pub(super) fn find_root(shared: &Shared, path: &str, guard: &GuardRef) -> VfsRes
     Ok(folder)
 }
 
-fn make_folders(shared: &Shared, path: &str, ownership: &Ownership, guard: &GuardRef) -> VfsResult<Arc<OwnedFd>> {
+pub(super) fn make_folders(
+    shared: &Shared,
+    path: &str,
+    ownership: &Ownership,
+    guard: &GuardRef,
+) -> VfsResult<Arc<OwnedFd>> {
     check_root_path(path)?;
     let (mut folder, mut was_made) = (shared.folder.clone(), false);
     for (depth, part) in path.split('/').filter(|part| !part.is_empty()).enumerate() {
@@ -129,13 +133,15 @@ fn enter_or_make(
     Ok((folder, true))
 }
 
-/// Returns the mode of a new folder on the path to a root. It is private, unless `parent` passes on a group or an ACL.
+/// Returns the mode of a new folder on the path to a root. It is private, unless `parent` has a default ACL.
+///
+/// The group bits then only set the mask. Without a default ACL they would be rights, and the parent's may be a mask.
 fn mode_below(shared: &Shared, parent: &OwnedFd, guard: &GuardRef) -> VfsResult<Mode> {
     let above = fstat_fresh(guard, parent)?;
-    let of_group = shared.new_mode(parent, u32::from(above.stx_mode) & 0o070, guard)?;
+    let mask = shared.new_mode(parent, u32::from(above.stx_mode) & 0o070, guard)?;
 
-    if has_setgid(&above) || of_group.is_under_acl {
-        return Ok(Mode::RWXU | Mode::from_raw_mode(of_group.bits));
+    if mask.is_under_acl {
+        return Ok(Mode::RWXU | Mode::from_raw_mode(mask.bits));
     }
     Ok(Mode::RWXU)
 }

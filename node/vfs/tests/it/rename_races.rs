@@ -206,6 +206,37 @@ async fn a_file_comes_back_after_the_fence_of_an_older_release() {
 }
 
 #[tokio::test]
+async fn a_file_whose_folder_is_removed_during_its_rename_comes_back_with_it() {
+    let mut removals = 0;
+    for call in 0..60 {
+        let race = Race::new().await;
+        std::fs::create_dir(race.own.inside("sub")).unwrap();
+        std::fs::rename(race.own.inside("in"), race.own.inside("sub/in")).unwrap();
+
+        let folder = race.own.inside("sub");
+        let (sender, removed) = std::sync::mpsc::channel();
+        let guard: GuardRef =
+            Interrupt::meanwhile(call, move || sender.send(std::fs::remove_dir(folder).is_ok()).unwrap());
+        let renamed = race.own.root.rename(b"sub/in", b"sub/done", OWN, CLOSE, &guard).await;
+
+        let name = if renamed.is_ok() { "done" } else { "in" };
+        assert_eq!(names_in(&race.own.inside("sub")), [name], "broken promise P5: call {call}");
+        removals += removed.try_iter().filter(|is_removed| *is_removed).count();
+    }
+    assert!(removals > 0, "the folder was never empty");
+}
+
+#[tokio::test]
+async fn the_fence_makes_a_removed_folder_again() {
+    let race = interrupted().await;
+    std::fs::remove_dir(race.own.inside("")).unwrap();
+
+    race.fence().await;
+
+    assert_eq!(std::fs::read(race.own.inside("in")).unwrap(), b"old");
+}
+
+#[tokio::test]
 async fn a_file_whose_folder_has_become_a_symlink_is_kept_for_the_operator() {
     let race = interrupted().await;
     let top = race.own.folder.path();

@@ -10,10 +10,15 @@ use super::record::{Goal, Record};
 use crate::local::Shared;
 use crate::local::exchange::keep_aside;
 use crate::local::fence::{clear, each_name};
+use crate::local::open_root::make_folders;
+use crate::local::owner::Ownership;
 use crate::local::place::{EntryRef, unlink_if_present};
 use crate::local::resolve::split;
 use crate::local::system::{guarded, identity, vfs_error};
 use crate::{GuardRef, VfsError, VfsResult};
+
+/// How often a file's folder is made again, if somebody keeps removing it.
+const FOLDER_TRIES: usize = 16;
 
 /// Recovers all files that an ended epoch has set aside in `folder`. Several nodes may do so at once.
 pub(in crate::local) fn recover_all(shared: &Shared, folder: OwnedFd, guard: &GuardRef) -> VfsResult<()> {
@@ -59,7 +64,8 @@ fn is_reached(shared: &Shared, goal: &Goal, own_inode: u64, guard: &GuardRef) ->
 
 fn restore_to_path(shared: &Shared, held: EntryRef<'_>, origin: &[u8], guard: &GuardRef) -> VfsResult<()> {
     let Some(folder) = open_folder(shared, split(origin).0, guard)? else {
-        return keep_homeless(shared, held, origin, guard);
+        restore_to_new_folder(shared, held, origin, guard)?;
+        return unlink_if_present(guard, held);
     };
 
     restore(shared, held, &folder, origin, guard)?;
@@ -76,19 +82,47 @@ pub(super) fn restore(
     path: &[u8],
     guard: &GuardRef,
 ) -> VfsResult<()> {
-    let origin = (folder, split(path).1);
+    match restore_in(shared, held, (folder, split(path).1), guard) {
+        Err(VfsError::NotFound) => restore_to_new_folder(shared, held, path, guard),
+        Err(VfsError::Denied) => keep_homeless(shared, held, path, guard),
+        other => other,
+    }
+}
+
+/// Makes the file's folder again. It looked empty while the file was aside, so somebody may have removed it.
+fn restore_to_new_folder(shared: &Shared, held: EntryRef<'_>, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+    let (folder, name) = split(path);
+    let Ok(folder) = str::from_utf8(folder) else { return keep_homeless(shared, held, path, guard) };
+
+    for _ in 0..FOLDER_TRIES {
+        // Another node may have recovered the file.
+        if shared.fs_kind.lstat(guard, held.0, held.1)?.is_none() {
+            return Ok(());
+        }
+
+        let restored = make_folders(shared, folder, &Ownership::default(), guard).and_then(|made| {
+            restore_in(shared, held, (&made, name), guard)?;
+            guarded(guard, || rustix::fs::fsync(&made))
+        });
+        match restored {
+            Err(VfsError::NotFound) => {}
+            Err(VfsError::Denied | VfsError::NotDirectory | VfsError::StorageRefused(_) | VfsError::Invalid(_)) => {
+                break;
+            }
+            other => return other,
+        }
+    }
+    keep_homeless(shared, held, path, guard)
+}
+
+fn restore_in(shared: &Shared, held: EntryRef<'_>, origin: EntryRef<'_>, guard: &GuardRef) -> VfsResult<()> {
     let moved = match shared.move_private(guard, held, origin) {
         // A full share may forbid every link.
         Err(VfsError::NoSpace) => shared.check_and_rename(guard, held, origin),
         other => other,
     };
-    let restored = match moved {
+    match moved {
         Err(VfsError::Exists) => restore_beside(shared, held, origin, guard),
-        other => other,
-    };
-
-    match restored {
-        Err(VfsError::NotFound | VfsError::Denied) => keep_homeless(shared, held, path, guard),
         other => other,
     }
 }
