@@ -248,6 +248,22 @@ def test_an_open_replacement_shows_the_mode_that_it_will_keep_and_is_no_link(use
     pytest.raises(OSError, client._request, CMD_EXTENDED, "hardlink@openssh.com", "f", "g").match("before its CLOSE")
 
 
+def test_a_resume_fails_at_its_next_write_once_a_file_has_appeared(user):
+    cut = user.client().open("f", "w", 0)
+    cut.write(b"kept?")
+    soon(lambda: user.name in str(user.cluster.get("uploads")))
+    user.await_logout()
+
+    client = user.client()
+    assert client.stat("f").st_size == 4
+    file = client.open("f", "a", 0)
+    file.write(b"early")
+    (user.home / "f").write_bytes(b"another's")
+
+    pytest.raises(OSError, file.write, b"late").match("changed by another")
+    assert (user.home / "f").read_bytes() == b"another's"
+
+
 def test_a_part_outlasts_a_handle_that_writes_nothing(user):
     file = user.client().open("f", "w", 0)
     file.write(b"kept?")

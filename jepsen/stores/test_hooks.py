@@ -120,6 +120,15 @@ def test_a_hook_publishes_nothing_of_an_append_that_was_overtaken(cluster, user_
     assert contents(user) == {"f": content, "f.copy": content}
 
 
+def test_the_event_describes_the_file_that_a_hook_has_rewritten(cluster, user_on):
+    user = user_on(cluster.files)
+    run_on_upload("sed -i s/x/yyy/ $0")
+    user.client().write("f", b"x")
+
+    events = soon(lambda: json.loads(cluster.cli("events", "--user", user.name, "--name", "f")))
+    assert [(event["kind"], event["details"]["size"]) for event in events] == [("upload", 3)]
+
+
 def test_a_hook_may_take_an_append_that_was_overtaken(cluster, user_on, tmp_path):
     user = user_on(cluster.files)
     on("upload")

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::event::Detail;
 use flotilla_model::{FileEvent, FileStatus, FileVerb};
-use flotilla_vfs::{File, InodeName, NoGuard};
+use flotilla_vfs::{File, FileStat, InodeName, NoGuard};
 use tokio::time::Instant;
 
 use crate::connection::gate::EndReason;
@@ -51,6 +51,8 @@ pub(crate) struct Transfer {
     skips_hook: AtomicBool,
     /// The upload's inode, if a store has rewritten it for attributes that came late.
     pub rewritten_as: OnceLock<InodeName>,
+    /// The file that a synchronous hook has published in the upload's place.
+    pub hooks_file: OnceLock<FileStat>,
     pub checksum: OnceLock<[u8; 32]>,
 }
 
@@ -74,6 +76,7 @@ impl Transfer {
             interruption: OnceLock::new(),
             skips_hook: AtomicBool::new(false),
             rewritten_as: OnceLock::new(),
+            hooks_file: OnceLock::new(),
             checksum: OnceLock::new(),
         }
     }
@@ -247,7 +250,7 @@ impl Transfer {
         let remark = if self.leaves_partial_file.load(Ordering::Relaxed) { "a partial file stands: " } else { "" };
         let mut details = Vec::from_iter(failure.map(|failure| Detail::reason(format!("{remark}{failure}"))));
         if failure.is_none()
-            && let Ok(mut found) = file.fstat(&NoGuard::shared()).await
+            && let Some(mut found) = self.stored_stat(file).await
         {
             (event.size, found.inode) = (found.size, self.rewritten_as.get().copied().unwrap_or(found.inode));
             details.extend(mount.version_of(&found, !self.is_edit() && self.size.is_none_or(|size| size == 0)));
@@ -265,6 +268,14 @@ impl Transfer {
             let _ = mount.remove_refused_upload(path, file.inode()).await;
         }
         reported
+    }
+
+    /// Returns the metadata of what the upload has stored.
+    async fn stored_stat(&self, file: &ReadOnly<impl File + ?Sized>) -> Option<FileStat> {
+        if let Some(published) = self.hooks_file.get() {
+            return Some(published.clone());
+        }
+        file.fstat(&NoGuard::shared()).await.ok()
     }
 
     fn event(&self, mount: &Mount, verb: FileVerb, path: &VPath, moved: &AtomicU64) -> FileEvent {

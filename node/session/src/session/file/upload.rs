@@ -106,6 +106,8 @@ pub(crate) struct Upload {
     handles: AtomicUsize,
     /// The file of [`Phase::Stored`], for readers that take no lock.
     pub(super) stored: OnceLock<Arc<StoredFile>>,
+    /// The file that a synchronous hook has published in the draft's place.
+    pub(super) hooks_file: OnceLock<FileStat>,
 }
 
 impl Upload {
@@ -141,6 +143,7 @@ impl Upload {
             has_new_content: AtomicBool::new(true),
             handles: AtomicUsize::new(1),
             stored: OnceLock::new(),
+            hooks_file: OnceLock::new(),
         })
     }
 

@@ -119,6 +119,9 @@ impl UploadHandle {
         if self.flags.write && self.upload.is_reviewed() && matches!(outcome, Ok(()) | Err(FileError::RefusedByHook)) {
             self.transfer.skip_hook();
         }
+        if let Some(published) = self.upload.hooks_file.get() {
+            self.transfer.hooks_file.get_or_init(|| published.clone());
+        }
         self.upload.end_outdated_checksum().await;
         if let Some(digest) = self.upload.checksum().filter(|_| self.upload.staged().is_published()) {
             self.transfer.checksum.get_or_init(|| digest);

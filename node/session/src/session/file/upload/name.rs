@@ -76,16 +76,19 @@ impl Upload {
         self.staged.in_the_way(&work.guard).await.map_err(|error| mount.failure(error))
     }
 
-    /// Fails if CLOSE is already sure to refuse a version or an append, because curl and paramiko ignore its answer.
+    /// Fails if CLOSE is already sure to refuse a version, an append or a resume, because curl and paramiko ignore its
+    /// answer.
     pub(super) async fn check_publishable(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
-        let needs_same_file = self.is_version.load(Ordering::Acquire) || self.if_taken() == IfTaken::Append;
+        let is_resume = self.if_taken() == IfTaken::Yield && self.min_size.load(Ordering::Acquire) > 0;
+        let needs_same_file =
+            is_resume || self.is_version.load(Ordering::Acquire) || self.if_taken() == IfTaken::Append;
         if !needs_same_file || self.unstaged.is_cancelled() || self.is_unlinked() {
             return Ok(());
         }
 
         // CLOSE can then append the draft to a file that has appeared.
         let folder = VPath::from_storage(self.target().1).parent();
-        if mount.edits_in_place() && allows(&mount.user()?, &folder, Permission::Overwrite) {
+        if !is_resume && mount.edits_in_place() && allows(&mount.user()?, &folder, Permission::Overwrite) {
             return Ok(());
         }
 

@@ -80,6 +80,10 @@ impl Upload {
             Reviewed::Taken => return self.leave_to_hook(mount, phase).await.map(|()| true),
             Reviewed::Rewritten => {
                 mount.note_taken(&VPath::from_storage(self.target().1));
+                if let Ok(Some(published)) = self.at_name(mount, change).await {
+                    self.hooks_file.get_or_init(|| published);
+                }
+
                 self.leave_to_hook(mount, phase).await?;
                 return self.end_outdated_notes(mount).await.map(|()| true);
             }
