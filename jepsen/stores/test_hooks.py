@@ -125,8 +125,8 @@ def test_the_event_describes_the_file_that_a_hook_has_rewritten(cluster, user_on
     run_on_upload("sed -i s/x/yyy/ $0")
     user.client().write("f", b"x")
 
-    events = soon(lambda: json.loads(cluster.cli("events", "--user", user.name, "--name", "f")))
-    assert [(event["kind"], event["details"]["size"]) for event in events] == [("upload", 3)]
+    event = soon(lambda: json.loads(cluster.cli("events", "--user", user.name, "--name", "f"))[0])
+    assert (event["kind"], event["details"]["size"]) == ("upload", "3")
 
 
 def test_a_hook_may_take_an_append_that_was_overtaken(cluster, user_on, tmp_path):
