@@ -123,6 +123,8 @@ test("a mount that is added in the form works over SFTP", async (t) => {
   await field(page, "Access, mount 2").selectOption("Read only");
   await field(page, "Appears at, mount 2").fill("/prices");
   await page.keyboard.press("Enter");
+  await see(page, "audit-external can reach all files in");
+  await button(page, "Save").click();
   await see(page, "audit-external is saved");
   assert.match(await cluster.sftp("audit-external", ["ls /prices"]).finish(), /spring\.pdf/);
   await assert.rejects(cluster.sftp("audit-external", ["rm /prices/spring.pdf"]).finish(), /Permission denied/);
