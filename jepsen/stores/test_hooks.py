@@ -1,4 +1,5 @@
 """Tests hooks that validate, fetch and move files, on each kind of storage."""
+import hashlib
 import json
 import os
 import subprocess
@@ -17,7 +18,7 @@ HOOK = Proxy(None)
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     actions = "['upload', 'download', 'delete', 'pre-delete']"
-    yield from Cluster(tmp_path_factory.mktemp("hooks")).serve(f"[actions]\nexecute_on = {actions}\nexecute_sync = {actions}\nhook = '{HOOK.url}'", 1)
+    yield from Cluster(tmp_path_factory.mktemp("hooks")).serve(f"[history]\nchecksums = true\n[actions]\nexecute_on = {actions}\nexecute_sync = {actions}\nhook = '{HOOK.url}'", 1)
 
 
 def on(action, act=lambda facts: True):
@@ -127,6 +128,41 @@ def test_the_event_describes_the_file_that_a_hook_has_rewritten(cluster, user_on
 
     event = soon(lambda: json.loads(cluster.cli("events", "--user", user.name, "--name", "f"))[0])
     assert (event["kind"], event["details"]["size"]) == ("upload", "3")
+
+
+@pytest.mark.parametrize(
+    ("storage", "script"),
+    [
+        ("files", "true"),
+        ("vault", "true"),
+        ("files", "printf y >>$0"),
+        ("files", "printf y >$0; touch -d @1 $0"),
+        ("files", ": >$0"),
+        ("files", REWRITE),
+    ],
+)
+def test_only_a_file_that_its_hook_has_left_alone_has_a_checksum(cluster, user_on, storage, script):
+    user = user_on(getattr(cluster, storage))
+    run_on_upload(script)
+    file = user.client().open("f", "w", 0)
+    file.write(b"x")
+    file.utime((1, 1))
+    file.sftp.finish(file)
+
+    event = soon(lambda: json.loads(cluster.cli("events", "--user", user.name, "--name", "f"))[0])
+    assert (hashlib.sha256(b"x").hexdigest() in str(event)) == (script == "true")
+
+
+def test_a_hooks_encrypted_file_does_not_undo_another_upload(cluster, user_on):
+    user = user_on(cluster.vault)
+    run_on_upload("cp $0 $0.new; mv $0.new $0")
+    user.client().write("f", b"old ")
+    file = user.client().open("f", "a", 0)
+    file.write(b"late")
+    user.client().write("f", b"first", "a")
+
+    pytest.raises(OSError, file.sftp.finish, file)
+    assert user.client().read("f") == b"old first"
 
 
 def test_a_hook_may_take_an_append_that_was_overtaken(cluster, user_on, tmp_path):

@@ -73,6 +73,11 @@ impl Upload {
         Ok(())
     }
 
+    async fn is_base_at_name(&self, state: &State, guard: &GuardRef) -> VfsResult<bool> {
+        let base = state.writer.base.as_ref().ok_or(CHANGED)?;
+        Ok(self.inner.stat_target(guard).await?.is_some_and(|found| found.inode == base.inode()))
+    }
+
     async fn publish_in_folder(&self, state: &State, durability: Durability, guard: &GuardRef) -> ReplaceResult {
         let base = state.writer.base.as_ref().ok_or(CHANGED)?;
         if !state.writer.is_changed {
@@ -84,7 +89,7 @@ impl Upload {
         // Sync first, to keep the time between the check and the rename short.
         self.inner.sync(guard).await?;
         let _locked = self.inner.lock_target(guard).await?;
-        if self.inner.stat_target(guard).await?.is_none_or(|found| found.inode != base.inode()) {
+        if !self.is_base_at_name(state, guard).await? {
             return Err(CHANGED);
         }
         sizes::replaced(
@@ -189,7 +194,19 @@ impl StagedUpload for Upload {
     }
 
     async fn end_review(&self, verdict: Verdict, guard: &GuardRef) -> VfsResult<ReviewOutcome> {
-        self.inner.end_review(verdict, guard).await
+        if !self.is_version_in_folder || !matches!(verdict, Verdict::Accepted) {
+            return self.inner.end_review(verdict, guard).await;
+        }
+
+        // The end of the review publishes the hook's files, so it needs the check of a publication.
+        let state = self.state().await?;
+        let locked = self.inner.lock_target(guard).await;
+        if locked.is_ok() && self.is_base_at_name(&state, guard).await.unwrap_or(false) {
+            return self.inner.end_review(verdict, guard).await;
+        }
+
+        let outcome = self.inner.end_review(Verdict::Overtaken, guard).await?;
+        if outcome.is_taken { Ok(outcome) } else { locked.and(Err(CHANGED)) }
     }
 
     fn is_published(&self) -> bool {

@@ -10,7 +10,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::event::Detail;
 use flotilla_model::{FileEvent, FileStatus, FileVerb};
-use flotilla_vfs::{File, FileStat, InodeName, NoGuard};
+use flotilla_vfs::{File, FileStat, NoGuard};
 use tokio::time::Instant;
 
 use crate::connection::gate::EndReason;
@@ -49,10 +49,8 @@ pub(crate) struct Transfer {
     /// The front end's reason for abandoning the handle.
     interruption: OnceLock<String>,
     skips_hook: AtomicBool,
-    /// The upload's inode, if a store has rewritten it for attributes that came late.
-    pub rewritten_as: OnceLock<InodeName>,
-    /// The file that a synchronous hook has published in the upload's place.
-    pub hooks_file: OnceLock<FileStat>,
+    /// The file in the upload's place, if a hook has rewritten it, or a store has for attributes that came late.
+    pub rewritten_as: OnceLock<FileStat>,
     pub checksum: OnceLock<[u8; 32]>,
 }
 
@@ -76,7 +74,6 @@ impl Transfer {
             interruption: OnceLock::new(),
             skips_hook: AtomicBool::new(false),
             rewritten_as: OnceLock::new(),
-            hooks_file: OnceLock::new(),
             checksum: OnceLock::new(),
         }
     }
@@ -250,9 +247,9 @@ impl Transfer {
         let remark = if self.leaves_partial_file.load(Ordering::Relaxed) { "a partial file stands: " } else { "" };
         let mut details = Vec::from_iter(failure.map(|failure| Detail::reason(format!("{remark}{failure}"))));
         if failure.is_none()
-            && let Some(mut found) = self.stored_stat(file).await
+            && let Some(found) = self.stored_stat(file).await
         {
-            (event.size, found.inode) = (found.size, self.rewritten_as.get().copied().unwrap_or(found.inode));
+            event.size = found.size;
             details.extend(mount.version_of(&found, !self.is_edit() && self.size.is_none_or(|size| size == 0)));
             let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
             details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));
@@ -272,7 +269,7 @@ impl Transfer {
 
     /// Returns the metadata of what the upload has stored.
     async fn stored_stat(&self, file: &ReadOnly<impl File + ?Sized>) -> Option<FileStat> {
-        if let Some(published) = self.hooks_file.get() {
+        if let Some(published) = self.rewritten_as.get() {
             return Some(published.clone());
         }
         file.fstat(&NoGuard::shared()).await.ok()

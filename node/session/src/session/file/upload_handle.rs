@@ -66,9 +66,9 @@ impl UploadHandle {
         self.mount.follow_root(&work, &self.upload).await?;
         self.upload.close(&self.mount, &work).await?;
         if self.upload.staged().is_published()
-            && let Some(inode) = self.mount.store_late_attributes(&work, &self.upload).await
+            && let Some(rewritten) = self.mount.store_late_attributes(&work, &self.upload).await
         {
-            self.transfer.rewritten_as.get_or_init(|| inode);
+            self.transfer.rewritten_as.get_or_init(|| rewritten);
         }
         Ok(())
     }
@@ -120,7 +120,7 @@ impl UploadHandle {
             self.transfer.skip_hook();
         }
         if let Some(published) = self.upload.hooks_file.get() {
-            self.transfer.hooks_file.get_or_init(|| published.clone());
+            self.transfer.rewritten_as.get_or_init(|| published.clone());
         }
         self.upload.end_outdated_checksum().await;
         if let Some(digest) = self.upload.checksum().filter(|_| self.upload.staged().is_published()) {

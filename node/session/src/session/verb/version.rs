@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use flotilla_model::Permission;
-use flotilla_vfs::{FileKind, FileStat, InodeName, SetStat, UploadStart};
+use flotilla_vfs::{FileKind, FileStat, SetStat, UploadStart};
 
 use super::first_change::Opened;
 use super::stage::{Begin, stage};
@@ -92,14 +92,15 @@ pub(super) async fn set_stat(
 
 impl Mount {
     /// Rewrites a finished upload to add the mode and times that arrived too late. An object store needs them at the
-    /// start of a multipart upload, but clients send them after the data. Returns the new inode.
-    pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) -> Option<InodeName> {
+    /// start of a multipart upload, but clients send them after the data. Returns the new file.
+    pub(crate) async fn store_late_attributes(&self, work: &Work, upload: &Upload) -> Option<FileStat> {
         let wanted = upload.staged().unstored().await?;
         let stored = async {
             let (change, rights) = (&self.begin_change(work).await?, &RightsGuard::new(&work.guard, self.user()?, &[]));
             let target = Target { mount: self, change, rights, path: &VPath::from_storage(upload.target().1) };
-            let version = target.version(&upload.stat(self, work).await?).await?;
-            target.publish(&version, wanted).await.map(|()| version.staged().inode())
+            let uploaded = upload.stat(self, work).await?;
+            let version = target.version(&uploaded).await?;
+            target.publish(&version, wanted).await.map(|()| FileStat { inode: version.staged().inode(), ..uploaded })
         };
         let stored = stored.await;
         if let Err(error) = &stored {

@@ -65,6 +65,20 @@ impl Upload {
         Ok(())
     }
 
+    /// Ends the checksum unless the draft still has it after a hook's review. The draft is read again, because a hook
+    /// may keep the size and the time. A store publishes only the object that the client sent.
+    pub(super) async fn verify_checksum(&self, mount: &Mount, work: &Work, size_now: u64) {
+        let Some(sent) = self.checksum() else { return };
+        if mount.root.has_objects() {
+            return;
+        }
+
+        let has_same_size = size_now == self.size.load(Ordering::Acquire);
+        if !has_same_size || self.begin_checksum(mount, work).await.is_err() || self.checksum() != Some(sent) {
+            self.checksum.end();
+        }
+    }
+
     /// Ends the checksum if anybody has changed the file since `fsync` published it.
     pub async fn end_outdated_checksum(&self) {
         let is_hashed = self.checksum.0.lock().is_some();

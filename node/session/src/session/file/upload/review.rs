@@ -103,9 +103,19 @@ impl Upload {
         let reviewed = staged.end_review(verdict, if is_cut { &lease } else { guard }).await;
         // Some of the hook's files may have been moved before an error.
         let reviewed = reviewed.inspect_err(|_| change.account.mark()).map_err(failure)?;
-        if reviewed.is_taken || reviewed.has_added || staged.stat(&lease).await.map_err(failure)?.size != event.size {
+        if reviewed.is_taken || reviewed.has_added {
             change.account.mark();
         }
+        if !reviewed.is_taken {
+            let size = staged.stat(&lease).await.map_err(failure)?.size;
+            if size != event.size {
+                change.account.mark();
+            }
+            if is_accepted {
+                self.verify_checksum(mount, change, size).await;
+            }
+        }
+
         match &review.base {
             Some(_) if is_accepted && !reviewed.is_taken => {}
             Some(empty) if review.has_made_base => _ = mount.remove_refused_upload(&path, empty.inode).await,
