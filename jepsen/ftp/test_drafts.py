@@ -24,6 +24,14 @@ def uploads(user):
     return [event for event in user.events() if event["kind"].startswith("upload")]
 
 
+def leave_part(user):
+    """Cuts an upload to `f`, of which `kept` is kept."""
+    file = user.client().open("f", "w", 0)
+    file.write(b"kept?")
+    soon(lambda: user.name in str(user.cluster.get("uploads")))
+    user.await_logout()
+
+
 def rights(folder):
     acls = {name: os.getxattr(folder, name) for name in os.listxattr(folder)}
     return folder.stat().st_mode, folder.stat().st_gid, acls
@@ -248,11 +256,8 @@ def test_an_open_replacement_shows_the_mode_that_it_will_keep_and_is_no_link(use
     pytest.raises(OSError, client._request, CMD_EXTENDED, "hardlink@openssh.com", "f", "g").match("before its CLOSE")
 
 
-def test_a_resume_fails_at_its_next_write_once_a_file_has_appeared(user):
-    cut = user.client().open("f", "w", 0)
-    cut.write(b"kept?")
-    soon(lambda: user.name in str(user.cluster.get("uploads")))
-    user.await_logout()
+def test_a_resume_and_its_retry_fail_once_a_file_has_appeared(user, tmp_path):
+    leave_part(user)
 
     client = user.client()
     assert client.stat("f").st_size == 4
@@ -261,14 +266,28 @@ def test_a_resume_fails_at_its_next_write_once_a_file_has_appeared(user):
     (user.home / "f").write_bytes(b"another's")
 
     pytest.raises(OSError, file.write, b"late").match("changed by another")
+    user.await_logout()
+
+    (tmp_path / "f").write_bytes(b"kept, early and late")
+    pytest.raises(CommandFailed, user.cluster.sftp, user.name, f"reput {tmp_path}/f")
     assert (user.home / "f").read_bytes() == b"another's"
 
 
+def test_scp_after_a_cut_replaces_a_file_that_has_appeared(user):
+    leave_part(user)
+    file = open_like_scp(user.client(), "f")
+    (user.home / "f").write_bytes(b"another's")
+
+    file.write(b"whole ")
+    file.write(b"file")
+    file.truncate(10)
+    file.sftp.finish(file)
+
+    assert (user.home / "f").read_bytes() == b"whole file"
+
+
 def test_a_part_outlasts_a_handle_that_writes_nothing(user):
-    file = user.client().open("f", "w", 0)
-    file.write(b"kept?")
-    soon(lambda: user.name in str(user.cluster.get("uploads")))
-    user.await_logout()
+    leave_part(user)
     client = user.client()
 
     for publish in [client.finish, fsync]:
@@ -283,10 +302,7 @@ def test_a_part_outlasts_a_handle_that_writes_nothing(user):
 
 
 def test_only_clients_that_resume_from_listings_see_a_part_there(user, monkeypatch):
-    file = user.client().open("f", "w", 0)
-    file.write(b"kept?")
-    soon(lambda: user.name in str(user.cluster.get("uploads")))
-    user.await_logout()
+    leave_part(user)
 
     assert user.client().listdir() == []
     for name in ["FileZilla_3.63.0", "WinSCP_release_6.3"]:

@@ -30,6 +30,8 @@ class Mirror:
         self.outdated: set[tuple[str, str]] = set()
         # Those sizes that were an unfinished upload's, until the session acts on them.
         self.promised: dict[tuple[str, str], int] = {}
+        # Each user and name with a cut upload that the cluster is known to remember.
+        self.noted: set[tuple[str, str]] = set()
         reference.reset()
 
     def may(self) -> bool:
@@ -86,6 +88,7 @@ class Mirror:
 
         changed = self.note_changes(event, name)
         self.note_sizes(event, name, answer, changed)
+        self.end_notes(event, name)
         for upload in self.uploads.values():
             if upload.name in changed and upload is not self.uploads.get(step.handle, actor):
                 upload.is_overtaken = True
@@ -128,6 +131,14 @@ class Mirror:
         elif step.verb not in QUESTIONS:
             self.outdated |= {key for key in self.sizes if key[0] != step.session and key[1] in {name, *changed}}
 
+    def end_notes(self, event: Event, name: str) -> None:
+        """Any change by a user may end its note. An OPEN that can only go on from the stored file does not."""
+        step = event.step
+        is_plain_open = step.verb == "open" and "trunc" not in step.flags and "excl" not in step.flags
+        if step.verb in QUESTIONS or (is_plain_open and self.is_stored(name)):
+            return
+        self.noted -= {(user_of(step.session), path) for path in [name, step.target]}
+
     def open(self, event: Event, name: str) -> Answer:
         step = replace(event.step, name=name)
         draft = self.own_draft(step.session, name)
@@ -146,6 +157,7 @@ class Mirror:
         upload.old_content = self.stored.get(name)
         if not upload.has("trunc") and not upload.has("excl"):
             upload.promised_size = self.promised.get((step.session, name))
+            upload.follows_noted_cut = (upload.user, name) in self.noted
             self.choose_beginning(upload)
         self.uploads[step.handle] = upload
 
@@ -177,7 +189,7 @@ class Mirror:
             # A resume never destroys a file that came later.
             if upload.replaces and upload.old_content != one.old_content:
                 continue
-            for size in one.kept_sizes:
+            for size in () if one.is_superseded else one.kept_sizes:
                 # An append has no offset, so only a client that knows of the loss can make up for it.
                 if not upload.has("append") or size in [len(one.content), self.sizes.get((upload.session, one.name))]:
                     options.append((one, one.content[:size]))
@@ -254,6 +266,9 @@ class Mirror:
             upload.continues.is_completed = True
         if upload.is_whole or upload.continues:
             self.forget_cuts(upload.session, upload.name)
+        if upload.has("trunc") and not upload.has("excl"):
+            for one in self.at(upload.name):
+                one.is_superseded |= one.state == "cut"
 
     def forget_cuts(self, session: str, name: str) -> None:
         for one in self.unfinished(session, name):
@@ -363,6 +378,9 @@ class Mirror:
                 upload.content = content if isinstance(content, bytes) else b""
                 sizes = {size for name, size in event.parts if name == PurePath(upload.name).name}
                 upload.kept_sizes = tuple(size for size in sorted(sizes) if 0 < size <= len(upload.content))
+                # The cluster lists no folders, so only a name at the top is certain.
+                if upload.name in event.running:
+                    self.noted.add((upload.user, upload.name))
 
         self.sizes = {key: size for key, size in self.sizes.items() if key[0] not in event.step.cut_sessions()}
         self.outdated &= set(self.sizes)

@@ -140,8 +140,11 @@ class Run:
             if isinstance(session.wire, FtpWire):
                 session.wire.flush()
 
+        user = self.home.users[user_of(step.session)]
+        running: tuple[str, ...] = ()
         if step.verb.startswith("late-"):
             time.sleep(PAUSE_SECONDS)
+            running = tuple(name for name, _ in self.parts(user))
         if step.verb.endswith("kill"):
             yield True
 
@@ -149,8 +152,8 @@ class Run:
             session.cut()
         soon(lambda: self.count_sessions() <= len(self.sessions))
 
-        parts = self.parts(self.home.users[user_of(step.session)])
-        self.events.append(Event(step, Answer(), self.home.stored(), parts, number))
+        parts = self.parts(user)
+        self.events.append(Event(step, Answer(), self.home.stored(), parts, number, running))
 
     def calm(self, step: Step, number: int) -> Iterator[bool]:
         """Ends all faults: no upload stays open, and the quota has room."""

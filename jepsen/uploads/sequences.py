@@ -67,7 +67,23 @@ class Generator:
 
         resume, rival = (self.client(session, self.favourite, SFTP_RESUME, FTP_RESUME) for session in [second, third])
         others = [job for job in [rival, self.job(), [self.path_request(third)]] if self.chance(0.4)]
-        return lines + self.interleave([resume, *others])
+        retry = self.interleave([resume, *others])
+
+        if self.chance(0.3):
+            lines = self.overtaken(first, lines)
+        return lines + retry
+
+    def overtaken(self, session: str, cut_upload: list[str]) -> list[str]:
+        """Another user stores a file at the upload's name, before or after its cut. That file may be collected."""
+        removal = f"C remove {self.favourite}"
+        arrival = self.client("C", self.favourite, SFTP_WHOLE, FTP_WHOLE)
+        if self.chance(0.4):
+            arrival.append(removal)
+
+        start = [removal] if self.chance(0.7) else []
+        if self.chance(0.5):
+            return start + cut_upload + arrival
+        return [*start, *cut_upload[:-1], f"{session} pause", *arrival, cut_upload[-1]]
 
     def interleave(self, jobs: list[list[str]]) -> list[str]:
         turns = [job for job in jobs for _ in job]

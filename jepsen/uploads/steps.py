@@ -111,6 +111,8 @@ class Event:
     parts: tuple[tuple[str, int], ...] = ()
     # The step's index in its case.
     number: int = 0
+    # The file names of the uploads that the cluster lists just before a late cut.
+    running: tuple[str, ...] = ()
 
 
 def show(value: object) -> str:

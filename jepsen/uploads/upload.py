@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
-from steps import Step, user_of
+from steps import Step, is_ftp, user_of
 
 
 @dataclass(eq=False)
@@ -37,6 +37,10 @@ class Upload:
     is_overtaken: bool = False
     # Whether more than an edit in place has done so.
     is_replaced: bool = False
+    # Whether a whole file has got the name since the cut, so that the reference has none of the bytes.
+    is_superseded: bool = False
+    # Whether the cluster was known to remember a cut upload of its user at the OPEN.
+    follows_noted_cut: bool = False
     # The length of an unfinished upload that the session was given before the OPEN.
     promised_size: int | None = None
     # The offset of the first write, the end of the last, and whether each began where the one before had ended.
@@ -98,6 +102,11 @@ class Upload:
         if self.is_overlay and not self.continues:
             return self.state == "cut" and self.start == 0 and self.is_sequential and not self.began_empty
         return self.has("trunc") or self.continues is not None
+
+    def may_refuse_others(self, meets_file: bool) -> bool:
+        """Whether this unfinished upload may stop another of its user, which finds a stored file or a free name."""
+        only_appends = self.has("append") and not self.has("trunc") and not is_ftp(self.session)
+        return self.replaces or bool(self.continues or self.kept_sizes) or (meets_file and not only_appends)
 
     def record(self, step: Step) -> None:
         if step.verb == "write":

@@ -87,7 +87,8 @@ def is_owed(step: Step, mirror: Mirror) -> bool:
     """Whether a request of an upload without TRUNC must succeed, as far as unfinished uploads are concerned."""
     name, upload = mirror.name_of(step), mirror.uploads.get(step.handle)
     earlier = mirror.unfinished(step.session, name) + (upload.earlier if upload else [])
-    obstacles = [one for one in earlier if one is not upload and (one.replaces or one.continues or one.kept_sizes)]
+    meets_file = upload.replaces if upload else mirror.is_stored(name)
+    obstacles = [one for one in earlier if one is not upload and one.may_refuse_others(meets_file)]
     is_outdated = (step.session, name) in mirror.outdated and any(one is not upload for one in mirror.at(name))
     if not obstacles and not is_outdated:
         return True

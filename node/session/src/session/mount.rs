@@ -15,6 +15,7 @@ mod name_state;
 mod notes;
 mod open_stored;
 mod operation;
+mod overtaken;
 mod points;
 mod quota;
 mod refusal;

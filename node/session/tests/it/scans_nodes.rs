@@ -83,12 +83,16 @@ impl Town {
     }
 
     async fn session(&self, node: usize) -> AdmittedSession {
+        self.session_of("demo", node).await
+    }
+
+    async fn session_of(&self, user: &str, node: usize) -> AdmittedSession {
         static PORT: AtomicU64 = AtomicU64::new(20_000);
         let port = PORT.fetch_add(1, Ordering::SeqCst) as u16;
         let connection = self.cores[node].connection(([127, 0, 0, 1], port).into(), ([127, 0, 0, 1], 2022).into());
         let deadline = Instant::now() + Duration::from_secs(30);
         let password = Credential::Password(PASSWORD.into());
-        match self.cores[node].authenticate(&connection, "demo", password, deadline).await {
+        match self.cores[node].authenticate(&connection, user, password, deadline).await {
             AuthOutcome::Accepted(admitted) => admitted,
             AuthOutcome::Rejected => panic!("rejected"),
             AuthOutcome::More | AuthOutcome::NoGuess | AuthOutcome::Declined | AuthOutcome::KeyAcceptable => {

@@ -58,9 +58,9 @@ pub(crate) struct Upload {
     /// Whether the Raft log records this upload as resumable. The lock is held while a change to that record is
     /// submitted.
     note: AsyncMutex<NoteState>,
-    /// Whether the Raft log records that this upload replaces a stored file. That record stays even if the upload fails
-    /// (protocol rule 11.7).
-    pub replaces: AtomicBool,
+    /// Whether the upload has a note that outlives its part and a failure. That note keeps a resume from appending to
+    /// another file at the name (protocol rule 11.7).
+    pub guards_name: AtomicBool,
     /// Whether the upload is synced whatever the configured durability, as for `fsync` or before its source is removed.
     pub is_durable: AtomicBool,
     naming: Mutex<name::Naming>,
@@ -120,7 +120,7 @@ impl Upload {
             room,
             written: Mutex::new(WrittenRanges::new(size)),
             note: AsyncMutex::new(note),
-            replaces: AtomicBool::new(false),
+            guards_name: AtomicBool::new(false),
             is_durable: AtomicBool::new(false),
             naming: Mutex::default(),
             is_overlay: AtomicBool::new(false),
@@ -198,6 +198,10 @@ impl Upload {
         if flotilla_model::planted::is("publish-at-first-write") && matches!(*self.phase.read().await, Phase::Staged) {
             let _ = self.close(mount, &work).await;
         }
+        if offset == 0 && !append {
+            self.note_write_from_start();
+        }
+
         let written = if let Err(failure) = self.check_publishable(mount, &work).await {
             Err(failure)
         } else if append {

@@ -82,6 +82,11 @@ impl Mount {
         {
             return Ok(None);
         }
+        self.target_at(work, path).await
+    }
+
+    /// Returns `None` if the path has no folder.
+    pub(super) async fn target_at(&self, work: &Work, path: &VPath) -> Result<Option<UploadTarget>, FileError> {
         match self.root.folder_name(path.parent().as_bytes(), &work.guard).await {
             Ok(folder) => Ok(Some(target_of(folder, path))),
             Err(VfsError::NotFound | VfsError::NotDirectory) => Ok(None),
@@ -89,14 +94,21 @@ impl Mount {
         }
     }
 
-    /// Forgets the user's unfinished uploads to a path that gets a new file, so that none is resumed with other
-    /// content. Returns whether one of them was interrupted and had data to resume.
-    pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
+    /// Ends the unfinished uploads to a path that has got a new file, so that none is resumed with other content.
+    pub(crate) async fn end_notes_at(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        self.end_own_notes_at(work, path).await?;
+
+        let Some(target) = self.target_with_part(work, path).await? else { return Ok(()) };
+        self.fail_parts(&target, |_| true).await
+    }
+
+    /// Forgets the user's unfinished uploads to a path. Returns whether one was interrupted and had data to resume.
+    pub(crate) async fn end_own_notes_at(&self, work: &Work, path: &VPath) -> Result<bool, FileError> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(false) };
         self.end_notes(|at| at.covers(&target), |_| true).await
     }
 
-    /// Like [`Self::end_notes_at`], for an upload that only begins. It spares the drafts that it does not see.
+    /// Like [`Self::end_own_notes_at`], for an upload that only begins. It spares the drafts that it does not see.
     pub(crate) async fn end_earlier_notes_at(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let Some(target) = self.noted_target(work, path).await? else { return Ok(()) };
         self.end_notes(|at| at.covers(&target), |noted| self.sees(noted)).await.map(drop)

@@ -40,7 +40,7 @@ pub(super) async fn begin(
     let part = found.part.as_ref().filter(|_| continues);
 
     let upload = if let Some(part) = part {
-        resume::run(mount, change, rights, &path, part, replaces).await?
+        resume::run(mount, change, rights, &path, part, found.stored.as_ref()).await?
     } else {
         if !replaces {
             mount.end_earlier_notes_at(change, &path).await?;

@@ -51,6 +51,7 @@ async fn rename_stored(
     authorize_replace(mount, work, &rights, to).await?;
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
+    mount.fail_overtaken_parts(work, from).await?;
     if let Err(failure) = replace(mount, &change, rights, [from, to], replaced).await {
         return Err(mount.explain(work, from, failure).await);
     }

@@ -33,6 +33,7 @@ pub(super) async fn rename_stored(mount: &Mount, work: &Work, [from, to]: [&VPat
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
+    mount.fail_overtaken_parts(work, from).await?;
     let root = change.root();
     let renamed = if let Some(objects) = root.objects() {
         ObjectRename { mount, change: &change, objects, replaces: false }.run(from, to, &rights).await

@@ -41,6 +41,8 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
     if is_same_place && target.found.as_ref().is_some_and(|found| found.inode == file.inode) {
         return Ok(());
     }
+
+    source.mount.fail_overtaken_parts(&work, source.path).await?;
     match direct::run(&source, file, &target, replaces).await {
         Err(FileError::Storage(VfsError::CrossDevice)) => copy(&source, file, &target, replaces).await?,
         renamed => renamed?,

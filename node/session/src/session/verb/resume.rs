@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_model::NotedUpload;
 use flotilla_model::command::NoteStep;
-use flotilla_vfs::{SetStat, VfsError};
+use flotilla_vfs::{FileStat, SetStat, VfsError};
 
 use super::stage::{Begin, stage};
 use crate::files::FileError;
@@ -21,15 +21,15 @@ pub(super) async fn run(
     rights: &Arc<RightsGuard>,
     path: &VPath,
     kept: &NotedUpload,
-    replaces: bool,
+    replaced: Option<&FileStat>,
 ) -> Result<Arc<Upload>, FileError> {
     let is_at_rest = mount.session.state().is_at_rest(mount.account_id, kept);
     // The fence turns a dead writer's file into a part, and the writer may have died a moment ago.
     mount.account()?.fence_now(&work.guard).await.map_err(|error| mount.failure(error))?;
     let change = &mount.begin_change(work).await?;
     let resumed = match is_at_rest {
-        true => take(mount, change, rights, path, kept, replaces).await,
-        false => copy(mount, change, rights, path, kept, replaces).await,
+        true => take(mount, change, rights, path, kept, replaced).await,
+        false => copy(mount, change, rights, path, kept, replaced.is_some()).await,
     };
     let Err(FileError::NotFound) = resumed else { return resumed };
     mount.remove_part(&kept.file).await?;
@@ -42,7 +42,7 @@ async fn take(
     rights: &Arc<RightsGuard>,
     path: &VPath,
     NotedUpload { file, length, .. }: &NotedUpload,
-    replaces: bool,
+    replaced: Option<&FileStat>,
 ) -> Result<Arc<Upload>, FileError> {
     if !mount.note(file, NoteStep::Resume { length: *length }).await? {
         return Err(FileError::UploadTaken);
@@ -62,7 +62,10 @@ async fn take(
     let size = found.as_ref().map_or(*length, |found| found.size);
     let room = UploadQuota::new(change.account.charge(), Some(size.min(*length)));
     let upload = mount.add_upload(Upload::new(staged, room, 0));
-    upload.replaces.store(replaces, Ordering::Release);
+    upload.set_old_version(replaced.cloned());
+    upload.guards_name.store(replaced.is_some(), Ordering::Release);
+    upload.confirm_note(mount).await;
+
     // A killed node leaves more bytes than it noted, and all are counted. The rest of the upload needs that quota.
     let _shrinks = (size != *length).then(|| change.account.begin_shrink());
     let mut measuring = change.account.begin_capture();

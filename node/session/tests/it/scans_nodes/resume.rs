@@ -1,6 +1,8 @@
 //! Tests that an interrupted upload is kept for its user, counted once, and resumed through any node (protocol section
 //! 11).
 
+mod overtaken;
+
 use flotilla_model::{Permission, UserPatch, command::DeleteUser};
 
 use super::*;

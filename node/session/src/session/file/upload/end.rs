@@ -90,8 +90,10 @@ impl Upload {
         }
         self.room.give_back(mount).await;
         if end != UnstageReason::Kept {
-            let has_failed = end == UnstageReason::Failed && mount.session.check().is_ok();
-            let _ = self.end_replacement(mount, NoteStep::DropPart { has_failed }).await;
+            // A new file without a part has nothing to continue, and must not replace a file that came later.
+            let is_refused = end == UnstageReason::Failed && mount.session.check().is_ok();
+            let has_failed = is_refused || self.old_version().is_none();
+            let _ = self.end_guard(mount, NoteStep::DropPart { has_failed }).await;
         }
         Phase::Discarded
     }

@@ -82,7 +82,7 @@ impl Upload {
         if self.staged.discard().await.is_err() {
             change.account.mark();
         }
-        self.end_replacement(mount, NoteStep::Forget).await
+        self.end_guard(mount, NoteStep::Forget).await
     }
 
     async fn copy_into(&self, mount: &Mount, change: &Change<'_>, stored: &StoredFile) -> Result<(), FileError> {

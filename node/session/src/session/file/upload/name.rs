@@ -32,6 +32,8 @@ pub(super) struct Naming {
     old_version: Option<FileStat>,
     is_unlinked: bool,
     is_renamed: bool,
+    /// Whether the client has written at offset 0. It then sends a whole file, even if it has opened a part.
+    is_written_from_start: bool,
     /// Whether the draft stands for `old_version` without having its bytes. That ends when the client sets a size.
     lacks_old_bytes: bool,
 }
@@ -71,6 +73,16 @@ impl Upload {
         self.naming.lock().lacks_old_bytes = lacks_old_bytes;
     }
 
+    pub(super) fn note_write_from_start(&self) {
+        self.naming.lock().is_written_from_start = true;
+    }
+
+    fn resumes_at_free_name(&self) -> bool {
+        let naming = self.naming.lock();
+        let has_part = self.min_size.load(Ordering::Acquire) > 0;
+        has_part && naming.if_taken == IfTaken::Yield && !naming.is_written_from_start
+    }
+
     /// Returns what has the draft's name now.
     pub(super) async fn at_name(&self, mount: &Mount, work: &Work) -> Result<Option<FileStat>, FileError> {
         self.staged.in_the_way(&work.guard).await.map_err(|error| mount.failure(error))
@@ -79,7 +91,7 @@ impl Upload {
     /// Fails if CLOSE is already sure to refuse a version, an append or a resume, because curl and paramiko ignore its
     /// answer.
     pub(super) async fn check_publishable(&self, mount: &Mount, work: &Work) -> Result<(), FileError> {
-        let is_resume = self.if_taken() == IfTaken::Yield && self.min_size.load(Ordering::Acquire) > 0;
+        let is_resume = self.resumes_at_free_name();
         let needs_same_file =
             is_resume || self.is_version.load(Ordering::Acquire) || self.if_taken() == IfTaken::Append;
         if !needs_same_file || self.unstaged.is_cancelled() || self.is_unlinked() {
@@ -123,8 +135,7 @@ impl Upload {
 
         self.naming.lock().is_unlinked = true;
         mount.remove_upload(self);
-        self.give_up_part(mount).await?;
-        self.end_replacement(mount, NoteStep::Forget).await.map(|()| true)
+        self.forget_note(mount).await.map(|()| true)
     }
 
     /// Renames the draft, whose note stays at the old name. Returns `false` if it was published or discarded meanwhile.
@@ -152,7 +163,7 @@ impl Upload {
         }
 
         self.naming.lock().is_renamed = true;
-        self.end_replacement(mount, NoteStep::Forget).await?;
+        self.end_guard(mount, NoteStep::Forget).await?;
         self.set_old_version(self.at_name(mount, work).await?.filter(|found| found.kind == FileKind::File));
         if self.old_version().is_some() && mount.session.log_supports_replacements() {
             return self.note_replacement(mount).await;

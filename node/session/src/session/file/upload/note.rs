@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flotilla_model::Amount;
 use flotilla_model::command::NoteStep;
+use flotilla_model::level::NOTE_ORIGINS;
 use tokio::time::sleep;
 
 use super::Upload;
@@ -16,10 +17,9 @@ use crate::session::mount::Mount;
 /// The longest interval between two records of an upload's length in the Raft log. The interval doubles until it
 /// reaches this value.
 const MAX_CHECKPOINT_INTERVAL: Duration = Duration::from_secs(16);
-/// How long the cluster remembers an unfinished upload over a stored file, if resuming is disabled.
+/// How long the cluster remembers an unfinished upload, if resuming is disabled.
 const NOTE_LIFETIME: Duration = Duration::from_secs(24 * 3_600);
-/// The interval at which a non-resumable upload over a stored file renews its record in the Raft log, so that the
-/// record does not expire.
+/// The interval at which a non-resumable upload renews its record in the Raft log, so that the record does not expire.
 const RENEW_EVERY: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(super) enum NoteState {
     /// client may already have left, and restarted the upload elsewhere.
     Unconfirmed,
     Confirmed,
-    /// The upload will not be resumable. It has a record in the Raft log only if it replaces a stored file.
+    /// The upload will not be resumable. It has a record in the Raft log only if it guards its name.
     Never,
 }
 
@@ -57,7 +57,7 @@ impl Upload {
 
     async fn renew_note(&self, mount: &Mount) {
         while self.unstaged.run_until_cancelled(sleep(RENEW_EVERY)).await.is_some()
-            && self.replaces.load(Ordering::Acquire)
+            && self.guards_name.load(Ordering::Acquire)
         {
             let _ = mount.note_length(&self.note_name(), 0, false).await;
         }
@@ -73,10 +73,13 @@ impl Upload {
             NoteState::Unconfirmed if !mount.session.connection().probe_client().await => return Ok(Some(noted)),
             _ => {}
         }
-        match &mut *self.note.lock().await {
-            NoteState::Never => return Ok(None),
-            note => *note = NoteState::Confirmed,
+        if !self.confirm_note(mount).await {
+            return Ok(None);
         }
+        if !self.can_have_part(mount) {
+            return self.give_up_part(mount).await.map(|()| None);
+        }
+
         let length = self.length_to_keep();
         if length == noted {
             return Ok(Some(noted));
@@ -87,21 +90,44 @@ impl Upload {
         Ok((stands && mount.note_length(self.staged.name(), length, false).await?).then_some(length))
     }
 
-    /// On the first call, records the upload in the Raft log if it can be made resumable. An upload that replaces a
-    /// stored file was already recorded at its OPEN.
+    /// On the first call, records the upload in the Raft log. An upload that replaces a stored file was already
+    /// recorded at its OPEN.
     async fn begin_note(&self, mount: &Mount) -> Result<NoteState, FileError> {
         let mut note = self.note.lock().await;
-        if *note == NoteState::NotYet {
-            *note = NoteState::Never;
-            let can_keep = mount.parts().is_ok() && !mount.config().keep.is_zero() && !self.room.has_borrowed();
-            if can_keep && self.replaces.load(Ordering::Acquire) {
-                *note = NoteState::Confirmed;
-            } else if can_keep && self.is_name_free(mount).await {
-                let begun = mount.note(self.staged.name(), self.first_note(mount)).await?;
-                *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
-            }
+        if *note != NoteState::NotYet {
+            return Ok(*note);
+        }
+
+        *note = NoteState::Never;
+        let can_keep = self.can_have_part(mount);
+        if self.guards_name.load(Ordering::Acquire) {
+            *note = if can_keep { NoteState::Confirmed } else { NoteState::Never };
+        } else if self.can_guard_free_name(mount) || (can_keep && self.is_name_free(mount).await) {
+            let begun = mount.note(self.staged.name(), self.first_note(mount)).await?;
+            *note = if begun { NoteState::Unconfirmed } else { NoteState::Never };
         }
         Ok(*note)
+    }
+
+    /// Lets the note count, because its client is known to be there. Returns `false` if the upload can have no part.
+    pub async fn confirm_note(&self, mount: &Mount) -> bool {
+        let mut note = self.note.lock().await;
+        if *note == NoteState::Never {
+            return false;
+        }
+
+        *note = NoteState::Confirmed;
+        self.guards_name.fetch_or(self.can_guard_free_name(mount), Ordering::AcqRel);
+        true
+    }
+
+    fn can_have_part(&self, mount: &Mount) -> bool {
+        mount.parts().is_ok() && !mount.config().keep.is_zero() && !self.room.has_borrowed()
+    }
+
+    /// Returns whether a note can tell a later file from the upload's own. The portal's drafts block nothing.
+    fn can_guard_free_name(&self, mount: &Mount) -> bool {
+        !mount.session.is_http() && mount.session.state().feature_level() >= NOTE_ORIGINS
     }
 
     /// Returns the number of bytes to keep for resuming: those before the first gap, except the last byte written.
@@ -133,11 +159,24 @@ impl Upload {
     pub(super) async fn give_up_part(&self, mount: &Mount) -> Result<(), FileError> {
         let mut note = self.note.lock().await;
         if matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed) {
-            match self.replaces.load(Ordering::Acquire) {
+            match self.guards_name.load(Ordering::Acquire) {
                 true => mount.note_length(self.staged.name(), 0, false).await?,
                 false => mount.note(self.staged.name(), NoteStep::Forget).await?,
             };
         }
+        *note = NoteState::Never;
+        Ok(())
+    }
+
+    /// Removes the upload's note from the Raft log, so that it neither has a part nor guards its name.
+    pub(super) async fn forget_note(&self, mount: &Mount) -> Result<(), FileError> {
+        let mut note = self.note.lock().await;
+        let has_part = matches!(*note, NoteState::Unconfirmed | NoteState::Confirmed);
+        if has_part || self.guards_name.load(Ordering::Acquire) {
+            mount.note(&self.note_name(), NoteStep::Forget).await?;
+        }
+
+        self.guards_name.store(false, Ordering::Release);
         *note = NoteState::Never;
         Ok(())
     }
@@ -149,7 +188,7 @@ impl Upload {
             && is_wanted
             && (self.state.check().is_ok() || self.state.is_storage_at_fault())
             && !self.room.has_borrowed()
-            && (self.replaces.load(Ordering::Acquire) || !self.is_name_taken(mount).await)
+            && (self.old_version().is_some() || !self.is_name_taken(mount).await)
     }
 
     pub(super) async fn keep(&self, mount: &Mount) -> Result<(), FileError> {

@@ -61,8 +61,12 @@ impl Upload {
         if is_noted {
             self.note_outcome(mount, self.staged.flush(self.durability(mount), &change.guard)).await?;
         }
-        self.give_up_part(mount).await?;
         self.check_whole()?;
+        if self.needs_guard_until_published() {
+            self.give_up_part(mount).await?;
+        } else {
+            self.forget_note(mount).await?;
+        }
         if self.lacks_old_bytes() {
             self.check_same_file(mount, change).await?;
         }
@@ -123,19 +127,29 @@ impl Upload {
 
         // After an error the old file may still be at the name.
         let step = if credited.is_ok() { NoteStep::Forget } else { NoteStep::DropPart { has_failed: true } };
-        credited.and(self.end_replacement(mount, step).await)?;
+        credited.and(self.end_guard(mount, step).await)?;
         self.end_outdated_notes(mount).await.map(|()| true)
     }
 
+    /// Returns whether another file may stay at the name. A new file that nothing can refuse saves a commit.
+    fn needs_guard_until_published(&self) -> bool {
+        self.old_version().is_some() || self.if_taken() != IfTaken::Replace || self.review.get().is_some()
+    }
+
     async fn leave_to_hook(&self, mount: &Mount, phase: &mut Phase) -> Result<(), FileError> {
-        self.end_replacement(mount, NoteStep::Forget).await?;
+        self.end_guard(mount, NoteStep::Forget).await?;
         *phase = self.unstage_failed(mount, "the hook has taken the file").await;
         Ok(())
     }
 
     /// Ends the notes of other uploads after a publication, unless bytes of the file that they guard are still there.
     async fn end_outdated_notes(&self, mount: &Mount) -> Result<(), FileError> {
-        if self.has_old_bytes() { Ok(()) } else { self.end_other_notes(mount).await }
+        if self.has_old_bytes() {
+            return Ok(());
+        }
+
+        self.end_other_notes(mount).await?;
+        mount.fail_parts(&self.noted_target(), |_| true).await
     }
 
     fn has_old_bytes(&self) -> bool {

@@ -28,7 +28,7 @@ impl Upload {
         self.min_size.fetch_max(must_cover.into(), Ordering::Release);
 
         let phase = self.phase.write().await;
-        let is_noted = self.replaces.load(Ordering::Acquire);
+        let is_noted = self.guards_name.load(Ordering::Acquire);
         if is_noted
             || !matches!(*phase, Phase::Staged)
             || self.is_unlinked()
@@ -46,7 +46,8 @@ impl Upload {
     }
 
     async fn add_note(&self, mount: &Mount) -> Result<(), FileError> {
-        if !self.replaces.swap(true, Ordering::AcqRel) && !mount.note(&self.note_name(), self.first_note(mount)).await?
+        if !self.guards_name.swap(true, Ordering::AcqRel)
+            && !mount.note(&self.note_name(), self.first_note(mount)).await?
         {
             return Err(FileError::Invalid("too many files are being replaced here: try again".into()));
         }
@@ -63,7 +64,7 @@ impl Upload {
 
         let others = mount.own_notes(&mount.session.state(), |noted| noted.target == target);
         let is_beside_portal = !others.is_empty() && others.iter().all(|noted| !mount.sees(noted));
-        let has_lifetime = self.replaces.load(Ordering::Acquire) || is_beside_portal;
+        let has_lifetime = self.guards_name.load(Ordering::Acquire) || is_beside_portal;
         if mount.session.state().feature_level() >= NOTE_ORIGINS {
             let old = self.old_version().as_ref().map(replaced_file);
             let origin = old.map_or(UploadOrigin::FreeName, UploadOrigin::Over);
@@ -105,10 +106,10 @@ impl Upload {
         if lacks_start || (min > 0 && whole < min.max(size)) { Err(FileError::CannotResume) } else { Ok(()) }
     }
 
-    /// Records in the Raft log that an upload over a stored file has ended in the way that `step` describes. Does
+    /// Records in the Raft log that an upload which guards its name has ended in the way that `step` describes. Does
     /// nothing for other uploads, whose record is already removed.
-    pub(super) async fn end_replacement(&self, mount: &Mount, step: NoteStep) -> Result<(), FileError> {
-        if self.replaces.swap(false, Ordering::AcqRel) {
+    pub(super) async fn end_guard(&self, mount: &Mount, step: NoteStep) -> Result<(), FileError> {
+        if self.guards_name.swap(false, Ordering::AcqRel) {
             mount.note(&self.note_name(), step).await?;
         }
         Ok(())

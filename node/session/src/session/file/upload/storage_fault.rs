@@ -50,8 +50,8 @@ impl Upload {
             return;
         }
 
-        // A replacement still has its note.
-        if self.replaces.load(Ordering::Acquire)
+        // An upload that guards its name still has its note.
+        if self.guards_name.load(Ordering::Acquire)
             || matches!(mount.note(self.staged.name(), self.first_note(mount)).await, Ok(true))
         {
             *self.note.lock().await = NoteState::Confirmed;
