@@ -58,10 +58,11 @@ fn store(scope: &mut Scope<'_>, answer: &DirectoryAnswer, credentials: HookCrede
 }
 
 fn create(scope: &mut Scope<'_>, answer: &DirectoryAnswer) -> Reply {
-    // A lookup reads the table of the import that has its name. It cannot see that a column has gone.
+    // A lookup reads the table of the import that has its name. One row does not show what has stopped a round.
+    let is_left_to_import = answer.spec.rules.checked_by.is_empty();
     let has_failed_import =
         Name::parse(&answer.directory).is_ok_and(|name| scope.state.import_failure(&name).is_some());
-    if has_failed_import && scope.state.feature_level() >= IMPORT_REVOCATIONS {
+    if is_left_to_import && has_failed_import && scope.state.feature_level() >= IMPORT_REVOCATIONS {
         return Err(validate::invalid("username", "new users wait, because the last round of their import has failed"));
     }
 

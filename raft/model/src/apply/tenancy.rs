@@ -16,7 +16,7 @@ pub(super) use ceilings::{check_counters, check_removal};
 pub(super) use groups::{check_joined, is_tenants_doing};
 pub(super) use leftovers::{is_left_by, owner_after, release};
 pub use reach::Overlap;
-pub(super) use revocations::revoke;
+pub(super) use revocations::{confirm_entries, revoke};
 
 use crate::level::TENANTS;
 use crate::{Command, Refusal, State, User, UserSpec, Username, WallTime};

@@ -19,5 +19,6 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &UpdateUser) -> Reply {
         super::import::user_enabled(scope, &command.username);
     }
     super::tenancy::confirm_home(scope, command);
+    super::tenancy::confirm_entries(scope, &before, &command.patch);
     Ok(done)
 }

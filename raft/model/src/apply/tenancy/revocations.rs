@@ -1,14 +1,14 @@
-//! Keeps a tenant from returning to a right that the user's source has revoked (protocol rule 21.3).
+//! Keeps a tenant from returning to a right that the user's source or an operator has revoked (protocol rule 21.3).
 //!
 //! The tenant may have taken that right away first. The revocation then changes nothing in the user's record.
 
 use std::collections::BTreeMap;
 
-use super::{authorship, mount_access};
+use super::{Writer, authorship, mount_access};
 use crate::apply::{Scope, import};
 use crate::level::IMPORT_REVOCATIONS;
 use crate::record::tenancy::{Authorship, PathEntries};
-use crate::{Mount, UserSpec, Username};
+use crate::{Mount, Rule, User, UserPatch, UserSpec, Username};
 
 /// Applies the revocations of an import or a directory to the user's entries without the edits of its tenant.
 ///
@@ -38,6 +38,40 @@ pub(in crate::apply) fn revoke(scope: &mut Scope<'_>, username: &Username, last:
     }
 
     let granted = (left != entries).then_some(left);
+    authorship::store(scope, Authorship { granted, ..Authorship::clone(&row) });
+}
+
+/// Makes the entries that an operator's patch only repeats the tenant's limit. The patch must set no other field,
+/// because a form or a script may send all fields back.
+pub(in crate::apply) fn confirm_entries(scope: &mut Scope<'_>, before: &User, patch: &UserPatch) {
+    if scope.writer != Writer::Operator || scope.state.feature_level() < IMPORT_REVOCATIONS {
+        return;
+    }
+    let Some(row) = scope.get::<Authorship>(&before.username) else { return };
+    let Some(mut granted) = row.granted.clone() else { return };
+
+    let entries = PathEntries::of(&before.spec());
+    let is_unchanged = scope.state.user(&before.username).is_some_and(|now| PathEntries::of(&now.spec()) == entries);
+    let other_fields = UserPatch { permissions: None, rules: Vec::new(), ..patch.clone() };
+    if !is_unchanged || other_fields != UserPatch::default() {
+        return;
+    }
+
+    let mounts = &before.rules.mounts;
+    if patch.permissions.is_some() {
+        adopt(&mut granted.permissions, &entries.permissions, mounts);
+    }
+    for rule in &patch.rules {
+        if matches!(rule, Rule::FilePatterns(_)) {
+            adopt(&mut granted.patterns, &entries.patterns, mounts);
+        } else if matches!(rule, Rule::Retention(_)) {
+            adopt(&mut granted.retention, &entries.retention, mounts);
+        } else {
+            return;
+        }
+    }
+
+    let granted = (granted != entries).then_some(granted);
     authorship::store(scope, Authorship { granted, ..Authorship::clone(&row) });
 }
 

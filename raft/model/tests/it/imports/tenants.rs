@@ -1,4 +1,4 @@
-//! Tests that a tenant cannot return to a right that an import or a directory has revoked.
+//! Tests that a tenant cannot return to a right that an import, a directory or an operator has revoked.
 
 use Permission::{Any, Download, List, Upload};
 
@@ -128,4 +128,56 @@ fn a_name_stays_denied_and_the_user_can_still_be_changed() {
         assert_refused(by_east(&mut world, filters(Vec::new())), "mount /m");
         by_operator(&mut world, edit("ann", |patch| patch.max_sessions = Some(2))).unwrap();
     }
+}
+
+#[test]
+fn an_operator_who_repeats_the_tenants_value_makes_it_the_limit() {
+    let changes =
+        [(allows(&[List]), allows(&[List, Download])), (filters(patterns(&[], &["*.exe"])), filters(Vec::new()))];
+    for (narrow, wide) in changes {
+        let mut world = given(Way::Merge, ann(&[List, Download]));
+        by_east(&mut world, narrow.clone()).unwrap();
+        by_operator(&mut world, edit("ann", |patch| patch.max_sessions = Some(2))).unwrap();
+        by_east(&mut world, wide.clone()).unwrap();
+        by_east(&mut world, narrow.clone()).unwrap();
+
+        by_operator(&mut world, narrow).unwrap();
+
+        assert_refused(by_east(&mut world, wide), "mount /m");
+    }
+}
+
+#[test]
+fn a_hook_that_seemed_to_repeat_the_tenants_value_revokes_at_its_next_answer() {
+    let log_in = |world: &mut World| {
+        let stated = world.state.without_repeated_edits(&stored(world, "ann"), ann(&[List]));
+        send(world, Way::Directory, stated);
+    };
+    let mut world = given(Way::Directory, ann(&[List, Download]));
+    by_east(&mut world, allows(&[List])).unwrap();
+    log_in(&mut world);
+    by_east(&mut world, allows(&[List, Download])).unwrap();
+
+    log_in(&mut world);
+
+    assert_eq!(stored(&world, "ann").permissions["/m"], [List]);
+    assert_refused(by_east(&mut world, allows(&[List, Download])), "mount /m");
+}
+
+#[test]
+fn a_failed_import_stops_only_the_new_users_that_it_would_take_over() {
+    let mut world = given(Way::Merge, ann(&[List]));
+    world.step(RunStep::Report { failure: Some("the table is empty".into()) }).unwrap();
+    let source = world.state.sources().next().unwrap().name.to_string();
+
+    let new_user = |checked_by: &str| {
+        let mut spec = of("east", "bob", &[]);
+        spec.rules.checked_by = checked_by.into();
+        let directory = source.clone();
+        let answer = DirectoryAnswer { directory, username: name("bob"), expected_revision: None, spec, sealed: None };
+        Command::Directory(DirectoryCommand::Answer(Box::new(answer)))
+    };
+
+    assert_refused(world.run(new_user("")), "new users wait");
+    world.run(new_user(&source)).unwrap();
 }
