@@ -28,6 +28,9 @@ def database(request, tmp_path):
 
 
 class Follower(FtpCluster):
+    def import_once(self, database):
+        self.cli("import", "sql", *database.options, "--source=crm", "--apply", "--plan", self.folder / "crm.plan")
+
     def follow(self, database):
         connection = ["--endpoint", self.admins[0], "--token-file", self.folder / "admin.token"]
         self.spawn(
@@ -75,6 +78,25 @@ def test_a_lookup_finds_exactly_the_named_row(database):
         look_up("closed")
 
 
+@pytest.mark.parametrize("database", [Sqlite], indirect=True)
+def test_a_lookup_admits_nobody_while_a_column_of_the_last_round_is_lost(database, node):
+    def show(columns):
+        database.sql(f"DROP VIEW sftp; CREATE VIEW sftp AS SELECT login, password, {columns} FROM people")
+
+    database.sql("ALTER TABLE people ADD deleted int DEFAULT 0;" + person("ann") + person("gone", deleted=1))
+    show("enabled, deleted, quota_mb")
+    node.import_once(database)
+    database.sql(person("new"))
+
+    for columns in ["enabled, quota_mb", "enabled, 0 AS is_deleted, quota_mb", "enabled, deleted"]:
+        show(columns)
+        for name in ["gone", "new"]:
+            refused("^[45]", node.listeners[0]["required"].log_in, name)
+
+    show("enabled, deleted, quota_mb")
+    assert node.log_in("new").listdir() == []
+
+
 def test_users_follow_a_view_and_outlast_its_faults(database, node):
     database.sql(person("ann") + person("bob", password=PASSWORD + "!") + person("brief") + person("idle"))
     ann, brief = node.log_in("ann"), node.log_in("brief")
@@ -107,7 +129,7 @@ def test_users_follow_a_view_and_outlast_its_faults(database, node):
     node.await_line("are missing from it")
     assert ann.listdir() == node.log_in("idle").listdir() == []
 
-    # A lookup cannot see what has stopped the round, such as a lost column.
+    # A lookup cannot see what has stopped the round, such as an emptied table.
     soon(lambda: node.metric("flotilla_imports_failing") == 1, 30)
     database.sql(person("late"))
     refused("^[45]", node.listeners[0]["required"].log_in, "late")

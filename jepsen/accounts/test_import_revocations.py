@@ -435,6 +435,23 @@ def test_a_new_date_is_accepted_only_for_the_named_user(node, old):
         assert listed(old)["suspended"] == 1
 
 
+def test_a_restored_source_with_a_refused_row_disables_nobody(node, old):
+    names = [old.user(name) for name in ["taken", "refused"]]
+    for row in old.dump["users"]:
+        row["created_at"] = 1_000
+    old.move_in()
+
+    for row in old.dump["users"]:
+        row["created_at"] = 2_000
+    old.dump["users"][-1]["filters"] = {"additional_emails": ["other@example.com"]}
+
+    pytest.raises(CommandFailed, old.plan, "--apply").match("Is it the right table")
+    for options in [["--same-user", "*"], []]:
+        old.plan("--apply", *options)
+        assert [node.get(f"users/{name}")["status"] for name in names] == [1, 1]
+        assert listed(old)["suspended"] == 0
+
+
 def test_a_follower_names_shared_homes_and_fails_for_a_lost_allow_list(node, old):
     old.move_in()
     old.user("lodger", home_dir="/old/homes/bystander")

@@ -86,6 +86,42 @@ def test_a_lost_column_opens_no_account_until_its_loss_is_accepted(cluster, plan
     assert logs_in(cluster, bob, "Secret-1")
 
 
+# Each field has its column with a cell, and then a column that would be guessed in its place, with another cell.
+RIVALS = {
+    "status": ("enabled", "0", "active", "1"),
+    "disabled": ("locked", "1", "blocked", "0"),
+    "expiration_date": ("expires", "2020-01-01", "valid_until", "2098-01-01"),
+    "allowed_ip": ("allowed_ips", "192.0.2.0/24", "ip_address", "127.0.0.1"),
+    "password": ("passwd", "Secret-1", "pw", "Secret-2"),
+    "home_dir": ("home", "/old/{}-own", "folder", "/old/{}-other"),
+    "max_sessions": ("max_connections", "1", "max_login_number", "9"),
+}
+
+
+@pytest.mark.parametrize("field", RIVALS)
+@pytest.mark.parametrize("is_named", [False, True])
+def test_no_other_column_takes_the_place_of_a_lost_one(cluster, plan, tmp_path, field, is_named):
+    name = f"{field}-{int(is_named)}"
+    column, cell, rival, other_cell = (text.format(name) for text in RIVALS[field])
+    is_open = {"status": "1", "disabled": "0"}.get(field, "")
+    rows = [{"login": name, column: cell, rival: other_cell}]
+    rows += [{"login": name + end, column: is_open, rival: is_open} for end in ["-stays", "-goes"]]
+
+    options = ["--apply", "--password-format=clear", f"--harmless={rival}", f"--home=/old={cluster.files.folder}"]
+    options += [f"--field={field}={column}"] if is_named else []
+    plan(*as_csv(tmp_path, rows), *options)
+    before = cluster.get(f"users/{name}")
+
+    words = [*as_csv(tmp_path, [{"login": row["login"], rival: row[rival]} for row in rows[:2]]), *options]
+    for _ in range(2):
+        assert f'column "{column}"' in plan(*words, code=4).stderr
+    assert cluster.get(f"users/{name}") == before
+    assert [cluster.get(f"users/{name}{end}")["status"] for end in ["-stays", "-goes"]] == [1, 0]
+
+    plan(*words, f"--field={field}={rival}")
+    assert cluster.get(f"users/{name}") != before
+
+
 def test_a_lost_allow_list_stays_in_force_beside_an_empty_deny_list(cluster, plan, tmp_path):
     words = ["csv", "old.csv", "--apply", "--password-format=clear", *PORTAL]
     table = tmp_path / "old.csv"

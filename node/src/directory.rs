@@ -55,7 +55,7 @@ pub fn open(config: &Config, service: &Arc<Service>, stores: &Arc<UserStores>) -
     }
     for section in &config.directory {
         all.push(Arc::new(Configured {
-            source: source(section).with_context(|| format!("directory {}", section.name))?,
+            source: source(section, Arc::downgrade(service)).with_context(|| format!("directory {}", section.name))?,
             bounds: bounds(section),
             timeout: Duration::from_secs(section.timeout_seconds),
             recheck_policy: recheck_policy(section),
@@ -72,15 +72,17 @@ pub fn preflight(section: &DirectorySection) -> Result<()> {
     if section.hook.starts_with('/') {
         rustix::fs::access(&section.hook, rustix::fs::Access::EXEC_OK).with_context(|| section.hook.clone())?;
     }
-    source(section).map(drop)
+    source(section, Weak::new()).map(drop)
 }
 
-fn source(section: &DirectorySection) -> Result<Box<dyn Source>> {
+fn source(section: &DirectorySection, service: Weak<Service>) -> Result<Box<dyn Source>> {
     Ok(match section.kind {
         DirectoryKind::ExternalAuth => {
             Box::new(external_auth::ExternalAuth { hook: Hook::new(section)?, scope: section.scope })
         }
-        DirectoryKind::PreLogin => Box::new(pre_login::PreLogin(Hook::new(section)?)),
+        DirectoryKind::PreLogin => {
+            Box::new(pre_login::PreLogin { hook: Hook::new(section)?, name: section.name.clone(), service })
+        }
         DirectoryKind::Tahoe => Box::new(tahoe::AccountServer::new(section)?),
         DirectoryKind::Ldap => Box::new(ldap::LdapServer::new(section)?),
     })

@@ -5,6 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use flotilla_auth::stored;
 
 use crate::catalog::Catalog;
+use crate::columns::{self, Columns};
 use crate::fields::{self, CellType, FIELDS, Field};
 use crate::mapping::{Mapping, PasswordFormat, REPEATABLE_FIELD, Rule};
 use crate::row::{BoundField, Mapper, Outcome, Password, Row};
@@ -19,12 +20,14 @@ pub struct Layout {
     /// The effective mapping, including guessed columns.
     pub mapping: Mapping,
     pub unused_columns: Vec<String>,
+    /// The columns of the last round whose loss the operator has yet to accept. The mapping lacks their fields.
+    pub lost_columns: Columns,
     /// Each unused column that has a value, and that the mapping does not exclude. The operator is warned of these.
     pub unused_values: Vec<ColumnValues>,
     /// Warnings that passwords may be misread.
     pub password_doubts: Vec<String>,
-    /// A message for each unused column that seems to restrict users. The operator must map or exclude these columns
-    /// before an import can be planned.
+    /// A message for each lost column, and each unused one that seems to restrict users. The operator must map or
+    /// exclude these columns before an import can be planned.
     pub questions: Vec<String>,
     /// The number of the first row whose quota has no unit and is too small to plausibly mean bytes. Such a row
     /// suggests that the whole quota column is in megabytes.
@@ -116,6 +119,11 @@ impl<'a> Intake<'a> {
         };
         for field in FIELDS.iter().filter(|field| !mapping.excludes(field.name)) {
             let Some(rule) = complete_rule(field, mapping.fields.get(field.name), &free) else { continue };
+            if let Some(lost) = columns::lost_by(&mapping, field.name, &rule, &columns) {
+                self.layout.lost_columns.insert(field.name.into(), lost.clone());
+                continue;
+            }
+
             let at =
                 rule.column.as_ref().map(|name| position(&columns, name, &choices).context(field.name)).transpose()?;
             for name in &rule.more_columns {
@@ -200,6 +208,8 @@ impl<'a> Intake<'a> {
     pub fn finish(self) -> Layout {
         let mut layout = self.layout;
         layout.questions = self.unused.iter().filter_map(|column| column.question(&layout.mapping)).collect();
+        layout.lost_columns.extend(columns::absent_restrictions(&layout.mapping));
+        layout.questions.extend(columns::questions(&layout.lost_columns));
         layout.unused_values = self.counters.into_iter().filter_map(ValueCounter::finish).collect();
         layout.password_doubts = Vec::from_iter(unused_salt(&layout));
 

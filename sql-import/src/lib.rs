@@ -6,7 +6,7 @@
 //! validation. The [`plan`] records the decision on each row. The [`catalog`] holds SFTPGo's other records.
 
 pub mod catalog;
-pub mod closing;
+pub mod columns;
 mod fields;
 mod intake;
 pub mod mapping;

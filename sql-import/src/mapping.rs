@@ -8,6 +8,8 @@ use clap::ValueEnum;
 pub use flotilla_sftpgo::GroupOrder;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use crate::columns::Columns;
+
 /// The field that takes several columns, because a table may have both a start date and a lockout's end.
 pub const REPEATABLE_FIELD: &str = "disabled_until";
 
@@ -62,6 +64,9 @@ pub struct Mapping {
     pub fields: BTreeMap<String, Rule>,
     /// Path prefixes to replace in home folders, from the path on the old server to the path on Flotilla's nodes.
     pub homes: BTreeMap<String, String>,
+    /// The columns of the source's last round, as the cluster has recorded them.
+    #[serde(skip)]
+    pub earlier_columns: Columns,
 }
 
 /// Defines how an import fills one user field: from a source column, or with a constant.
@@ -162,6 +167,7 @@ impl Mapping {
             without: [defaults.without, self.without].concat(),
             fields: defaults.fields.into_iter().chain(self.fields).collect(),
             homes: defaults.homes.into_iter().chain(self.homes).collect(),
+            earlier_columns: self.earlier_columns,
         }
     }
 

@@ -34,9 +34,9 @@ pub struct PlanHeader {
     #[serde(with = "hex")]
     pub sealed_key: Vec<u8>,
     pub skip_refused: bool,
-    /// The columns that close accounts, if the cluster has recorded others.
+    /// The column of each field, if the cluster has recorded others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub closing_columns: Option<crate::closing::Columns>,
+    pub source_columns: Option<crate::columns::Columns>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]

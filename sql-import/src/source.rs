@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 pub use self::sql::Preset;
+use crate::columns;
 use crate::intake::{Intake, Layout};
 use crate::mapping::Mapping;
 use crate::row::{Outcome, Row};
@@ -70,6 +71,9 @@ pub async fn look_up(url: &str, preset: Option<Preset>, mapping: Mapping, userna
     };
     let mut intake = Intake::new(mapping, &mut take);
     sql::read(url, preset, Some(username), &mut intake).await?;
+
+    // A new user has no earlier values to compare with, so each absent column counts.
+    intake.layout.lost_columns.extend(columns::absent(&intake.layout.mapping));
     let layout = intake.finish();
     ensure!(layout.questions.is_empty(), "a restriction might be lost: {}", layout.questions.join("; "));
     Ok(found)

@@ -51,7 +51,7 @@ impl Imports for GrpcAdapter {
         let login_hooks = Vec::from_iter(self.service.login_hooks().into_iter().filter(|name| name != source.as_str()));
         let merges = state.feature_level() >= MERGES_IMPORTS;
         let revokes_rights = state.feature_level() >= IMPORT_REVOCATIONS;
-        let closing_columns = state.closing_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
+        let source_columns = state.source_columns(&source).map(|row| row.columns.clone()).unwrap_or_default();
         let base = Some(v1::PlanBase { cluster_id, source: source.into(), follows, sealed_key });
         let default_parent = self.service.default_parent()?.display().to_string();
         let (takes_records, log_index) = (state.feature_level() >= ACCOUNTS, state.applied_index());
@@ -65,7 +65,7 @@ impl Imports for GrpcAdapter {
                 merges,
                 revokes_rights,
                 login_hooks,
-                closing_columns,
+                source_columns,
             },
         ))
     }
@@ -153,7 +153,7 @@ impl Imports for GrpcAdapter {
                 StepsOutcome::default()
             }
             Step::NoteColumns => {
-                let steps = vec![RunStep::NoteColumns(request.closing_columns)];
+                let steps = vec![RunStep::NoteColumns(request.source_columns)];
                 self.service.advance_run(&caller, &source, request.run, steps).await?
             }
             _ => self.service.advance_run(&caller, &source, request.run, steps).await?,

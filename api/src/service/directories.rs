@@ -11,7 +11,7 @@ mod user_json;
 use std::collections::BTreeMap;
 
 use flotilla_model::command::DirectoryCommand;
-use flotilla_model::{Command, RequestId, State, User, UserPatch, Username};
+use flotilla_model::{Command, Name, RequestId, State, User, UserPatch, Username};
 use flotilla_proto::admin::v1;
 use flotilla_session::credentials::directory::MonitoredDirectory;
 
@@ -44,6 +44,12 @@ impl Service {
         caller.authorize(Verb::ResetDirectoryUser)?;
         let reset = DirectoryCommand::Reset(flotilla_auth::name::username(username)?);
         self.change(caller, id, Command::Directory(reset)).await
+    }
+
+    /// Returns the column of each field, if an import has the directory's name.
+    pub fn import_columns(&self, directory: &str) -> Option<BTreeMap<String, String>> {
+        let source = Name::parse(directory).ok()?;
+        Some(self.local_state().source_columns(&source)?.columns.clone())
     }
 
     /// Fails if `patch` changes nothing but a password that never counts.

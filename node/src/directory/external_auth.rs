@@ -88,9 +88,8 @@ impl ExternalAuth {
         match &self.hook {
             Hook::Program(program) => {
                 let user = stored.map(Value::to_string).unwrap_or_default();
-                program
-                    .run("SFTPGO_AUTHD", &[&facts[..], &[("user", user.as_str())]].concat(), password(question))
-                    .await
+                let command = program.command("SFTPGO_AUTHD", &[&facts[..], &[("user", user.as_str())]].concat());
+                program.run(command, password(question)).await
             }
             Hook::Url(url) => {
                 let mut body = Map::from_iter(facts.map(|(name, value)| (name.to_owned(), json!(value))));

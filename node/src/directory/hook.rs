@@ -9,6 +9,7 @@ use flotilla_vfs::VfsError;
 use http::{HeaderMap, Request, StatusCode, Uri, header};
 use serde_json::Value;
 use tokio::io::AsyncReadExt;
+use tokio::process::Command;
 
 use super::source::{MAX_ANSWER_BYTES, Outage};
 use super::stderr;
@@ -57,11 +58,16 @@ impl Program {
         })
     }
 
-    /// Runs the program with each fact in the variable `PREFIX_NAME`. The log never shows `password`.
-    pub async fn run(&self, prefix: &str, facts: &[(&str, &str)], password: &str) -> Result<Output> {
+    /// Returns a call of the program with each fact in the variable `PREFIX_NAME`.
+    pub fn command(&self, prefix: &str, facts: &[(&str, &str)]) -> Command {
         let mut command = isolated(&self.path);
         command.args(&self.args).envs(self.environment.clone()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.envs(facts.iter().map(|(name, value)| (format!("{prefix}_{}", name.to_uppercase()), value)));
+        command
+    }
+
+    /// Runs a call from [`Self::command`]. The log never shows `password`.
+    pub async fn run(&self, mut command: Command, password: &str) -> Result<Output> {
         let mut group = ProcessGroup(command.spawn().with_context(|| self.path.clone()).context(Outage)?);
         if let Some(pipe) = group.0.stderr.take() {
             tokio::spawn(stderr::log(pipe, self.directory.clone(), password.to_owned()));

@@ -1,16 +1,25 @@
 //! SFTPGo's `pre_login_hook`. It never sees the credential: the node checks that against the user in the answer.
 
-use anyhow::{Result, ensure};
+use std::sync::Weak;
+
+use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
+use flotilla_api::Service;
 use flotilla_api::service::directories::Answer;
 use flotilla_auth::name::folded;
 use flotilla_session::credentials::directory::Question;
+use flotilla_sql_import::columns::LOOKUP_VARIABLE;
 use serde_json::{Value, json};
 
 use super::hook::{Hook, Output, parse};
 use super::source::{REFUSED, Reply, Source, UNKNOWN, is_password, of_hook, public_key};
 
-pub struct PreLogin(pub Hook);
+pub struct PreLogin {
+    pub hook: Hook,
+    /// The directory's name.
+    pub name: String,
+    pub service: Weak<Service>,
+}
 
 #[async_trait]
 impl Source for PreLogin {
@@ -52,10 +61,16 @@ impl PreLogin {
         let by_password = is_password(question) || question.recheck.is_some_and(|recheck| recheck.by_password);
         let method = if by_password { "password" } else { "publickey" };
         let (ip, protocol) = (question.address.to_string(), question.protocol.filter_name());
-        match &self.0 {
+        match &self.hook {
             Hook::Program(program) => {
                 let facts = [("user", user.as_str()), ("method", method), ("ip", ip.as_str()), ("protocol", protocol)];
-                program.run("SFTPGO_LOGIND", &facts, "").await
+                let mut command = program.command("SFTPGO_LOGIND", &facts);
+
+                let service = self.service.upgrade().context("this node is shutting down")?;
+                if let Some(columns) = service.import_columns(&self.name) {
+                    command.env(LOOKUP_VARIABLE, json!(columns).to_string());
+                }
+                program.run(command, "").await
             }
             Hook::Url(url) => {
                 let query = format!("ip={ip}&login_method={method}&protocol={protocol}");

@@ -11087,9 +11087,9 @@ pub struct PreparePlanResponse {
     /// Whether the cluster merges edited groups, takes rights away by refused rows and records, and suspends users.
     #[prost(bool, tag = "9")]
     pub revokes_rights: bool,
-    /// The columns by which the source has closed accounts so far, by field.
+    /// The columns that the source's last round has read, by field.
     #[prost(btree_map = "string, string", tag = "10")]
-    pub closing_columns: ::prost::alloc::collections::BTreeMap<
+    pub source_columns: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
@@ -11218,6 +11218,9 @@ pub struct RevocationCheck {
     /// Whether the user is disabled or suspended now. A suspension then shuts nobody out.
     #[prost(bool, tag = "5")]
     pub is_closed: bool,
+    /// Whether the refused row has another created_at than the user.
+    #[prost(bool, tag = "6")]
+    pub is_another_user: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RowVerdict {
@@ -11436,9 +11439,9 @@ pub struct AdvanceRunRequest {
     /// For STEP_FOLLOW: the milliseconds that a round and its pause take. 0 means that no round will follow.
     #[prost(uint64, tag = "7")]
     pub period_ms: u64,
-    /// For STEP_NOTE_COLUMNS: the columns by which the source closes accounts, by field.
+    /// For STEP_NOTE_COLUMNS: the columns that this round has read, by field.
     #[prost(btree_map = "string, string", tag = "8")]
-    pub closing_columns: ::prost::alloc::collections::BTreeMap<
+    pub source_columns: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
@@ -11486,7 +11489,7 @@ pub mod advance_run_request {
         Follow = 13,
         /// Records the rows' created_at. It belongs to the run in effect, and may follow its end.
         NoteRows = 14,
-        /// Like STEP_NOTE_ROWS, for closing_columns.
+        /// Like STEP_NOTE_ROWS, for source_columns.
         NoteColumns = 15,
     }
     impl Step {

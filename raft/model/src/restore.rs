@@ -119,7 +119,7 @@ impl State {
             suspensions: self.suspensions.clone(),
             followed_sources: self.followed_sources.clone(),
             row_identities: self.row_identities.clone(),
-            closing_columns: self.closing_columns.clone(),
+            source_columns: self.source_columns.clone(),
             activities: self.activities.clone(),
             group_updates: self.group_updates.clone(),
             directory_users: self.directory_users.clone(),

@@ -85,7 +85,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::Suspension>(),
     section::<crate::FollowedSource>(),
     section::<crate::RowIdentity>(),
-    section::<crate::ClosingColumns>(),
+    section::<crate::SourceColumns>(),
     section::<crate::record::tenancy::ReservedName>(),
     section::<crate::record::tenancy::StatusLock>(),
     section::<crate::record::tenancy::FormerDelivery>(),

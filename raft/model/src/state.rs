@@ -37,7 +37,7 @@ pub struct State {
     pub(crate) suspensions: Table<Suspension>,
     pub(crate) followed_sources: Table<FollowedSource>,
     pub(crate) row_identities: Table<crate::RowIdentity>,
-    pub(crate) closing_columns: Table<crate::ClosingColumns>,
+    pub(crate) source_columns: Table<crate::SourceColumns>,
     pub(crate) uploads: Table<Uploads>,
     pub(crate) pending_actions: Table<PendingAction>,
     pub(crate) moves: Table<Move>,

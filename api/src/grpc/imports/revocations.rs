@@ -28,8 +28,7 @@ impl GrpcAdapter {
 
         let mut narrowing = Vec::new();
         if let Some(json) = &row.user_json {
-            let known_at = round.trial.row_created_at(&username);
-            let is_another_user = known_at != 0 && row.created_at != 0 && known_at != row.created_at;
+            let is_another_user = round.trial.is_same_row(&username, row.created_at) == Some(false);
 
             let result = match self.service.refused_user(round, user, json, &row.untold_fields).await {
                 _ if is_another_user => Err(round.doubt(user, "its row has another created_at")),
@@ -43,8 +42,9 @@ impl GrpcAdapter {
                 Err(error) => Err(round.doubt(user, &error.message)),
             };
             // If several rows have one name, a failure wins.
-            if result.is_err() || !response.checks.contains_key(&row.username) {
-                response.checks.extend(check_message(round, user, result).map(|check| (row.username.clone(), check)));
+            let wins = result.is_err() || !response.checks.contains_key(&row.username);
+            if wins && let Some(check) = check_message(round, user, result) {
+                response.checks.insert(row.username.clone(), v1::RevocationCheck { is_another_user, ..check });
             }
         }
 
@@ -86,7 +86,14 @@ fn check_message(round: &PlannedRound, user: &User, result: Result<(), Unapplied
         }
         Err(Unapplied { reason, is_doubt, is_recorded }) => {
             let is_closed = user.status == flotilla_model::Status::Disabled;
-            Some(v1::RevocationCheck { failure: reason, is_doubt, is_recorded, is_suspended, is_closed })
+            Some(v1::RevocationCheck {
+                failure: reason,
+                is_doubt,
+                is_recorded,
+                is_suspended,
+                is_closed,
+                is_another_user: false,
+            })
         }
     }
 }

@@ -209,11 +209,11 @@ async fn send_suspensions(
     Ok(())
 }
 
-/// Sends the closing columns and the rows' dates, as far as the cluster lacks them.
+/// Sends the source's columns and the rows' dates, as far as the cluster lacks them.
 async fn send_notes(plan: &Plan, link: &mut RetryingClient, run: &mut v1::ImportSource) -> Result<(), CliError> {
-    if let Some(closing_columns) = plan.head.closing_columns.clone() {
+    if let Some(source_columns) = plan.head.source_columns.clone() {
         let step = Step::NoteColumns.into();
-        link.send(run, v1::AdvanceRunRequest { step, closing_columns, ..Default::default() }).await?;
+        link.send(run, v1::AdvanceRunRequest { step, source_columns, ..Default::default() }).await?;
     }
     if !plan.may_have_dates {
         return Ok(());

@@ -1,6 +1,7 @@
 //! `flotilla import lookup`: a pre-login program that answers with one row of a database. It needs no cluster.
 
 use anyhow::{Context, Result, bail};
+use flotilla_sql_import::columns::LOOKUP_VARIABLE;
 use flotilla_sql_import::row::{Outcome, Password, Row};
 use flotilla_sql_import::source::look_up;
 use serde_json::Value;
@@ -17,7 +18,13 @@ pub(super) async fn run(LookupArgs { database, mapping }: LookupArgs) -> Result<
     let asked = asked.unwrap_or_default();
     let usage = || CliError::usage(format!(r#"set {USER_VARIABLE} to {{"username":"NAME"}}, as a node does"#));
     let username = asked["username"].as_str().ok_or_else(usage)?;
-    let row = look_up(&database.url()?, database.preset, mapping.read(database.rows())?, username).await?;
+
+    let mut mapping = mapping.read(database.rows())?;
+    if let Ok(recorded) = std::env::var(LOOKUP_VARIABLE) {
+        mapping.earlier_columns = serde_json::from_str(&recorded).context(LOOKUP_VARIABLE)?;
+    }
+
+    let row = look_up(&database.url()?, database.preset, mapping, username).await?;
     match row {
         Some(row) => Ok(Output::line(answer(row).context("the row is refused")?.to_string())),
         // An empty answer would let a user with a record in.

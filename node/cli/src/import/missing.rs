@@ -6,6 +6,7 @@ use flotilla_sql_import::survey::RowIndex;
 
 use super::link::RetryingClient;
 use super::options::{MissingPolicy, PlanOptions};
+use super::revocations::Revocations;
 use crate::failure::CliError;
 
 /// The default limit on how many users an import may disable because its source no longer lists them. If a tenth of the
@@ -31,11 +32,11 @@ pub(super) async fn plan(
     link: &mut RetryingClient,
     source: (&str, u64),
     seen: &RowIndex,
-    in_doubt: u64,
+    revocations: &Revocations<'_>,
     options: &PlanOptions,
     mut add: impl FnMut(Entry) -> anyhow::Result<()>,
 ) -> Result<Tally, CliError> {
-    let (mut all, mut going) = (0u64, in_doubt);
+    let (mut all, mut going) = (0u64, revocations.in_doubt);
     link.each_enabled(source, |user| {
         all += 1;
         if options.missing == MissingPolicy::Keep || seen.has(&user.username) {
@@ -48,7 +49,10 @@ pub(super) async fn plan(
         })
     })
     .await?;
-    check(all.saturating_sub(going), going, options.disable_at_most)?;
+
+    // A refused row of another user is no sign that this is the right table.
+    let replaced = if going > 0 { revocations.suspensions.count_replaced() } else { 0 };
+    check(all.saturating_sub(going + replaced), going + replaced, options.disable_at_most)?;
     Ok(Tally { all, going, at_most: options.disable_at_most })
 }
 

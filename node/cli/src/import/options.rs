@@ -236,10 +236,13 @@ impl PlanOptions {
         self.overwrite.iter().any(|name| name == "*" || name == username)
     }
 
+    pub(super) fn is_same_user(&self, username: &str) -> bool {
+        self.same_user.iter().any(|name| name == "*" || name == username)
+    }
+
     /// Returns the date that a node compares with the recorded one. 0 is not compared.
     pub(super) fn date_to_compare(&self, username: &str, created_at: Option<u64>) -> u64 {
-        let is_same_user = self.same_user.iter().any(|name| name == "*" || name == username);
-        if is_same_user { 0 } else { created_at.unwrap_or_default() }
+        if self.is_same_user(username) { 0 } else { created_at.unwrap_or_default() }
     }
 }
 

@@ -10,7 +10,7 @@ use flotilla_sql_import::row::Row;
 use flotilla_sql_import::source::Source;
 use flotilla_sql_import::summary::Summary;
 use flotilla_sql_import::survey::Survey;
-use flotilla_sql_import::{ClusterFacts, Layout, closing};
+use flotilla_sql_import::{ClusterFacts, Layout, columns};
 use futures::{StreamExt, TryStreamExt};
 
 use super::doubts::Doubts;
@@ -63,7 +63,7 @@ impl Job<'_> {
 
         let (base, as_of) = (prepared.base.unwrap_or_default(), (name, prepared.log_index));
         let mut bar = ProgressBar::new(format!("plan of {name}"));
-        let earlier = prepared.closing_columns;
+        let earlier = prepared.source_columns;
         let (survey, mut layout) = self.read(prepared.default_parent, &earlier, scope, &mut bar).await?;
         // The bar would share its line with the question.
         drop(bar);
@@ -82,9 +82,9 @@ impl Job<'_> {
             layout.hold.take(),
             Revocations::new(&base, &mapping, options, prepared.log_index, prepared.merges, prepared.revokes_rights),
         );
-        let has_lost_column = !closing::lost(&mapping, &earlier).is_empty();
-        let columns =
-            Some(closing::columns(&mapping, &earlier)).filter(|now| prepared.revokes_rights && *now != earlier);
+        let has_lost_column = !layout.lost_columns.is_empty();
+        let columns = columns::to_record(&layout);
+        let columns = (prepared.revokes_rights && columns != earlier).then_some(columns);
         let (mut file, mut summary) = (self.create_file(&base, columns, scope)?, Summary::of(layout, seen.rows));
         if !prepared.takes_records && !catalog.records.is_empty() {
             summary.notes.push("only users are imported until all nodes are upgraded".into());
@@ -137,8 +137,7 @@ impl Job<'_> {
                 .try_for_each(|entry| file.add(entry, &mut summary))?;
         }
         let tally =
-            missing::plan(link, as_of, &seen, revocations.in_doubt, options, |entry| file.add(&entry, &mut summary))
-                .await?;
+            missing::plan(link, as_of, &seen, &revocations, options, |entry| file.add(&entry, &mut summary)).await?;
         for entry in revocations.suspensions.into_entries(&tally, scope) {
             file.add(&entry, &mut summary)?;
         }
@@ -149,14 +148,14 @@ impl Job<'_> {
     async fn read(
         &self,
         default_parent: String,
-        earlier: &closing::Columns,
+        earlier: &columns::Columns,
         scope: Scope,
         bar: &mut ProgressBar,
     ) -> Result<(Survey, Layout), CliError> {
         let mut survey = Survey::new(folder_of(&self.path), default_parent)?;
         let mut take = |row| survey.take(row).map(|rows| bar.count("reading", rows, 0, "rows"));
-        let mut layout = self.source.read(self.mapping.clone(), &mut take).await?;
-        layout.questions.extend(closing::questions(&layout.mapping, earlier));
+        let mapping = Mapping { earlier_columns: earlier.clone(), ..self.mapping.clone() };
+        let layout = self.source.read(mapping, &mut take).await?;
         if !layout.questions.is_empty() && scope == Scope::Everything {
             let questions = layout.questions.join("; ");
             return Err(CliError::conflict(format!(
@@ -169,12 +168,12 @@ impl Job<'_> {
     fn create_file(
         &self,
         base: &v1::PlanBase,
-        closing_columns: Option<closing::Columns>,
+        source_columns: Option<columns::Columns>,
         scope: Scope,
     ) -> anyhow::Result<Writer> {
         let v1::PlanBase { cluster_id, source, follows, sealed_key } = base.clone();
         let skip_refused = self.options.skip_refused;
-        let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, closing_columns };
+        let head = PlanHeader { source, cluster_id, follows, sealed_key, skip_refused, source_columns };
         Writer::create(&self.path_of(scope), &head)
     }
 }

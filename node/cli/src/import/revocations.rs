@@ -101,6 +101,11 @@ impl<'a> Revocations<'a> {
             return Ok(Entry { verdict: Verdict::Disable, revision, has_notes: true, ..entry });
         }
 
+        // A date that cannot be read is recorded as unknown, so that the next one is accepted.
+        if self.takes_rights && self.options.is_same_user(&entry.username) {
+            entry.created_at = Some(facts.rights.as_ref().and_then(|rights| rights.created_at).unwrap_or_default());
+        }
+
         if facts.access != Access::Open
             && let Some(revision) = self.take_enabled(link, &entry.username).await?
         {

@@ -22,13 +22,18 @@ impl Suspensions {
         }
     }
 
+    /// Counts the enabled users whose refused row belongs to another user.
+    pub fn count_replaced(&self) -> u64 {
+        self.0.values().filter(|check| check.is_another_user && !check.is_closed).count() as u64
+    }
+
     pub fn into_entries(self, tally: &Tally, scope: Scope) -> Vec<Entry> {
         let new = self.0.values().filter(|check| !check.failure.is_empty() && !check.is_closed).count();
         let is_within_bound = tally.allows(new as u64);
 
         let mut entries = Vec::new();
         for (username, check) in self.0 {
-            let v1::RevocationCheck { failure, is_doubt, is_recorded, is_suspended, is_closed } = check;
+            let v1::RevocationCheck { failure, is_doubt, is_recorded, is_suspended, is_closed, .. } = check;
             if failure.is_empty() {
                 if scope == Scope::Everything {
                     entries.push(Entry::new(None, username, Verdict::Resume, "it keeps no revoked right".into()));

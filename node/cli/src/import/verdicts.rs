@@ -72,7 +72,7 @@ impl CheckedRow {
     /// the source would clear that field for all users.
     ///
     /// `status` is exempt, because a user who reappears in the source is re-enabled even if there is no status column.
-    /// [`flotilla_sql_import::closing`] finds the loss of such a column.
+    /// [`flotilla_sql_import::columns`] finds the loss of such a column.
     pub fn check_columns(&self, mapping: &Mapping, options: &PlanOptions) -> Result<(), CliError> {
         let is_lost = |field: &&String| *field != "status" && !mapping.covers(field);
         let Some(field) = self.1.fields.iter().find(is_lost).filter(|_| !options.overwrites(&self.0.username)) else {

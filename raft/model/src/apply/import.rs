@@ -40,15 +40,15 @@ use crate::command::{AdvanceRun, BeginRun, PutSecret, RunStep, UserSecrets};
 use crate::event::{EventKind, RunTransition};
 use crate::level::{IMPORT_REVOCATIONS, MERGES_IMPORTS};
 use crate::{
-    ClosingColumns, CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply,
-    RunCounts, SealedSecret, Source,
+    CommandOutput, FollowedSource, ImportFailure, ImportRefusal, Name, Phase, Refusal, Reply, RunCounts, SealedSecret,
+    Source, SourceColumns,
 };
 
 /// The maximum number of import sources. Each adds a secret, and all of the cluster's secrets must fit into the one
 /// command that re-encrypts them.
 const MAX_SOURCES: usize = super::MAX_SECRETS / 2;
-/// The maximum size of all names in a source's [`ClosingColumns`].
-const MAX_COLUMN_BYTES: usize = 4_096;
+/// The maximum size of all names in a source's [`SourceColumns`].
+const MAX_COLUMN_BYTES: usize = 8_192;
 
 pub(super) fn begin(scope: &mut Scope<'_>, command: &BeginRun) -> Reply {
     let name = command.source.clone();
@@ -91,7 +91,7 @@ fn make_room(scope: &mut Scope<'_>) -> Result<(), Refusal> {
     scope.remove::<Source>(&name);
     scope.remove::<ImportFailure>(&name);
     scope.remove::<FollowedSource>(&name);
-    scope.beside_budget(|scope| scope.remove::<ClosingColumns>(&name));
+    scope.beside_budget(|scope| scope.remove::<SourceColumns>(&name));
     Ok(())
 }
 
@@ -177,10 +177,10 @@ fn expect_round(scope: &mut Scope<'_>, source: Name, due_in_ms: Option<u64>) -> 
 fn note_columns(scope: &mut Scope<'_>, source: Name, columns: &BTreeMap<String, String>) -> Reply {
     let bytes: usize = columns.iter().map(|(field, column)| field.len() + column.len()).sum();
     if bytes > MAX_COLUMN_BYTES {
-        return Err(validate::invalid("closing_columns", format_args!("more than {MAX_COLUMN_BYTES} bytes")));
+        return Err(validate::invalid("source_columns", format_args!("more than {MAX_COLUMN_BYTES} bytes")));
     }
 
-    scope.put(ClosingColumns { source, columns: columns.clone() });
+    scope.put(SourceColumns { source, columns: columns.clone() });
     Ok(CommandOutput::Nothing)
 }
 

@@ -110,7 +110,7 @@ pub enum RunStep {
     },
     /// Records when the source has created the row of each user. It may follow the end of the run in effect.
     NoteRows(Vec<(Username, u64)>),
-    /// Records the source's [`crate::ClosingColumns`]. It may follow the end of the run in effect.
+    /// Records the source's [`crate::SourceColumns`]. It may follow the end of the run in effect.
     NoteColumns(BTreeMap<String, String>),
 }
 

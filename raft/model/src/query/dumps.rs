@@ -55,7 +55,7 @@ impl State {
             suspensions: _,
             followed_sources: _,
             row_identities: _,
-            closing_columns: _,
+            source_columns: _,
             // `NEVER_DUMPED` names these.
             portal_users: _,
             activities: _,

@@ -22,9 +22,9 @@ impl State {
         self.followed_sources.get(source)
     }
 
-    /// Returns the columns by which a source has closed accounts. They no longer count once it has no users.
-    pub fn closing_columns(&self, source: &Name) -> Option<&Arc<crate::ClosingColumns>> {
-        self.closing_columns.get(source).filter(|_| self.imported_count(source) > 0)
+    /// Returns the columns that a source's last round has read. They no longer count once it has no users.
+    pub fn source_columns(&self, source: &Name) -> Option<&Arc<crate::SourceColumns>> {
+        self.source_columns.get(source).filter(|_| self.imported_count(source) > 0)
     }
 
     /// Returns whether an import has followed the source, and its next round is overdue.

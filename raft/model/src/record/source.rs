@@ -172,9 +172,9 @@ pub struct RowIdentity {
     pub created_at: u64,
 }
 
-/// The columns by which a source closes or restricts accounts. A round that lacks one of them would open those accounts.
+/// The columns that a source's last round has read. A round that lacks one of them might open accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClosingColumns {
+pub struct SourceColumns {
     pub source: Name,
     /// The column of each field.
     pub columns: BTreeMap<String, String>,

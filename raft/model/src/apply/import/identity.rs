@@ -13,6 +13,12 @@ impl State {
         self.row_identities.get(username).map_or(0, |known| known.created_at)
     }
 
+    /// Returns whether a row's date is that of the user's earlier row, or `None` if either is not known.
+    pub fn is_same_row(&self, username: &Username, created_at: u64) -> Option<bool> {
+        let known_at = self.row_created_at(username);
+        (known_at != 0 && created_at != 0).then_some(known_at == created_at)
+    }
+
     /// Returns the field which shows that a row is not the one that the source last gave under this name.
     /// `created_at` is the row's, or 0. Without both dates, only a disabled user's new role shows that.
     pub fn sign_of_another_user(&self, source: &Name, row: &ImportedUser, created_at: u64) -> Option<&'static str> {
@@ -21,9 +27,8 @@ impl State {
         }
 
         let user = self.user(&row.username).filter(|user| self.follows_source(source, &user.username))?;
-        let known_at = self.row_created_at(&user.username);
-        if known_at != 0 && created_at != 0 {
-            return (known_at != created_at).then_some("created_at");
+        if let Some(is_same) = self.is_same_row(&user.username, created_at) {
+            return (!is_same).then_some("created_at");
         }
 
         // An operator who knows that the user is the same can give it the role first.
