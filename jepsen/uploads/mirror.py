@@ -14,6 +14,8 @@ from upload import Upload
 
 QUESTIONS = ["read", "fstat", "stat", "lstat", "list", "get"]
 RENAMES = ["rename", "posix-rename"]
+# sftp-server ends at a request of more than 256 KiB.
+MAX_WRITE_BYTES = 128 << 10
 
 
 class Mirror:
@@ -284,7 +286,9 @@ class Mirror:
         if upload.continues and not upload.continues.is_completed:
             flags = "write,creat,trunc" if upload.continues.began_whole else "write,creat"
             server.send(Step("A", "open", "cut", upload.name, flags=flags))
-            server.send(Step("A", "write", "cut", letter=upload.beginning, size=1))
+            for offset in range(0, len(upload.beginning), MAX_WRITE_BYTES):
+                piece = upload.beginning[offset : offset + MAX_WRITE_BYTES]
+                server.send(Step("A", "write", "cut", offset=offset, letter=piece, size=1))
 
         for step in upload.held:
             flags = step.flags + ",creat" if "trunc" in step.flags else step.flags
