@@ -26,6 +26,8 @@ class Mirror:
         self.downloads: dict[str, list[Answer]] = {}
         # The sessions that have opened a file for reading.
         self.readers: set[str] = set()
+        # The handle with which each session still reads each name. Its STAT then gives the stored size.
+        self.reading: dict[tuple[str, str], str] = {}
         self.stored: Tree = {}
         # The last size that each session got for each name, and those sizes that another session has outdated.
         self.sizes: dict[tuple[str, str], int] = {}
@@ -34,6 +36,7 @@ class Mirror:
         self.promised: dict[tuple[str, str], int] = {}
         # Each user and name with a cut upload that the cluster is known to remember.
         self.noted: set[tuple[str, str]] = set()
+        self.has_crashed = False
         reference.reset()
 
     def may(self) -> bool:
@@ -92,6 +95,8 @@ class Mirror:
         self.note_sizes(event, name, answer, changed)
         self.end_notes(event, name)
         for upload in self.uploads.values():
+            if isinstance(content := self.stored.get(upload.name), bytes):
+                upload.versions.add(content)
             if upload.name in changed and upload is not self.uploads.get(step.handle, actor):
                 upload.is_overtaken = True
                 upload.is_replaced |= not is_edit
@@ -99,8 +104,12 @@ class Mirror:
 
     def download(self, event: Event) -> Answer:
         step, answer = event.step, self.reference.send(event.step)
+        if step.verb == "close":
+            self.reading = {key: handle for key, handle in self.reading.items() if handle != step.handle}
         if step.verb == "open":
             self.readers.add(step.session)
+            if event.answer.ok:
+                self.reading[step.session, self.name_of(step)] = step.handle
             self.downloads[step.handle] = [self.reference.send(replace(step, verb="read"))]
             return answer if event.answer.ok else self.downloads[step.handle][0]
         return event.answer if step.verb == "read" and event.answer in self.downloads[step.handle] else answer
@@ -128,7 +137,7 @@ class Mirror:
             self.outdated.discard(own)
             if event.answer.ok and event.answer != expected:
                 self.promised[own] = self.sizes[own]
-            elif step.verb == "lstat" and self.unfinished(*own):
+            elif (step.verb == "lstat" or own in self.reading) and self.unfinished(*own):
                 self.outdated.add(own)
         elif step.verb not in QUESTIONS:
             self.outdated |= {key for key in self.sizes if key[0] != step.session and key[1] in {name, *changed}}
@@ -169,10 +178,13 @@ class Mirror:
             return self.reference.send(event.step)
 
         if upload.has("excl") and self.may():
-            upload.held = [replace(step, flags=step.flags.replace(",excl", ""))]
+            upload.held = [replace(step, flags=step.flags.replace(",excl", "").replace(",trunc", ""))]
             return self.reference.send(event.step)
 
-        answer = self.trial(upload, event.step, make_folder=self.case.storage == "s3")
+        # TRUNC needs no CREAT where a part stands for the file.
+        parts = [one for one in self.unfinished(step.session, name) if one.kept_sizes and not one.is_superseded]
+        found = parts[-1] if parts and upload.has("trunc") and not upload.has("creat") else upload
+        answer = self.trial(found, event.step, make_folder=self.case.storage == "s3")
         upload.held = [step]
         return answer
 
@@ -217,7 +229,7 @@ class Mirror:
             return Answer(False, reason="the upload has failed")
 
         # A version without changes need not bring a removed file back.
-        if step.verb == "close" and upload.held and upload.began_as_edit and not upload.has_changes and self.may():
+        if step.verb == "close" and upload.held and upload.began_as_edit and upload.is_unchanged and self.may():
             if not upload.handles:
                 upload.held, upload.state = [], "closed"
             return Answer()
@@ -228,7 +240,7 @@ class Mirror:
             upload.state = "closed"
 
         if not upload.held:
-            return self.reference.send(step)
+            return event.answer if upload.shows_replaced_version(event) else self.reference.send(step)
         if step.verb in QUESTIONS:
             return event.answer if upload.is_overtaken else self.trial(upload, step)
         upload.held.append(step)
@@ -244,8 +256,16 @@ class Mirror:
         is_edit = upload.may_become_edit and not (upload.is_overlay and upload.is_sequential)
         is_edit |= upload.opened_early and self.stored.get(upload.opening.name) is None
         is_edit |= upload.opened_early and not upload.has_changes and self.is_open_twice(upload)
+        is_edit |= upload.may_become_edit and self.may_lack_room(step, upload)
         is_edit |= upload.began_empty and upload.opened_early and not upload.has_changes
         return is_edit and step.verb in ["write", "ftruncate"] and not self.may()
+
+    def may_lack_room(self, step: Step, upload: Upload) -> bool:
+        """Whether the quota may allow only an edit. The old file lends no room after a crash, or with another link."""
+        old = self.stored.get(upload.name)
+        if not self.case.quota_bytes or not isinstance(old, bytes) or step.offset + step.size > len(old):
+            return False
+        return self.has_crashed or self.reference.has_other_links(upload.name)
 
     def is_open_twice(self, upload: Upload) -> bool:
         """Whether the session may have another handle on the file, under any name."""
@@ -298,6 +318,9 @@ class Mirror:
         """Returns the answer on a copy of the files, in which the draft has its name."""
         self.scratch.reset(self.reference)
         if draft:
+            # The draft stays a file for its session, although another has made a folder at its name.
+            if draft.is_overtaken and self.stored.get(draft.name) == "folder":
+                self.scratch.send(Step("A", "rmdir", name=draft.name))
             self.replay(draft, self.scratch, make_folder)
             if is_ftp(draft.session):
                 self.scratch.release(draft.opening.handle)
@@ -317,6 +340,8 @@ class Mirror:
             inner = inner or self.own_draft(step.session, upload.name)
 
         if not event.answer.ok:
+            if draft and step.verb == "truncate" and self.may():
+                draft.state = "failed"
             return self.trial(covered or draft or inner, step)
 
         if self.case.storage == "s3" and "/" in (step.target or name) and "d" in event.stored:
@@ -369,6 +394,7 @@ class Mirror:
                 upload.name = target + upload.name.removeprefix(name)
 
     def cut(self, event: Event) -> Answer:
+        self.has_crashed |= event.step.verb.endswith("kill")
         for upload in self.uploads.values():
             if upload.session not in event.step.cut_sessions() or not upload.handles:
                 continue
@@ -382,11 +408,15 @@ class Mirror:
                 upload.content = content if isinstance(content, bytes) else b""
                 sizes = {size for name, size in event.parts if name == PurePath(upload.name).name}
                 upload.kept_sizes = tuple(size for size in sorted(sizes) if 0 < size <= len(upload.content))
+                # An FTP client that is cut never reads the reply which tells it of a full quota.
+                if is_ftp(upload.session) and self.case.quota_bytes and not upload.kept_sizes and self.may():
+                    upload.state = "failed"
                 # The cluster lists no folders, so only a name at the top is certain.
                 if upload.name in event.running:
                     self.noted.add((upload.user, upload.name))
 
         self.sizes = {key: size for key, size in self.sizes.items() if key[0] not in event.step.cut_sessions()}
+        self.reading = {key: one for key, one in self.reading.items() if key[0] not in event.step.cut_sessions()}
         self.outdated &= set(self.sizes)
         self.promised = {key: size for key, size in self.promised.items() if key in self.sizes}
         return Answer()

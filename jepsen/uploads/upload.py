@@ -3,7 +3,11 @@
 from dataclasses import dataclass, field
 from typing import Literal
 
-from steps import Step, is_ftp, user_of
+from steps import Event, Step, is_ftp, user_of
+
+
+def is_change(step: Step) -> bool:
+    return step.verb in ["write", "ftruncate"] or "trunc" in step.flags or "excl" in step.flags
 
 
 @dataclass(eq=False)
@@ -37,6 +41,8 @@ class Upload:
     is_overtaken: bool = False
     # Whether more than an edit in place has done so.
     is_replaced: bool = False
+    # All that was stored at the name since the OPEN.
+    versions: set[bytes] = field(default_factory=set)
     # Whether a whole file has got the name since the cut, so that the reference has none of the bytes.
     is_superseded: bool = False
     # Whether the cluster was known to remember a cut upload of its user at the OPEN.
@@ -77,9 +83,13 @@ class Upload:
 
     @property
     def has_changes(self) -> bool:
-        return any(
-            step.verb in ["write", "ftruncate"] or "trunc" in step.flags or "excl" in step.flags for step in self.held
-        )
+        return any(map(is_change, self.held))
+
+    @property
+    def is_unchanged(self) -> bool:
+        """Whether the held requests at most set the size that the file had."""
+        size = len(self.old_content) if isinstance(self.old_content, bytes) else 0
+        return all(step.verb == "ftruncate" and step.size == size for step in self.held if is_change(step))
 
     @property
     def began_whole(self) -> bool:
@@ -102,6 +112,12 @@ class Upload:
         if self.is_overlay and not self.continues:
             return self.state == "cut" and self.start == 0 and self.is_sequential and not self.began_empty
         return self.has("trunc") or self.continues is not None
+
+    def shows_replaced_version(self, event: Event) -> bool:
+        """Whether a READ or FSTAT gives a version that the file had before another replaced it."""
+        if not self.is_replaced or event.step.verb not in ["read", "fstat"]:
+            return False
+        return any(event.answer.value in [content, len(content)] for content in self.versions)
 
     def may_refuse_others(self, meets_file: bool) -> bool:
         """Whether this unfinished upload may stop another of its user, which finds a stored file or a free name."""

@@ -40,8 +40,12 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
         return "a cut upload stops its user's downloads and SETSTAT of a size"
     if step.verb == "link" and (draft or not mirror.is_stored(name)):
         return "only a stored file can be linked"
-    if draft and name != step.name:
+    if name != step.name and (draft or (earlier and not mirror.is_stored(name))):
         return "no symlink leads to a draft"
+    if any(mirror.own_draft(step.session, path) and has_no_place(path, mirror) for path in [name, step.target]):
+        return "a draft's folder was removed, or a folder has its name"
+    if step.verb in RENAMES and mirror.case.storage == "s3" and mirror.stored.get(step.target) == "folder":
+        return "no rename replaces a folder on S3"
     if step.verb in RENAMES and draft and mirror.stored.get(step.target) == "symlink":
         return "a draft cannot be renamed onto a symlink"
     if step.verb in RENAMES and mirror.case.has_versions and draft and draft.began_as_edit:
@@ -57,6 +61,11 @@ def refused_on_path(step: Step, mirror: Mirror) -> str | None:
     if step.offset and step.offset not in lengths:
         return "REST needs the exact length"
     return None if is_owed(step, mirror) else "only a plain resume goes on from an unfinished upload"
+
+
+def has_no_place(name: str, mirror: Mirror) -> bool:
+    folder = name.rpartition("/")[0]
+    return mirror.stored.get(name) == "folder" or bool(folder and folder not in mirror.stored)
 
 
 def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
@@ -75,7 +84,8 @@ def refused_on_handle(step: Step, upload: Upload, mirror: Mirror) -> str | None:
     if upload.has("trunc") and not upload.has("excl"):
         return None
 
-    can_merge = upload.is_whole or (is_new and upload.has("append") and mirror.is_stored(upload.name))
+    only_appends = upload.has("append") and not any(one.verb == "ftruncate" for one in upload.held)
+    can_merge = upload.is_whole or (is_new and only_appends and mirror.is_stored(upload.name))
     if upload.held and upload.is_overtaken and (has_versions or not can_merge):
         return "a draft without TRUNC fails if the name has changed"
     if step.verb == "close" and is_new and upload.start and not upload.has("append"):
