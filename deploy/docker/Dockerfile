@@ -9,6 +9,8 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,targe
     cargo build --release --locked -p flotilla && install -D target/release/flotilla /out/flotilla
 
 FROM debian:bookworm-slim
+# hadolint ignore=DL3008
+RUN apt-get update && apt-get install -y --no-install-recommends tini && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --uid 10022 --home-dir /var/lib/flotilla --shell /usr/sbin/nologin flotilla \
     && install -d -o flotilla -g flotilla -m 0700 /var/lib/flotilla \
     && install -d -o flotilla -g flotilla -m 0750 /srv/flotilla /join

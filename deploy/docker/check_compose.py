@@ -101,7 +101,9 @@ def check(scratch: Path, program: Path) -> None:
     shell("ssh-keygen -q -t ed25519 -N '' -f key", scratch)
     # The last command would ask for a password on a terminal. It gets the key on standard input instead.
     compose.run(f"{manual('Compose')[0].strip()} --no-password --key-file /dev/stdin")
-    first = next(node["id"] for node in compose.until_three_voters() if node["name"] == "node1")
+    numbers = {node["name"]: node["id"] for node in compose.until_three_voters()}
+    assert numbers == {"node1": 1, "node2": 2, "node3": 3}, numbers
+    first = numbers["node1"]
     compose.until_balanced()
     sftp(scratch, compose.containers["balancer"].address, "put key.pub")
 

@@ -8,6 +8,8 @@ x-node: &node
   # A drain lets transfers go on for sftp.drain_seconds (30), then the node leaves.
   stop_grace_period: 60s
   read_only: true
+  # Backups and their keys pass through /dev/shm. It takes memory only for what it holds.
+  shm_size: 1gb
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck:
@@ -18,7 +20,8 @@ x-node: &node
     start_period: 60s
 
 x-environment: &environment
-  FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.0/24"]'
+  # Only the balancer may name a client's address. This machine has an address in the subnet too.
+  FLOTILLA_SFTP__TRUSTED_PROXIES: '["172.29.22.200"]'
   FLOTILLA_ADMIN__TRUSTED_PROXIES: '["172.29.22.200"]'
   FLOTILLA_ADMIN__TLS__NAMES: '["localhost"]'
 
@@ -74,14 +77,26 @@ services:
     cap_drop: [ALL]
     depends_on:
       node1: {condition: service_healthy}
+    environment:
+      # The socket needs no admin token. A restored node has no file with one.
+      FLOTILLA_ENDPOINT: unix:/node1/admin.sock
     volumes: [node1:/node1:ro, join:/join]
     entrypoint: ["bash", "-euc"]
     command:
-      - >-
-        for node in node2 node3; do
-        if [ ! -s /join/$$node ]; then
-        flotilla --endpoint https://node1:8080 --ca-file /node1/identity/ca.pem --token-file /node1/admin.token cluster token > /join/$$node.new;
-        mv /join/$$node.new /join/$$node; fi; done
+      - |
+        give_token() {
+          flotilla cluster token >/join/$$1.new
+          mv /join/$$1.new /join/$$1
+        }
+
+        trap 'exit 143' TERM
+        [ -s /join/node2 ] || give_token node2
+        [ ! -s /join/node3 ] || exit 0
+
+        # Nodes get their numbers in the order in which they join.
+        echo "waiting until node2 has joined"
+        until flotilla cluster status | grep -w node2; do sleep 0.2; done
+        give_token node3
 
   balancer:
     image: haproxy:2.8-bookworm

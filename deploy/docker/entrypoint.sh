@@ -14,8 +14,17 @@ data=${FLOTILLA_NODE__DATA:-/var/lib/flotilla}
 token=${FLOTILLA_JOIN_TOKEN_FILE:-}
 shared=${FLOTILLA_SHARED:-}
 
-if [ "${1:-serve}" != serve ]; then
+# A container's first process inherits the background jobs of hooks, and the node reaps only its own children.
+# The init starts here and not in the Dockerfile, because the chart's command replaces ENTRYPOINT.
+exec_flotilla() {
+	if [ $$ = 1 ] && command -v tini >/dev/null; then
+		exec tini -- "$flotilla" "$@"
+	fi
 	exec "$flotilla" "$@"
+}
+
+if [ "${1:-serve}" != serve ]; then
+	exec_flotilla "$@"
 fi
 
 # A container's first process ignores every signal for which it has no handler.
@@ -28,6 +37,7 @@ fail() {
 
 # Bash tries each address of the host $0. A container that waits for its token does not listen yet.
 # An accepted connection alone proves nothing, because the proxy of a service mesh accepts all.
+# shellcheck disable=SC2016
 is_alive='exec 3<>"/dev/tcp/$0/$1" && printf "GET /livez HTTP/1.1\r\nHost: $0\r\n\r\n" >&3 && read -r _ code _ <&3 && [ "$code" = 200 ]'
 
 # Succeeds if nothing shows that a cluster exists. Doubt ends the container, so that its next start looks again.
@@ -71,5 +81,6 @@ if [ ! -d "$data/identity" ]; then
 	if is_first; then "$flotilla" init --config "$config"; else join; fi
 fi
 # A node makes this folder only in its storages, and they may all be elsewhere. It can serve without the folder.
+# shellcheck disable=SC2174 # Only the last folder is private.
 [ -z "$shared" ] || mkdir -p -m 0700 "$shared/.flotilla" || true
-exec "$flotilla" serve --config "$config"
+exec_flotilla serve --config "$config"

@@ -8,6 +8,10 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# The pods' user, group and fsGroup. "platform" leaves them to a platform that assigns them, such as OpenShift.
+# Existing files keep their owner, so choose it at the installation.
+uid: 10022
+
 sftp:
   service:
     type: LoadBalancer

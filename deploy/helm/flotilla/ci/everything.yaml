@@ -1,4 +1,5 @@
 replicas: 5
+uid: 1000680000
 image: {repository: registry.example/flotilla, tag: "1.2.3", pullPolicy: Always}
 imagePullSecrets: [{name: pull}]
 sftp:

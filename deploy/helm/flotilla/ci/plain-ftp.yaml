@@ -1,2 +1,3 @@
 ftp: {enabled: true, tls: "off", service: {type: ClusterIP}}
 antiAffinity: none
+uid: platform

@@ -32,9 +32,12 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       securityContext:
-        runAsUser: 10022
-        runAsGroup: 10022
-        fsGroup: 10022
+        {{- if ne (toString .Values.uid) "platform" }}
+        {{- $uid := .Values.uid | default 10022 | int64 }}
+        runAsUser: {{ $uid }}
+        runAsGroup: {{ $uid }}
+        fsGroup: {{ $uid }}
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch
         runAsNonRoot: true
         seccompProfile:
@@ -79,6 +82,10 @@ spec:
           args:
             - |
               trap 'exit 143' TERM
+              export FLOTILLA_NODE__DATA=/var/lib/flotilla/node
+              # fsGroup can open all files to the group, and the node refuses such keys. It names any that stay open.
+              # The volume's root keeps its mode, or Kubernetes would open the files at every start.
+              chmod -Rf g-rwx "$FLOTILLA_NODE__DATA" || true
               held() { grep -qsx true /etc/flotilla/maintenance; }
               if held; then echo "maintenance: the node starts when that value is false" >&2; fi
               while held; do sleep 1; done
@@ -89,7 +96,6 @@ spec:
               export FLOTILLA_SHARED=/srv/flotilla
               export FLOTILLA_JOIN_TOKEN_FILE=/join/pod-$ordinal
               export FLOTILLA_NODE__NAME=$HOSTNAME
-              export FLOTILLA_NODE__DATA=/var/lib/flotilla/node
               {{- if (.Values.ftp).enabled }}
               first=$(({{ .Values.ftp.firstPassivePort }} + ordinal * {{ .Values.ftp.portsPerPod }}))
               export FLOTILLA_FTP__PASSIVE_PORTS=$first-$((first + {{ .Values.ftp.portsPerPod }} - 1))

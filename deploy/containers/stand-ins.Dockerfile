@@ -1,0 +1,17 @@
+# Stand-ins for the images that the shipped files take from a registry.
+ARG BASE
+
+# Its `cargo` compiles nothing, and puts the ready program where a build would.
+FROM $BASE AS rust
+COPY flotilla /ready/flotilla
+RUN printf '#!/bin/sh\ninstall -D /ready/flotilla target/release/flotilla\n' >/usr/local/bin/cargo \
+    && chmod +x /usr/local/bin/cargo \
+    && ln -s /bin/true /usr/local/bin/apt-get \
+    && install -D -m 0644 /dev/null /etc/ssl/certs/ca-certificates.crt
+
+FROM $BASE AS haproxy
+RUN apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends haproxy 2>&1
+USER haproxy
+STOPSIGNAL SIGUSR1
+CMD ["haproxy", "-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]
