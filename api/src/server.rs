@@ -90,7 +90,11 @@ impl ApiServer {
             require_loopback(config.listen)?;
         }
         let health = Health { readiness: Arc::clone(&readiness), metrics: None };
-        let plain = Router::new().route("/livez", get(livez)).route("/readyz", get(readyz)).with_state(health.clone());
+        let plain = Router::new()
+            .route("/livez", get(livez))
+            .route("/readyz", get(readyz))
+            .route("/healthz", get(healthz))
+            .with_state(health.clone());
         let exported = Health { metrics: Some((metrics, Arc::clone(&service))), ..health };
         let metrics = Router::new().route("/metrics", get(render)).with_state(exported);
         let shutdown = CancellationToken::new();
@@ -207,6 +211,15 @@ async fn readyz(State(health): State<Health>) -> Response {
     let reasons = health.readiness.reasons();
     let status = if reasons.is_empty() { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (status, axum::Json(json!({"ready": reasons.is_empty(), "reasons": reasons}))).into_response()
+}
+
+/// Answers in the form of SFTPGo's health check. It says `ok` only while the node can take logins.
+async fn healthz(State(health): State<Health>) -> Response {
+    let reasons = health.readiness.reasons();
+    if reasons.is_empty() {
+        return "ok".into_response();
+    }
+    (StatusCode::SERVICE_UNAVAILABLE, reasons.join("\n")).into_response()
 }
 
 /// Serves the metrics. They contain no user names but reveal much about the cluster, so remote callers need the

@@ -18,7 +18,7 @@ FIELDS = {
     "Users": """id status username email expiration_date password public_keys has_password uid gid used_quota_size
         used_quota_files last_quota_update used_upload_data_transfer used_download_data_transfer last_login created_at
         updated_at first_download first_upload last_password_change description additional_info oidc_custom_fields role
-        virtual_folders groups""",
+        virtual_folders groups last_quota_scan""",
     "Settings": """home_dir max_sessions quota_size quota_files permissions upload_bandwidth download_bandwidth
         upload_data_transfer download_data_transfer total_data_transfer""",
     "Filters": """allowed_ip denied_ip denied_login_methods denied_protocols file_patterns max_upload_file_size

@@ -62,6 +62,7 @@ def test_swift_checks_the_password_and_the_cluster_the_limits(swift, cluster_wit
     assert service.seen == [], "an ordinary user's password stays in the cluster"
     pytest.raises(paramiko.AuthenticationException, log_in, 0, password="wrong")
     sftp = log_in(0)
+    assert [headers["x-forwarded-for"] for _, headers in service.seen] == ["127.0.0.1"] * 2
     sftp.mkdir("box")
     sftp.write("box/f", bytes(10))
     pytest.raises(OSError, sftp.write, "box/g", b"x").match("quota")

@@ -23,6 +23,9 @@ pub(super) struct ConnectionShown {
     username: String,
     /// The session id, as NODE-EPOCH-NUMBER.
     connection_id: String,
+    /// An SSH client's identification string. Omitted whenever `ssh` is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client_version: Option<String>,
     /// The client's address and port.
     remote_address: String,
     /// When the session was opened, in milliseconds since 1970.
@@ -94,6 +97,7 @@ pub(super) async fn list(
         ConnectionShown {
             username: session.username.to_string(),
             connection_id: session.id.to_string(),
+            client_version: session.handshake.as_ref().map(|ssh| format!("SSH-2.0-{}", ssh.software)),
             remote_address: session.remote.clone(),
             connection_time: session.opened_wall.0,
             last_activity: last_request.unwrap_or(now).min(now).max(session.opened_wall.0),

@@ -2,6 +2,7 @@
 
 mod filters;
 pub(crate) mod known;
+mod old_spellings;
 mod rules;
 mod shown;
 
@@ -55,7 +56,7 @@ pub(crate) struct UserBody {
     quota_size: u64,
     /// The maximum number of files. 0 means unlimited.
     quota_files: u64,
-    /// The permissions by path. An entry for `/` is required.
+    /// The permissions by path. An entry for `/` is required. A plain list is taken as that entry.
     #[schemars(with = "BTreeMap<String, Vec<PermissionName>>")]
     permissions: BTreeMap<String, Vec<String>>,
     /// The upload rate limit in KB/s. 0 means unlimited.
@@ -92,6 +93,7 @@ impl UserBody {
 
 fn user_fields(schema: &mut schemars::Schema) {
     known::of_users(schema);
+    old_spellings::describe(schema);
     known::set_required(schema, &["username", "permissions"]);
 }
 
@@ -127,7 +129,9 @@ impl JsonSchema for PermissionName {
 
 impl FromJsonBody for UserBody {
     fn from_json(body: Value) -> Result<UserBody, ApiError> {
-        extract::deserialize_body(known::strip(body)?)
+        let mut body = known::strip(body)?;
+        old_spellings::rewrite(&mut body)?;
+        extract::deserialize_body(body)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::error::ApiError;
 use crate::peer::CertificateName;
 
 /// The paths that a proxy may request for itself, without naming a client.
-const HEALTH_CHECKS: [&str; 3] = ["/livez", "/readyz", "/grpc.health.v1.Health/Check"];
+const HEALTH_CHECKS: [&str; 4] = ["/livez", "/readyz", "/healthz", "/grpc.health.v1.Health/Check"];
 
 /// The other end of a connection.
 #[derive(Clone)]

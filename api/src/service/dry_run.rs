@@ -7,8 +7,8 @@ mod upload;
 
 use flotilla_model::{Command, CommandId, Entry, Envelope, Refusal, State, WallTime};
 
-pub(super) use self::access::obstacle_to_all_logins;
 pub use self::access::{AccessAnswer, AccessQuestion, Finding, operations};
+pub(super) use self::access::{lacks_credential, obstacle_to_all_logins};
 pub use self::address::FtpOffer;
 use super::wall_ms;
 

@@ -106,6 +106,9 @@ impl Service {
         let called = format!("user {username}");
         let as_made = |index| Arc::new(User::create(username, spec, account, index, WallTime(wall_ms())));
         let user = changed.record(there.map(|user| (user.incarnation, Arc::clone(user))), as_made, &called)?;
+        if super::dry_run::lacks_credential(&user) {
+            request_context::warn(format!("{called} has neither a password nor a key, so only sshd can admit it"));
+        }
         Ok(CreatedUser { changed, state, user })
     }
 

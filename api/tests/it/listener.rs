@@ -30,9 +30,11 @@ async fn readiness_tells_its_reasons_to_anybody_and_liveness_is_another_thing() 
     let server = Server::start().await;
     let get = async |path: &'static str| server.bare(Method::GET, path, &[], Body::empty()).await;
     assert_eq!(get("/livez").await.status, StatusCode::OK);
+    assert_eq!(get("/healthz").await.text, "ok");
     let ready = get("/readyz").await;
     assert_eq!((ready.status, ready.json()), (StatusCode::OK, json!({"ready": true, "reasons": []})));
     *server.readiness.0.lock().expect("no panic") = vec!["draining".into()];
+    assert_eq!(get("/healthz").await.status, StatusCode::SERVICE_UNAVAILABLE);
     let busy = get("/readyz").await;
     assert_eq!(busy.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(busy.json(), json!({"ready": false, "reasons": ["draining"]}));

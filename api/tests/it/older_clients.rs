@@ -103,3 +103,22 @@ async fn a_dump_loads_although_parts_that_nobody_needs_cannot_be_served() {
     assert_eq!(loaded["without_effect"], json!(["group g: virtual_folders"]));
     assert_eq!(server.get("/iplists/2").await.json()[0]["protocols"], 9);
 }
+
+#[tokio::test]
+async fn a_user_may_have_the_fields_of_the_first_sftpgo() {
+    let server = Server::start().await;
+    let key = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIMUI+3i+r8n3exV15sqgDAkHP7ROYwhHJXrbQtamI3DY";
+    let mut old = json!({"username": "ann", "public_key": key, "permissions": {"/": ["*"]}, "last_quota_scan": 0});
+
+    let made = accepted(&server, Method::POST, "/users", old.clone()).await;
+    assert_eq!(made["public_keys"], json!([key]));
+    assert_eq!(made["warnings"], Value::Null);
+
+    old["public_keys"] = json!([key]);
+    let both = server.send(Method::PUT, "/users/ann", &old).await;
+    assert!(both.status == 400 && both.text.contains("either"), "{}", both.text);
+
+    let bare = json!({"username": "bob", "public_key": "", "permissions": {"/": ["*"]}});
+    let made = accepted(&server, Method::POST, "/users", bare).await;
+    assert!(made["warnings"].to_string().contains("neither a password nor a key"), "{made}");
+}

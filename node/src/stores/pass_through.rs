@@ -39,7 +39,7 @@ impl Directory for UserStores {
         let settings = SwiftSettings { username: question.username.to_owned(), ..through.swift.clone() };
         let password = str::from_utf8(password.expose()).unwrap_or_default();
         let swift = Swift::new(settings, password, self.stores.clients()?.unrestricted.clone())?;
-        let Some((url, username)) = swift.identify().await.map_err(|error| error.to_string())? else {
+        let Some((url, username)) = swift.identify(question.address).await.map_err(|error| error.to_string())? else {
             return Ok(DirectoryVerdict::Refused("the store's service has refused the login".into()));
         };
         // A user name cannot contain a colon.

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use flotilla_auth::text;
 
 use super::Hello;
 use crate::config::SubsystemSection;
@@ -37,6 +38,12 @@ pub struct SubsystemArgs {
     /// used.
     #[arg(short, long, default_value = "/etc/flotilla")]
     config_dir: PathBuf,
+    /// Another name for that flotilla.toml, within the folder or as an absolute path.
+    #[arg(long, value_name = "FILE")]
+    config_file: Option<PathBuf>,
+    /// Has no effect, because logs are always in UTC. SFTPGo's command has this option.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    log_utc_time: Option<bool>,
     /// Also logs to the journal, because sshd discards a subsystem's standard error.
     #[arg(short = 'j', long)]
     log_to_journald: bool,
@@ -84,8 +91,7 @@ fn client_wants_sftp() -> bool {
 
 /// Asks the node for a session. Returns the socket, and a reader for the node's side of it.
 fn log_in(arguments: &SubsystemArgs) -> Result<(UnixStream, BufReader<UnixStream>)> {
-    arguments.refuse_sftpgo_files()?;
-    let path = arguments.socket().unwrap_or_else(|| SubsystemSection::default().socket);
+    let path = arguments.socket()?.unwrap_or_else(|| SubsystemSection::default().socket);
     let connected = UnixStream::connect(&path);
     let mut socket = connected.with_context(|| format!("no node with a [subsystem] section at {}", path.display()))?;
     let base_home_dir = arguments.base_home_dir.clone();
@@ -141,9 +147,26 @@ impl SubsystemArgs {
         }
     }
 
-    fn socket(&self) -> Option<PathBuf> {
-        let file: toml::Table = std::fs::read_to_string(self.config_dir.join("flotilla.toml")).ok()?.parse().ok()?;
-        Some(file.get("subsystem")?.get("socket")?.as_str()?.into())
+    /// Returns the socket that the configuration names.
+    fn socket(&self) -> Result<Option<PathBuf>> {
+        let socket_in = |table: toml::Table| Some(table.get("subsystem")?.get("socket")?.as_str()?.into());
+
+        let Some(name) = &self.config_file else {
+            self.refuse_sftpgo_files()?;
+            let text = text::read_small(&self.config_dir.join("flotilla.toml")).unwrap_or_default();
+            return Ok(text.parse().ok().and_then(socket_in));
+        };
+
+        // A named file may be SFTPGo's under any name, so it must show that it is a node's.
+        let file = self.config_dir.join(name);
+        let text = text::read_small(&file).with_context(|| format!("--config-file {}", file.display()))?;
+        let table: toml::Table = text.parse().unwrap_or_default();
+        ensure!(
+            table.contains_key("subsystem") || table.contains_key("node"),
+            "{} is not Flotilla's configuration. `flotilla init --from` translates SFTPGo's",
+            file.display()
+        );
+        Ok(socket_in(table))
     }
 
     fn verbose(&self, text: &str) {

@@ -104,3 +104,5 @@ pub const NOTE_ORIGINS: u32 = 14;
 pub const MORE_HASHES: u32 = 14;
 /// A role may let its admins grant the portal, and a tenant cannot enable a user whom an operator has disabled.
 pub const DELEGATION: u32 = 14;
+/// The time of each account's last scan is stored.
+pub const LAST_SCANS: u32 = 14;

@@ -94,6 +94,10 @@ impl State {
     pub fn account(&self, account: AccountId) -> Option<&Arc<Account>> {
         self.accounts.get(&account)
     }
+    /// Returns when the account was last scanned, in milliseconds since 1970, or 0 if no scan is recorded.
+    pub fn last_scan_ms(&self, account: AccountId) -> u64 {
+        self.last_scans.get(&account).map_or(0, |scan| scan.wall.0)
+    }
     pub fn accounts(&self) -> impl Iterator<Item = &Arc<Account>> {
         self.accounts.rows()
     }

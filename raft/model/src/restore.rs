@@ -121,6 +121,7 @@ impl State {
             row_identities: self.row_identities.clone(),
             source_columns: self.source_columns.clone(),
             activities: self.activities.clone(),
+            last_scans: self.last_scans.clone(),
             group_updates: self.group_updates.clone(),
             directory_users: self.directory_users.clone(),
             directory_links: self.directory_links.clone(),

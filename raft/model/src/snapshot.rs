@@ -89,6 +89,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::record::tenancy::ReservedName>(),
     section::<crate::record::tenancy::StatusLock>(),
     section::<crate::record::tenancy::FormerDelivery>(),
+    section::<crate::LastScan>(),
 ];
 
 /// An error in reading a snapshot.

@@ -39,6 +39,7 @@ pub struct State {
     pub(crate) row_identities: Table<crate::RowIdentity>,
     pub(crate) source_columns: Table<crate::SourceColumns>,
     pub(crate) uploads: Table<Uploads>,
+    pub(crate) last_scans: Table<crate::LastScan>,
     pub(crate) pending_actions: Table<PendingAction>,
     pub(crate) moves: Table<Move>,
     pub(crate) activities: Table<Activity>,

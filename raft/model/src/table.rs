@@ -228,6 +228,7 @@ row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
 row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());
 row!(crate::RowIdentity, 64, row_identities, Username, |row| row.username.clone());
 row!(crate::SourceColumns, 65, source_columns, Name, |row| row.source.clone());
+row!(crate::LastScan, 66, last_scans, crate::AccountId, |row| row.account);
 row!(crate::record::tenancy::ReservedName, 60, reserved_names, Username, |row| row.username.clone());
 row!(crate::record::tenancy::StatusLock, 61, status_locks, Username, |row| row.username.clone());
 row!(crate::record::tenancy::FormerDelivery, 62, former_deliveries, crate::Selector, |row| row.users.clone());

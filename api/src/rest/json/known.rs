@@ -9,11 +9,12 @@ use serde_json::{Map, Value, json};
 use crate::error::ApiError;
 
 /// The user fields that the server sets. They are ignored in requests.
-pub(crate) const OUTPUT_ONLY: [&str; 22] = [
+pub(crate) const OUTPUT_ONLY: [&str; 23] = [
     "id",
     "has_password",
     "used_quota_size",
     "used_quota_files",
+    "last_quota_scan",
     "last_quota_update",
     "used_upload_data_transfer",
     "used_download_data_transfer",

@@ -32,6 +32,9 @@ pub(crate) struct UserShown {
     /// The bytes currently counted against the user's quota.
     used_quota_size: i64,
     used_quota_files: i64,
+    /// When a scan last counted the files, in milliseconds since 1970. Absent if none is recorded.
+    #[serde(skip_serializing_if = "is_unset")]
+    last_quota_scan: u64,
     /// The bytes counted against the user's transfer limits.
     #[serde(skip_serializing_if = "is_unset")]
     used_upload_data_transfer: u64,
@@ -155,6 +158,7 @@ impl UserShown {
 
             used_quota_size: used.bytes,
             used_quota_files: used.files,
+            last_quota_scan: state.last_scan_ms(user.account),
             used_upload_data_transfer: transferred.upload,
             used_download_data_transfer: transferred.download,
             created_at: user.created_at,

@@ -266,6 +266,11 @@ fn store_in_portal(user: &User, protocol: Protocol, home: HomeStorage) -> Option
     is_refused.then(|| Source::User.refuses("the portal takes no password that a store checks"))
 }
 
+/// Returns whether no password, key, certificate or directory can admit the user.
+pub(in crate::service) fn lacks_credential(user: &User) -> bool {
+    !["password", "publickey"].iter().any(|method| credential(user, method, HomeStorage::default()).allows)
+}
+
 fn credential(user: &User, method: &str, home: HomeStorage) -> Ruling {
     let (has_password, directory) = (user.password_hash.is_some(), &user.rules.checked_by);
     match method {

@@ -21,6 +21,8 @@ cat >dump <<END
 END
 curl -sS --fail-with-body -H "Authorization: Bearer $FLOTILLA_TOKEN" --json @dump "$FLOTILLA_ENDPOINT/api/v2/loaddata"
 refused 'add -p' flotilla startsubsys -c .
+refused 'add -p' flotilla startsubsys -c node2 --config-file conf.d/test.toml --log-utc-time
+refused "not Flotilla's" flotilla startsubsys -c . --config-file dump -p
 sftp n9 'mkdir test' 'put f test/f' 'put f '{2,3,4,5}; cmp f "$FILES/mapped/test/f"
 refused denied sftp n9 'get test/f back'
 fails sftp n9 'put f 6'

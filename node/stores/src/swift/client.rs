@@ -1,5 +1,7 @@
 //! Authenticates with Swift, and renews the token when it expires.
 
+use std::net::IpAddr;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use flotilla_vfs::{VfsError, VfsResult};
@@ -35,26 +37,33 @@ impl Swift {
     }
 
     /// Logs in and returns the account's URL and the canonical username. Returns `None` if the credentials are wrong.
-    pub async fn identify(&self) -> VfsResult<Option<(String, String)>> {
-        Ok(self.auth_token().await?.map(|auth_token| (auth_token.url, auth_token.username)))
+    ///
+    /// Only this login names the `client`, because later requests serve all sessions of the account.
+    pub async fn identify(&self, client: IpAddr) -> VfsResult<Option<(String, String)>> {
+        let mut auth_token = self.auth_token.lock().await;
+        *auth_token = self.log_in(Some(client)).await?;
+        Ok(auth_token.clone().map(|auth_token| (auth_token.url, auth_token.username)))
     }
 
     async fn auth_token(&self) -> VfsResult<Option<AuthToken>> {
         let mut auth_token = self.auth_token.lock().await;
         if auth_token.is_none() {
-            *auth_token = self.log_in().await?;
+            *auth_token = self.log_in(None).await?;
         }
         Ok(auth_token.clone())
     }
 
-    async fn log_in(&self) -> VfsResult<Option<AuthToken>> {
+    async fn log_in(&self, client: Option<IpAddr>) -> VfsResult<Option<AuthToken>> {
         let SwiftSettings { auth_url, auth_version, username, .. } = &self.settings;
-        let call = match auth_version {
+        let mut call = match auth_version {
             1 => {
                 StoreRequest::new(Method::GET, "").header("x-auth-user", username).header("x-auth-key", &self.password)
             }
             _ => keystone::request(&self.settings, &self.password),
         };
+        if let Some(client) = client {
+            call = call.header("x-forwarded-for", &client.to_canonical().to_string());
+        }
         let Some(request) = call.at(auth_url).ok().filter(|_| !self.password.is_empty()) else { return Ok(None) };
         let response = StoreResponse::from(self.http.send(request, 1 << 20).await.map_err(refused)?);
         let Some(response) = response.unless(&[400, 401, 403]).map_err(refused)? else { return Ok(None) };

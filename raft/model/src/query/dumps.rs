@@ -69,6 +69,7 @@ impl State {
             nodes: _,
             // These are bookkeeping that means nothing in another cluster.
             meta: _,
+            last_scans: _,
             answered_requests: _,
             marked_requests: _,
             answered_numbers: _,

@@ -450,3 +450,10 @@ impl Account {
         self.waiters.values().any(|waiter| waiter.state == WaiterState::Waiting)
     }
 }
+
+/// When a scan of an account last stored its result. The time is only for display.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LastScan {
+    pub account: AccountId,
+    pub wall: WallTime,
+}

@@ -3,8 +3,8 @@
 use crate::event::EventKind;
 use crate::reply::{AccountOutput, AccountRefusal};
 use crate::{
-    Account, AccountId, Amount, CommandId, CommandOutput, Effect, Epoch, Holder, Limits, LogIndex, NodeId, Refusal,
-    Reply, SessionId, State, Uploads, Username, WallTime,
+    Account, AccountId, Amount, CommandId, CommandOutput, Effect, Epoch, Holder, LastScan, Limits, LogIndex, NodeId,
+    Refusal, Reply, SessionId, State, Uploads, Username, WallTime, level,
 };
 
 use super::{Scope, scan_live};
@@ -68,8 +68,12 @@ pub(super) fn edit(
     let removed = is_removed.then(|| EventKind::AccountRemoved { account, root: changed.root.to_string() });
     if is_removed {
         scope.remove::<Account>(&account);
+        scope.remove::<LastScan>(&account);
         scope.effect(Effect::Account(account));
     } else if changed != *row {
+        if changed.scan_committed != row.scan_committed && scope.state.feature_level() >= level::LAST_SCANS {
+            scope.put(LastScan { account, wall });
+        }
         changed.revision = scope.index;
         scope.put(changed);
         scope.effect(Effect::Account(account));
