@@ -295,6 +295,10 @@ pub(super) fn recover(
     output.notes.push(
         "storages: a scan will count the files that the lost nodes accepted but this node's log lacks".to_owned(),
     );
+    output.notes.push(
+        "secrets: the lost disks still hold the cluster key and the host keys. See docs/cluster.md if others have them"
+            .to_owned(),
+    );
     output
         .notes
         .push("history: events that only the lost nodes had are gone, and searches name that period".to_owned());
