@@ -161,12 +161,10 @@ for name in "${machines[@]}"; do
   mkdir -p "$work/$name"/{upper,work,root}
   mount -t overlay overlay -o "lowerdir=$base,upperdir=$work/$name/upper,workdir=$work/$name/work" "$work/$name/root"
   cp "$work/flotilla.deb" "$work/$name/root/root/"
-  mkdir "$work/$name/root/srv/flotilla"
 done
 boot "${machines[@]}"
-mount_share "${machines[@]}"
 
-say "install.md, step 1: the package"
+say "install.md: the package"
 together() { # COMMAND: runs it concurrently, once with each machine's name
   local name jobs=()
   for name in "${machines[@]}"; do "$@" "$name" & jobs+=($!); done
@@ -175,11 +173,26 @@ together() { # COMMAND: runs it concurrently, once with each machine's name
 install_on() { on "$1" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq /root/flotilla.deb >"$work/$1/apt" 2>&1 || { cat "$work/$1/apt" >&2; return 1; }; }
 together install_on
 for name in "${machines[@]}"; do [ "$(on "$name" id -u flotilla):$(on "$name" id -g flotilla)" = 822:822 ] || fail "$name: another uid"; done
-on sftp1 chown flotilla: /srv/flotilla
 missing=$(on sftp1 bash -c "grep -ohE '\`/usr/[^\`]+\`' /usr/share/doc/flotilla/*.md | tr -d '\`' | sort -u | while read -r file; do [ -e \"\$file\" ] || echo \"\$file\"; done")
 [ -z "$missing" ] || fail "the pages name what the package does not have: $missing"
 
-say "step 2: the configuration"
+say "one machine"
+ssh-keygen -q -t ed25519 -N '' -f "$work/partner.key"
+cp "$work/partner.key.pub" "$work/sftp3/root/"
+awk '/^```/ { inside = /sh$/ && ++seen == 1; next } inside && !/^apt/' "$here/../docs/install.md" |
+  on sftp3 timeout 60 sh -e >"$work/alone" 2>&1 || fail "$(cat "$work/alone")"
+! grep warning "$work/alone" || fail "a warning"
+at operator ssh-keyscan -p 2022 10.0.0.3 >"$work/alone_hosts" 2>/dev/null
+at operator "$work/sftp3/root/usr/bin/flotilla" probe --key-file "$work/partner.key" --known-hosts "$work/alone_hosts" partner@10.0.0.3:2022 >"$work/alone" ||
+  fail "$(cat "$work/alone")"
+[ "$(at sftp3 ss -Hltn | awk '$4 !~ /^127/ { print $4 }')" = 0.0.0.0:2022 ] || fail "broken promise: more than SFTP is open"
+on sftp3 flotilla config check >/dev/null || fail "config check"
+on sftp3 sh -ec 'systemctl disable --quiet --now flotilla; rm -r /etc/flotilla/flotilla.toml /var/lib/flotilla/data /srv/flotilla'
+
+say "three machines, steps 1 and 2: the share and the configuration"
+for name in "${machines[@]}"; do mkdir "$work/$name/root/srv/flotilla"; done
+mount_share "${machines[@]}"
+on sftp1 chown flotilla: /srv/flotilla
 for name in "${machines[@]}"; do
   on "$name" sed "s/10\.0\.0\.1:/10.0.0.${name#sftp}:/; s/sftp1/$name/" /usr/share/doc/flotilla/examples/flotilla.toml >"$work/$name/root/etc/flotilla/flotilla.toml"
 done

@@ -6,15 +6,17 @@ mod actions;
 mod check;
 pub mod command;
 pub mod directory;
+mod frozen;
 mod ftp;
 mod history;
 mod layers;
 mod literal_values;
+mod new_file;
 mod outlets;
 mod parse;
 mod port_range;
 mod portal;
-mod preflight;
+pub mod preflight;
 mod problem;
 mod quota;
 mod rules;
@@ -38,16 +40,17 @@ pub use flotilla_vfs::Durability;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use self::actions::ActionsSection;
+pub use self::actions::{ActionsSection, KNOWN_ACTIONS};
 pub use self::check::misread_values;
 pub use self::ftp::{FtpSection, FtpTlsSection};
 pub use self::layers::Layers;
 #[cfg(test)]
 use self::layers::Origin;
+pub use self::new_file::{NewFile, listener, storage_folder};
 pub use self::outlets::{MailSection, MailTls, ReceiverSection};
 pub use self::port_range::PortRange;
 pub use self::portal::PortalSection;
-pub use self::sftp::SftpSection;
+pub use self::sftp::{SftpSection, identification_flaw};
 pub use self::show::flat;
 pub use self::storage::{StorageSection, StoresSection};
 
@@ -203,7 +206,7 @@ pub struct AdminTlsSection {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct HealthSection {
-    /// A plain listener with `/livez` and `/readyz` only, for load balancers.
+    /// A plain listener with `/livez`, `/readyz` and `/healthz` only, for load balancers.
     pub listen: Option<SocketAddr>,
 }
 
@@ -299,7 +302,7 @@ pub struct LoadedConfig {
 #[derive(Clone, Debug, clap::Args)]
 pub struct ConfigArgs {
     /// The node's configuration file. `conf.d/*.toml` in its folder and FLOTILLA_SECTION__KEY variables override it.
-    #[arg(long)]
+    #[arg(long, default_value = DEFAULT_CONFIG_PATH)]
     pub config: PathBuf,
     /// Overrides a key in all other sources, as in `log.level=debug`. Can be repeated.
     #[arg(long = "set", value_name = "SECTION.KEY=VALUE")]

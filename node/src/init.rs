@@ -1,9 +1,12 @@
 //! `flotilla init` and `flotilla join`, which create the data folder for `flotilla serve`.
 
+mod machine;
+mod next_steps;
+
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,52 +17,25 @@ use flotilla_auth::secret::random_text;
 use flotilla_raft::{JOIN_VERSION, JoinError, JoinRequest, JoinResponse, Welcome, pki};
 use sha2::{Digest, Sha256};
 
+use self::machine::MachineArgs;
+pub use self::next_steps::how_to_start;
 use crate::addresses;
 use crate::bootstrap::{Bootstrap, CA_KEY, DemoUser, HOST_KEYS};
-use crate::config::{
-    AdminSection, Config, ConfigArgs, DEFAULT_CONFIG_PATH, Listen, NodeSection, PeersSection, StorageSection,
-};
+use crate::config::Config;
 use crate::identity::{Identity, Member, NewIdentity, replace_private};
 use crate::owner;
 use crate::secrets::{Keyring, new_cluster_key};
+use crate::translate::{Translation, translate};
 
 /// The name of the file that holds a node's private key while the node joins a cluster. The key is saved because a
 /// retried join must present the same key.
 const JOINING_KEY: &str = "joining.key";
-/// The example configuration that the package installs.
-const EXAMPLE: &str = "/usr/share/doc/flotilla/examples/flotilla.toml";
 /// The free disk space that a node needs for its first Raft log segments and snapshots. `flotilla join` checks for this
 /// space before it uses the join token, which works only once.
 const MIN_FREE_BYTES: usize = 4 << 20;
 /// How long `join` keeps retrying the cluster's nodes. This outlasts a leader election, which takes a second or two.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
-
-/// Options shared by `init` and `join`.
-#[derive(clap::Args)]
-pub struct MachineArgs {
-    /// The node's configuration file. If it does not exist, it is written from the options below.
-    #[arg(long, default_value = DEFAULT_CONFIG_PATH)]
-    config: PathBuf,
-    /// Data folder for the identity, the log and snapshots. It must be empty or absent, and on a local file system.
-    #[arg(long)]
-    data: Option<PathBuf>,
-    /// The node's name. Default: the host name.
-    #[arg(long)]
-    name: Option<String>,
-    /// Listen address for the other nodes, which must be able to reach it.
-    #[arg(long)]
-    peer: Option<SocketAddr>,
-    /// Listen address for the admin API.
-    #[arg(long)]
-    admin: Option<SocketAddr>,
-    /// Listen address for SFTP.
-    #[arg(long)]
-    sftp: Option<SocketAddr>,
-    /// A folder for the users' files. Can be repeated. Must be the same on all nodes.
-    #[arg(long, value_name = "NAME=PATH")]
-    storage: Vec<String>,
-}
 
 #[derive(clap::Args)]
 pub struct InitArgs {
@@ -68,6 +44,13 @@ pub struct InitArgs {
     /// New file (mode 0600) for the first admin token. Default: `admin.token` in the data folder.
     #[arg(long)]
     token_out: Option<PathBuf>,
+    /// Translates another server's configuration: sftpgo.json, sftpgo.conf, sftpcloudfs.conf or tahoe.cfg. The other
+    /// options override it.
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// Goes on without these settings of that file, although they may restrict access.
+    #[arg(long, value_name = "SETTINGS", value_delimiter = ',', requires = "from")]
+    accept_loss: Vec<String>,
 }
 
 #[derive(clap::Args)]
@@ -86,6 +69,23 @@ pub struct JoinArgs {
     contact: Vec<String>,
 }
 
+impl InitArgs {
+    fn translation(&self) -> Result<Option<Translation>> {
+        let Some(source) = &self.from else { return Ok(None) };
+        let config = &self.machine.config;
+        ensure!(!config.exists(), "{} exists, and --from only writes a new file", config.display());
+
+        let translation = translate(source, &self.url_file()).with_context(|| source.display().to_string())?;
+        translation.check_losses(&self.accept_loss)?;
+        Ok(Some(translation))
+    }
+
+    /// Returns the file for the URL of the other server's database.
+    fn url_file(&self) -> PathBuf {
+        self.machine.config.with_file_name("sftpgo.url")
+    }
+}
+
 impl JoinArgs {
     fn token(&self) -> Result<JoinToken> {
         match (self.token.as_deref(), &self.join_token_file) {
@@ -93,102 +93,6 @@ impl JoinArgs {
             (_, file) => crate::join_token::read(file.as_deref().unwrap_or(Path::new("-"))),
         }
     }
-}
-
-impl MachineArgs {
-    /// Loads the configuration file or, if it does not exist, builds a configuration from the command-line options. The
-    /// returned `bool` is true in the second case.
-    fn config(&self) -> Result<(Config, bool)> {
-        let options = self.data.is_some()
-            || self.name.is_some()
-            || self.peer.is_some()
-            || self.admin.is_some()
-            || self.sftp.is_some()
-            || !self.storage.is_empty();
-        if self.config.exists() {
-            ensure!(
-                !options,
-                "{} exists: change it there instead of giving --data, --name, --peer, --admin, --sftp or --storage",
-                self.config.display()
-            );
-            return Ok((ConfigArgs::of(&self.config).load()?.config, false));
-        }
-        let text = toml::to_string_pretty(&self.new_config()?)?;
-        let aside = self.temporary_config();
-        if let Some(folder) = self.config.parent().filter(|folder| !folder.as_os_str().is_empty()) {
-            std::fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
-        }
-        // The service's user must be able to read the file. It contains no secrets.
-        std::fs::write(&aside, text)
-            .and_then(|()| std::fs::set_permissions(&aside, std::fs::Permissions::from_mode(0o644)))
-            .with_context(|| format!("writing {}; nothing else was done yet. Do it as root", aside.display()))?;
-        Ok((ConfigArgs::of(&aside).load()?.config, true))
-    }
-
-    /// Returns the temporary path of a newly generated configuration file. The file stays there until the data folder
-    /// is ready.
-    fn temporary_config(&self) -> PathBuf {
-        self.config.with_extension("toml.new")
-    }
-
-    fn new_config(&self) -> Result<Config> {
-        let needed = [
-            ("--data", self.data.is_none()),
-            ("--peer", self.peer.is_none()),
-            ("--sftp", self.sftp.is_none()),
-            ("--storage", self.storage.is_empty()),
-        ];
-        let missing: Vec<&str> =
-            needed.into_iter().filter_map(|(option, is_missing)| is_missing.then_some(option)).collect();
-        let (Some(data), Some(peer), Some(sftp), []) = (&self.data, self.peer, self.sftp, &missing[..]) else {
-            let example = match Path::new(EXAMPLE).exists() {
-                true => format!("copy {EXAMPLE} there and write this machine's addresses into it"),
-                false => "write it (docs/configuration.md)".to_owned(),
-            };
-            bail!("{} does not exist: {example}, or give {}", self.config.display(), missing.join(", "));
-        };
-        let storage = self.storage.iter().map(|text| parse_storage(text)).collect::<Result<Vec<_>>>()?;
-        Ok(Config {
-            quota: Default::default(),
-            directory: Vec::new(),
-            receiver: Vec::new(),
-            mail: None,
-            rules: Default::default(),
-            history: Default::default(),
-            actions: Default::default(),
-            subsystem: None,
-            ftp: None,
-            portal: None,
-            node: NodeSection { id: None, name: self.name.clone().unwrap_or_default(), data: data.clone() },
-            peers: PeersSection { listen: peer, ..PeersSection::default() },
-            sftp: crate::config::SftpSection {
-                listen: vec![Listen { address: sftp, proxy_protocol: Default::default() }],
-                ..Default::default()
-            },
-            admin: AdminSection {
-                listen: self.admin.unwrap_or(AdminSection::default().listen),
-                ..AdminSection::default()
-            },
-            health: Default::default(),
-            log: Default::default(),
-            raft: Default::default(),
-            stores: Default::default(),
-            storage,
-        })
-    }
-
-    fn commit_config(&self, is_new: bool) -> Result<()> {
-        if !is_new {
-            return Ok(());
-        }
-        std::fs::rename(self.temporary_config(), &self.config)
-            .with_context(|| format!("writing {}", self.config.display()))
-    }
-}
-
-fn parse_storage(text: &str) -> Result<StorageSection> {
-    let (name, path) = text.split_once('=').with_context(|| format!("--storage {text}: expected NAME=PATH"))?;
-    Ok(StorageSection::folder(name, path))
 }
 
 /// Returns the configured node name, or else the host name.
@@ -201,7 +105,11 @@ pub fn node_name(config: &Config) -> String {
 }
 
 pub fn init(arguments: InitArgs) -> Result<()> {
-    let (config, is_new) = arguments.machine.config()?;
+    let translation = arguments.translation()?;
+    let prepared = arguments.machine.prepare(translation.as_ref().map(|translation| translation.file.clone()))?;
+    let translation = translation.unwrap_or_default();
+    let config = &prepared.config;
+
     let token = random_text(40);
     let data = &config.node.data;
     let first = InitialCredentials {
@@ -215,6 +123,11 @@ pub fn init(arguments: InitArgs) -> Result<()> {
         Identity::refuse_used(data)?;
         make_private_folder(data)
     })?;
+    prepared.make_default_folder()?;
+    if let Some(url) = &translation.database_url {
+        replace_private(&arguments.url_file(), format!("{url}\n").as_bytes())?;
+    }
+
     let token_file = match &arguments.token_out {
         Some(file) => new_secret(file, &token).map(|()| file.clone()),
         None => owner::run(data, || {
@@ -222,38 +135,15 @@ pub fn init(arguments: InitArgs) -> Result<()> {
             new_secret(&file, &token).map(|()| file)
         }),
     }?;
-    let founded = owner::run(data, || create_cluster(&config, &cluster_id, first));
-    if let Err(error) = founded.and_then(|_| arguments.machine.commit_config(is_new)) {
+    let founded = owner::run(data, || create_cluster(config, &cluster_id, first));
+    if let Err(error) = founded.and_then(|_| prepared.commit(&arguments.machine.config)) {
         let _ = std::fs::remove_file(&token_file);
         return Err(error);
     }
     eprintln!("cluster {cluster_id} is created; this is node 1");
     eprintln!("admin token: {}", token_file.display());
-    eprintln!("start it:    {}", how_to_start(&arguments.machine.config));
-    if config.admin.console {
-        eprintln!("console:     {} (it asks for that token, and creates the first admin)", console_url(&config));
-    }
-    eprintln!("then, for each further node: flotilla cluster token, and there flotilla join - (it reads the token)");
+    next_steps::print(config, &arguments.machine.config, &translation);
     Ok(())
-}
-
-/// Returns the console's URL. A listener on all addresses is named by the host that the other nodes use.
-fn console_url(config: &Config) -> String {
-    let (listen, peers) = (config.admin.listen, config.peers.address());
-    let scheme = if config.admin.tls.is_some() { "https" } else { "http" };
-    match peers.rsplit_once(':').filter(|_| listen.ip().is_unspecified()) {
-        Some((host, _)) => format!("{scheme}://{host}:{}/web/admin", listen.port()),
-        None => format!("{scheme}://{listen}/web/admin"),
-    }
-}
-
-/// Returns the command that starts a node with this configuration on this machine.
-pub fn how_to_start(config: &Path) -> String {
-    if config == Path::new(DEFAULT_CONFIG_PATH) && Path::new("/run/systemd/system").exists() {
-        return "systemctl enable --now flotilla (returns when the node serves; `systemctl status flotilla` says what it waits for)"
-            .to_owned();
-    }
-    format!("flotilla serve --config {}", config.display())
 }
 
 /// The initial credentials of a new cluster.
@@ -300,15 +190,22 @@ pub fn create_cluster(config: &Config, cluster_id: &str, first: InitialCredentia
 
 pub async fn join(arguments: JoinArgs) -> Result<()> {
     let token = arguments.token()?;
-    let (config, is_new) = arguments.machine.config()?;
-    addresses::check_own(&config)?;
+    arguments.machine.require_peer()?;
+    let prepared = arguments.machine.prepare(None)?;
+    let config = &prepared.config;
+    addresses::check_own(config)?;
     let contacts = if arguments.contact.is_empty() { token.addresses.clone() } else { arguments.contact.clone() };
-    let welcome = owner::block_on(&config.node.data, join_folder(&config, &token, &contacts))?;
-    arguments.machine.commit_config(is_new)?;
+    let is_loopback = |contact: &String| contact.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
+    if contacts.iter().all(is_loopback) && !is_loopback(&config.peers.address()) {
+        eprintln!("warning: the cluster listens only on loopback. Set peers.listen there, and make a new token");
+    }
+    let welcome = owner::block_on(&config.node.data, join_folder(config, &token, &contacts))?;
+    prepared.commit(&arguments.machine.config)?;
     eprintln!("joined cluster {} as node {}", token.cluster_id, welcome.node);
     for note in &welcome.notes {
         eprintln!("note: {note}");
     }
+    next_steps::warn_of_obstacles(config, &arguments.machine.config);
     eprintln!("start it: {}", how_to_start(&arguments.machine.config));
     Ok(())
 }
@@ -469,13 +366,12 @@ mod tests {
     }
 
     #[test]
-    fn without_a_configuration_all_that_is_missing_is_named_at_once_and_nothing_is_made() {
+    fn a_join_without_a_configuration_needs_the_peer_address() {
         let folder = tempfile::tempdir().expect("a folder");
         let config = folder.path().join("etc/flotilla.toml");
         let words = ["join", "-", "--data", "/x", "--config", config.to_str().expect("text")];
         let line = Line::try_parse_from(words).unwrap_or_else(|error| panic!("{error}"));
-        let text = line.join.machine.config().map(|_| ()).expect_err("no configuration").to_string();
-        assert!(text.contains("does not exist") && text.ends_with("or give --peer, --sftp, --storage"), "{text}");
-        assert!(!config.parent().expect("a folder").exists(), "nothing was made");
+        let text = line.join.machine.require_peer().expect_err("no configuration").to_string();
+        assert!(text.contains("does not exist") && text.ends_with("or give --peer"), "{text}");
     }
 }

@@ -23,6 +23,7 @@ mod notify;
 mod outlets;
 mod owner;
 mod pem_files;
+mod probe;
 mod readiness;
 mod reload;
 mod restore;
@@ -31,6 +32,7 @@ mod serve;
 mod stores;
 mod subsystem;
 mod telemetry;
+mod translate;
 mod upkeep;
 mod watchdog;
 
@@ -68,6 +70,11 @@ enum Command {
     /// Checks, shows or describes a node's configuration.
     #[command(subcommand)]
     Config(config::command::ConfigCommand),
+    /// Checks a deployment as a partner meets it: uploads a file through each address, and reads it through all.
+    ///
+    /// It needs a user's key, and no admin token. It exits with 0 if all steps pass, with 1 if one fails, and with 2 if
+    /// it cannot begin.
+    Probe(flotilla_probe::ProbeArgs),
     /// Prints the content of a file from an encrypted storage. It needs no cluster.
     Decrypt(decrypt::DecryptArgs),
     /// Prints a shell's completions.
@@ -113,6 +120,7 @@ fn main() -> ExitCode {
             Ok(output) => output.print(arguments.globals.output),
             Err(error) => outcome(Err(error)),
         },
+        Command::Probe(probe) => probe::run(probe, &arguments.globals),
         Command::Decrypt(arguments) => outcome(decrypt::run(&arguments)),
         Command::Completions { shell } => {
             manual::completions(Arguments::command(), shell);

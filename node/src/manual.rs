@@ -15,10 +15,12 @@ Try it
   flotilla dev                     runs three local nodes with a demo user, and shows how to connect
 
 Run it
-  flotilla init --config F         creates a cluster, with this machine as its first node
-  flotilla join - --config F       joins a cluster, with a token from standard input
-  flotilla config check --config F validates a node's configuration
-  flotilla serve --config F        runs a node
+  flotilla init                    creates a cluster, with this machine as its first node
+  flotilla init --from FILE        does so with the settings of SFTPGo, sftp-cloudfs or Tahoe-LAFS
+  flotilla join - --peer ADDRESS   joins a cluster, with a token from standard input
+  flotilla config check            validates a node's configuration
+  flotilla serve                   runs a node
+  flotilla probe --help            checks a deployment as a partner meets it
 
 Administer it (FLOTILLA_ENDPOINT, FLOTILLA_TOKEN or --token-file)
   flotilla cluster status          shows the nodes, the leader and their log positions
@@ -41,7 +43,7 @@ const TASKS: [(&str, &str); 7] = [
     ("What happens", "session login ban events"),
     ("Files and limits", "quota transfer-quota retention upload link move action automation"),
     ("Admins", "admin token api-key"),
-    ("The cluster", "cluster ping host-key backup"),
+    ("The cluster", "cluster ping probe host-key backup"),
     ("This machine", "dev init join serve subsystem config decrypt"),
     ("Reference", "completions man openapi"),
 ];

@@ -10,8 +10,16 @@ use crate::config::service_user;
 /// Runs `work`. If the process is root, `work` runs as the owner of `data`, or of the nearest existing parent if `data`
 /// does not exist yet.
 pub fn run<T: Send>(data: &Path, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
-    let there = data.ancestors().find(|folder| folder.exists()).unwrap_or(data);
-    service_user::run_as_owner(there, work)?
+    service_user::run_as_owner(nearest(data), work)?
+}
+
+/// Returns the metadata of the folder as whose owner [`run`] works.
+pub fn of(data: &Path) -> std::io::Result<std::fs::Metadata> {
+    nearest(&std::path::absolute(data)?).metadata()
+}
+
+fn nearest(data: &Path) -> &Path {
+    data.ancestors().find(|folder| folder.exists()).unwrap_or(data)
 }
 
 /// Runs a future to completion on a new runtime. If the process is root, the runtime's threads run as the owner of

@@ -15,6 +15,7 @@ mod demonstration;
 mod evasion;
 mod exhaustion;
 mod faults;
+mod first_hour;
 mod freeze;
 mod grpc;
 mod history;

@@ -9,7 +9,7 @@ use flotilla_jepsen::client::openssh_sftp;
 use flotilla_jepsen::lab::Lab;
 use tokio::process::Command;
 
-use crate::sftpgo_client::{python, run};
+use crate::sftpgo_client::{lacks_python, python, run};
 
 fn in_repository(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
@@ -29,6 +29,8 @@ async fn shell(lab: &Lab, script: &str) -> String {
     symlink(in_repository("proto"), folder.path().join("proto")).unwrap();
     let script = format!("exec 2>&1; . dev-data/env\n{script}")
         .replace("-P 2022", &format!("-P {}", lab.sftp_port(1)))
+        .replace("-p 2022", &format!("-p {}", lab.sftp_port(1)))
+        .replace(":2022", &format!(":{}", lab.sftp_port(1)))
         .replace(":8080", &format!(":{}", lab.admin_port(1)));
     run("the example", Command::new("bash").args(["-c", &script]).current_dir(&folder)).await.unwrap().replace('\r', "")
 }
@@ -75,6 +77,11 @@ async fn the_commands_for_directories_print_what_the_manual_shows() {
     check_transcript_on(&lab, "docs/directories.md", 13).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_probe_prints_what_the_manual_shows() {
+    check_transcript("docs/install.md", 4).await;
+}
+
 async fn check_transcript(page: &str, least_steps: usize) {
     let lab = Lab::start(1).await.unwrap();
     check_transcript_on(&lab, page, least_steps).await;
@@ -95,6 +102,10 @@ async fn check_transcript_on(lab: &Lab, page: &str, least_steps: usize) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_grpc_program_creates_a_user_with_a_quota() {
+    if lacks_python() {
+        return;
+    }
+
     let activate = python("grpcio-tools", "grpc_tools").await.unwrap().with_file_name("activate");
     let lab = Lab::start(1).await.unwrap();
     let (generate, program) = (code("docs/api.md", "sh"), code("docs/api.md", "python"));

@@ -9,6 +9,16 @@ use tokio::process::Command;
 
 const PACKAGE: &str = "sftpgo-client==0.3.1";
 
+/// Returns whether this machine cannot make Python environments, and reports the test as skipped if so.
+pub fn lacks_python() -> bool {
+    let tried = std::process::Command::new("python3").args(["-c", "import ensurepip, venv"]).output();
+    let is_missing = !tried.is_ok_and(|output| output.status.success());
+    if is_missing {
+        println!("skipped: Python's clients need the package python3-venv");
+    }
+    is_missing
+}
+
 /// Returns a Python with `packages`, creating its environment on first use. Fails if the registry is unreachable.
 pub async fn python(packages: &str, module: &str) -> Result<PathBuf> {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(module.replace('_', "-"));

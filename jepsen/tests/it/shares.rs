@@ -7,6 +7,7 @@ mod cluster;
 mod faults;
 mod frozen;
 mod outages;
+mod probe;
 mod remembered;
 
 use std::path::{Path, PathBuf};

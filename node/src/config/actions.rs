@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::check::ProblemCollector;
 
-const KNOWN_ACTIONS: &str =
+pub const KNOWN_ACTIONS: &str =
     "upload download delete rename mkdir rmdir symlink hardlink truncate ssh_cmd pre-upload pre-download pre-delete";
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]

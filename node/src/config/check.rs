@@ -133,6 +133,9 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
             "name the balancers in sftp.trusted_proxies",
         );
     }
+    if let Some(flaw) = super::identification_flaw(&config.sftp.identification) {
+        found.note("sftp.identification", flaw, "give a name such as \"Files_1.0\"");
+    }
     if config.sftp.login_banner.len() > 4_096 {
         found.note("sftp.login_banner", "some clients refuse so long a text", "give at most 4096 bytes");
     }
@@ -227,6 +230,7 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
         ftp.warn(&mut found);
     }
     config.sftp.warn_of_weak_algorithms(&mut found);
+    super::frozen::warn(layers, &mut found);
     found.problems.extend(misread_values(config, layers));
     if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";

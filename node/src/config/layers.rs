@@ -82,6 +82,10 @@ impl Layers {
         self.origins.get(key).cloned().unwrap_or_default()
     }
 
+    pub fn is_set_in(&self, key: &str, file: &Path) -> bool {
+        matches!(self.set_at(key), Origin::File(origin, _) if origin == file)
+    }
+
     /// Returns the value given for a key.
     pub fn value(&self, key: &str) -> Option<&Value> {
         let mut steps = steps(key);

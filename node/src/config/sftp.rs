@@ -34,6 +34,8 @@ pub struct SftpSection {
     pub compression: bool,
     /// The time for a login. It is 30 s at most while `startups_begin` or more connections are logging in.
     pub login_grace_seconds: u64,
+    /// The server's name in its identification string, after `SSH-2.0-`. The default reveals no library or version.
+    pub identification: String,
     /// A text of at most 4,096 bytes that SSH and FTP clients get before the login.
     pub login_banner: String,
     /// Whether a login may begin with a keyboard-interactive prompt for the password. Later steps may always use one.
@@ -105,6 +107,7 @@ impl Default for SftpSection {
             macs: Vec::new(),
             signature_algorithms: Vec::new(),
             compression: true,
+            identification: "Flotilla".to_owned(),
             login_banner: String::new(),
             keyboard_interactive: limits.keyboard_interactive,
             login_grace_seconds: limits.login_grace.as_secs(),
@@ -237,6 +240,25 @@ impl PenaltiesSection {
             exempt: ranges(&self.exempt).context("sftp.penalties.exempt")?,
         })
     }
+}
+
+/// Returns why a text cannot be `sftp.identification`.
+pub fn identification_flaw(software: &str) -> Option<&'static str> {
+    /// RFC 4253 section 4.2 allows 255 bytes, with `SSH-2.0-` and the line's end.
+    const MAX_BYTES: usize = 245;
+    const REVERSED_SYMLINKS: [&str; 5] = ["openssh", "paramiko", "dropbear", "sun_ssh", "mod_sftp"];
+
+    let is_printable = software.bytes().all(|byte| byte.is_ascii_graphic() || byte == b' ');
+    if !is_printable || software.trim() != software || !(1..=MAX_BYTES).contains(&software.len()) {
+        return Some("it must have 1 to 245 printable ASCII characters, without a space at either end");
+    }
+    if software.starts_with("SSH-") {
+        return Some("the node adds SSH-2.0- by itself");
+    }
+    if REVERSED_SYMLINKS.iter().any(|name| software.to_ascii_lowercase().contains(name)) {
+        return Some("clients would take the node for that server, and swap the arguments of SYMLINK");
+    }
+    None
 }
 
 pub(super) fn ranges(texts: &[String]) -> Result<Vec<Cidr>> {

@@ -155,6 +155,7 @@ fn ssh_config(config: &Config, host_keys: flotilla_ssh::HostKeys) -> Result<flot
         trusted_proxies: config.sftp.trusted_proxies()?,
         host_keys,
         algorithms: config.sftp.offer()?,
+        identification: config.sftp.identification.clone(),
         login_banner: config.sftp.login_banner.lines().flat_map(|line| [line, "\r\n"]).collect(),
         limits: config.sftp.limits()?,
         engine: flotilla_sftp::Config::default(),

@@ -19,6 +19,8 @@ pub struct Config {
     pub trusted_proxies: Vec<Cidr>,
     pub host_keys: HostKeys,
     pub algorithms: Offer,
+    /// The server's name in its identification string, after `SSH-2.0-`.
+    pub identification: String,
     /// Shown before the login, if not empty.
     pub login_banner: String,
     pub limits: Limits,

@@ -52,6 +52,7 @@ async fn plain() -> Plain {
         trusted_proxies: Vec::new(),
         host_keys: generate_host_keys().expect("keys"),
         algorithms: Algorithms::Default.into(),
+        identification: "Flotilla".into(),
         login_banner: String::new(),
         limits: Limits::default(),
         engine: flotilla_sftp::Config::default(),

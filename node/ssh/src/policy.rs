@@ -11,8 +11,6 @@ use russh::{MethodKind, MethodSet, SshId, server};
 use crate::config::{Config, Limits};
 use crate::host_keys::{self, HostKeys};
 
-/// The identification string. It reveals neither the SSH library nor a version.
-const IDENTIFICATION: &str = "SSH-2.0-Flotilla";
 /// The channel window. Below 16 MiB, uploads over high-latency links are slower than OpenSSH's.
 const WINDOW: u32 = 16 << 20;
 /// The largest packet that a client may send. OpenSSH sends 32 KiB.
@@ -58,7 +56,7 @@ fn rekey(limits: &Limits) -> russh::Limits {
 pub(crate) fn russh_config(config: &Config, host_keys: &HostKeys) -> server::Config {
     let limits = &config.limits;
     let mut russh = server::Config::default();
-    russh.server_id = SshId::Standard(Cow::Borrowed(IDENTIFICATION));
+    russh.server_id = SshId::Standard(Cow::Owned(format!("SSH-2.0-{}", config.identification)));
     russh.methods = methods(limits, None);
     // A delay would also apply to each unknown offered key. The verifier equalizes the time of password checks.
     russh.auth_rejection_time = Duration::ZERO;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 27] = [
+const ORDER: [&str; 28] = [
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",
@@ -15,6 +15,7 @@ const ORDER: [&str; 27] = [
     "flotilla-cluster",
     "flotilla-raft",
     "flotilla-auth",
+    "flotilla-probe",
     "flotilla-archive",
     "flotilla-vfs",
     "flotilla-session",

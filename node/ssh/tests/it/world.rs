@@ -38,6 +38,7 @@ pub fn config(keys: &HostKeys) -> Config {
         trusted_proxies: Vec::new(),
         host_keys: keys.clone(),
         algorithms: Algorithms::Default.into(),
+        identification: "Flotilla".into(),
         login_banner: String::new(),
         limits: Limits::default(),
         engine: flotilla_sftp::Config::default(),

@@ -1,0 +1,220 @@
+//! Tests of the translations. Each result must also be a valid configuration.
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::config::{ConfigArgs, storage_folder};
+
+const CLOUDFS: &str = "# Zürich\n[sftpcloudfs]\nauth-url = https://keystone.example.org/v3#x\nkeystone-auth: yes\n\
+    keystone-auth-version = 3\nkeystone-endpoint-type = internalURL\nhost-key-file = /keys/rsa\n\
+    Max-Children = 50 ; at most\nciphers = aes256-ctr,\n  blowfish-cbc\nuid = sftp\nserver-ident = Files_1\n";
+const TAHOE: &str = "[node]\nnickname = x\nweb.port = tcp:3456:interface=127.0.0.1\n[sftpd]\nenabled = true\n\
+    port = tcp:8022:interface=127.0.0.1\nhost_pubkey_file = /k.pub\nhost_privkey_file = /k\naccounts.file = /accounts\n";
+
+fn attempt(saved: impl AsRef<[u8]>) -> Result<Translation> {
+    let folder = tempfile::tempdir().unwrap();
+    let source = folder.path().join("old");
+    std::fs::write(&source, saved).unwrap();
+    let translation = translate(&source, Path::new("/old.url"))?;
+
+    let mut whole = translation.file.clone();
+    whole.set("node.data", "/data");
+    whole.push("storage", storage_folder("further", "/further"));
+    std::fs::write(&source, whole.text()).unwrap();
+    ConfigArgs::of(&source).load()?;
+    Ok(translation)
+}
+
+fn sftpgo(file: Value) -> Translation {
+    attempt(file.to_string()).unwrap()
+}
+
+fn settings(translation: &Translation) -> Value {
+    toml::from_str(&translation.file.text()).unwrap()
+}
+
+fn commands(translation: &Translation) -> Vec<String> {
+    translation.commands.iter().map(|command| command.join(" ")).collect()
+}
+
+#[test]
+fn the_first_format_of_sftpgo_is_translated() {
+    let out = sftpgo(json!({
+        "sftpd": {"bind_port": 22, "bind_address": "", "idle_timeout": 5, "umask": "0022", "max_auth_tries": 0,
+            "keys": [{"private_key": "/id_rsa"}]},
+        "data_provider": {"driver": "sqlite", "name": "/a.db", "users_table": "people", "manage_users": 0,
+            "track_quota": 0},
+        "httpd": {"bind_port": 9090, "bind_address": "192.0.2.1"},
+    }));
+
+    let sftp = json!({"listen": [{"address": "0.0.0.0:22"}], "idle_timeout": 5, "umask": "0022"});
+    assert_eq!(settings(&out), json!({"sftp": sftp, "admin": {"listen": "127.0.0.1:9090"}}));
+    let import = "import sql --preset sftpgo --url-file /old.url --table people --every 10s --apply";
+    assert_eq!(commands(&out), ["host-key import --only --allow-rsa /id_rsa", import]);
+    assert!(out.notes.contains_key("data_provider.track_quota") && out.notes.contains_key("httpd"));
+    assert!(out.restrictions.is_empty());
+}
+
+#[test]
+fn restrictions_of_sftpgo_that_a_node_has_are_carried_over() {
+    let out = sftpgo(json!({
+        "Common": {"proxy_protocol": "2", "proxy_allowed": ["10.0.0.10"], "upload_mode": 1, "rename_mode": 0,
+            "actions": {"execute_on": ["upload", "copy"], "execute_sync": ["upload", "copy"], "hook": "/hook"}},
+        "sftpd": {"bindings": [{"address": "::1"}, {"port": 0}], "enabled_ssh_commands": []},
+        "httpd": {"bindings": [{"address": "/run/sftpgo.sock"}]},
+        "ftpd": {"bindings": [{"port": 21, "tls_mode": 1}], "certificate_file": "/c", "certificate_key_file": "/k"},
+        "data_provider": {"driver": "memory", "name": "/users.json", "users_base_dir": "/homes"},
+    }));
+
+    let expected = json!({
+        "sftp": {"listen": [{"address": "[::1]:2022", "proxy_protocol": "required"}], "trusted_proxies": ["10.0.0.10"],
+            "commands": [], "upload_mode": 1},
+        "ftp": {"listen": [{"address": "0.0.0.0:21", "proxy_protocol": "required", "tls": "required"}],
+            "passive_ports": "50000-50100", "tls": {"certificate_file": "/c", "key_file": "/k"}},
+        "actions": {"execute_on": ["upload"], "execute_sync": ["upload"], "publish_first": true, "hook": "/hook"},
+        "storage": [{"name": "files", "path": "/homes"}],
+    });
+    assert_eq!(settings(&out), expected);
+    assert_eq!(commands(&out), ["import sftpgo /users.json --apply"]);
+    assert!(out.notes["common.actions.execute_on"].ends_with("copy") && out.restrictions.is_empty());
+}
+
+#[test]
+fn each_other_restriction_stops_it_until_that_one_is_accepted() {
+    let out = sftpgo(json!({
+        "common": {"allowlist_status": 1, "rate_limiters": [{"average": 5, "period": 1000}], "of_tomorrow": "secret"},
+        "sftpd": {"password_authentication": false, "ciphers": ["arcfour"]},
+        "data_provider": {"external_auth_hook": "/check"},
+        "smtp": {"password": "secret"},
+    }));
+
+    let all = words(
+        "common.allowlist_status common.of_tomorrow common.rate_limiters.0.average data_provider.external_auth_hook \
+         sftpd.ciphers sftpd.password_authentication",
+    );
+    let refusal = |accepted| out.check_losses(accepted).unwrap_err().to_string();
+    assert!(refusal(&[]).contains(&all.join(",")), "{}", refusal(&[]));
+    assert!(refusal(&all[1..]).contains("common.allowlist_status: ") && !refusal(&all[1..]).contains("ciphers: "));
+    assert!(out.check_losses(&all).is_ok());
+    assert!(commands(&out)[0].contains("--checked-by login-hook"));
+    assert!(out.notes.contains_key("smtp.password") && !format!("{out:?}").contains("secret"));
+}
+
+#[test]
+fn a_hook_that_may_expect_an_older_sftpgo_stops_it() {
+    let out = sftpgo(json!({"common": {"actions": {"execute_on": ["pre-delete"], "hook": "/recycle"}}}));
+
+    assert!(out.restrictions["common.actions.hook"].contains("pre-delete"));
+}
+
+#[test]
+fn each_way_to_name_a_database_gives_its_url() {
+    for (provider, url) in [
+        (
+            json!({"driver": "postgresql", "host": "::1", "port": 5433, "name": "n", "username": "u",
+                "password": "p@/ #", "sslmode": 3}),
+            Some("postgres://u:p%40%2F%20%23@[::1]:5433/n?sslmode=verify-full"),
+        ),
+        (
+            json!({"driver": "postgresql", "connection_string": "host=/run dbname='a b' user=u sslmode=disable"}),
+            Some("postgres://u:@localhost/a%20b?sslmode=disable&host=%2Frun"),
+        ),
+        (
+            json!({"driver": "mysql", "connection_string": "u:p@:q@tcp([db]:3307)/n?charset=utf8&tls=true"}),
+            Some("mysql://u:p%40%3Aq@db:3307/n?ssl-mode=VERIFY_IDENTITY"),
+        ),
+        (json!({"connection_string": "file:/a.db?cache=shared"}), Some("sqlite:/a.db")),
+        (json!({"driver": "mysql", "connection_string": "u@tcp(db)/n?tls=custom"}), None),
+        (json!({"sql_tables_prefix": "x_"}), None),
+        (json!({"driver": "bolt"}), None),
+    ] {
+        assert_eq!(sftpgo(json!({"data_provider": provider})).database_url.as_deref(), url);
+    }
+}
+
+#[test]
+fn sftp_cloudfs_becomes_a_pass_through() {
+    let out = attempt(CLOUDFS).unwrap();
+
+    let swift =
+        json!({"auth_url": "https://keystone.example.org/v3#x", "auth_version": 3, "endpoint_type": "internal"});
+    let sftp = json!({"listen": [{"address": "127.0.0.1:8022"}], "max_connections": 50, "ciphers": ["aes256-ctr"],
+        "identification": "Files_1"});
+    assert_eq!(settings(&out), json!({"sftp": sftp, "stores": {"pass_through": {"swift": swift}}}));
+    assert_eq!(Vec::from_iter(out.notes.keys()), ["ciphers", "uid"]);
+
+    let out = attempt(format!("{CLOUDFS}scp-support = no\ninsecure = yes\nserver-ident = OpenSSH_7")).unwrap();
+    assert!(!settings(&out)["sftp"]["commands"].as_array().unwrap().contains(&json!("scp")));
+    assert!(out.restrictions.contains_key("insecure") && out.notes["server-ident"].contains("SYMLINK"));
+}
+
+#[test]
+fn tahoe_becomes_the_gateway() {
+    let out = attempt(TAHOE).unwrap();
+
+    let sftp = json!({"listen": [{"address": "127.0.0.1:8022"}]});
+    assert_eq!(settings(&out), json!({"sftp": sftp, "stores": {"allowed_addresses": ["127.0.0.1"]}}));
+    let import = "import accounts /accounts --gateway http://127.0.0.1:3456 --source tahoe --apply";
+    assert_eq!(commands(&out), ["host-key import --only --allow-rsa /k", import]);
+    assert!(out.notes.is_empty() && out.restrictions.is_empty());
+
+    let out = attempt(format!("{TAHOE}[ftpd]\nenabled = yes\naccounts.url = https://example.org/login")).unwrap();
+    assert_eq!(settings(&out)["ftp"], json!({"listen": [{"address": "0.0.0.0:8021", "tls": "off"}]}));
+    assert_eq!(settings(&out)["directory"][0]["hook"], "https://example.org/login");
+    assert!(out.restrictions.contains_key("ftpd.accounts"));
+}
+
+#[test]
+fn files_as_editors_save_them_give_the_same_result() {
+    for clean in [CLOUDFS, TAHOE, "{\n\"data_provider\": {\"name\": \"/Zürich.db\"}\n}\n"] {
+        let marked = format!("\u{feff}{}", clean.replace('\n', " \r\n"));
+        let wide = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        for saved in [wide, marked.into_bytes(), clean.replace('\n', "\r").into_bytes()] {
+            assert_eq!(attempt(saved).unwrap(), attempt(clean).unwrap());
+        }
+    }
+}
+
+#[test]
+fn what_cannot_be_read_is_refused_with_its_cause() {
+    for (saved, cause) in [
+        ("", "it is not sftpgo.json"),
+        (r#"{"users": []}"#, "it is not sftpgo.json"),
+        (r#"{"sftpd": {},}"#, "not valid JSON"),
+        (r#"{"sftpd": {"bind_port": 70000}}"#, "sftpd.bind_port"),
+        (r#"{"sftpd": {"umask": "0", "UMASK": "7"}}"#, "set twice"),
+        ("[sftpcloudfs]\nuid = 1\n scp-support = no", "indented"),
+        ("[sftpcloudfs]\nscp-support = nein", "scp-support"),
+        ("[sftpd]\nenabled = true\nport = ssl:8022", "sftpd.port"),
+    ] {
+        let error = format!("{:#}", attempt(saved).unwrap_err());
+        assert!(error.contains(cause), "{saved}: {error}");
+    }
+}
+
+proptest::proptest! {
+    #[test]
+    fn an_endpoint_keeps_its_interface(ip: std::net::IpAddr, port in 1..=u16::MAX, is_named: bool) {
+        let interface = format!("interface={}", ip.to_string().replace(':', r"\:"));
+        let text = if is_named { format!("tcp:{interface}:port={port}") } else { format!("tcp:{port}:{interface}") };
+        assert_eq!(tahoe::endpoint("port", &text).unwrap(), SocketAddr::new(ip, port));
+    }
+
+    #[test]
+    fn any_password_of_a_connection_string_reaches_the_url(password in "[ -~é]{0,12}", is_mysql: bool) {
+        let (driver, text) = if is_mysql {
+            ("mysql", format!("u:{password}@tcp(db)/n"))
+        } else {
+            let quoted = password.replace('\\', r"\\").replace('\'', r"\'");
+            ("postgresql", format!("host=db user=u password='{quoted}'"))
+        };
+        let out = sftpgo(json!({"data_provider": {"driver": driver, "connection_string": text}}));
+
+        if let Some(url) = out.database_url {
+            let escaped = url.split([':', '@']).nth(2).unwrap();
+            assert_eq!(percent_encoding::percent_decode_str(escaped).decode_utf8().unwrap(), password);
+        } else {
+            assert!(!is_mysql && password.contains(['\\', '\'', '"']));
+        }
+    }
+}
