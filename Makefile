@@ -2,14 +2,15 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-deploy test-containers test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
 
-# Uses a debug build, because a release build takes twice as long.
+# Uses a debug build, because a release build takes twice as long. With `--workspace --examples`, the libraries get the
+# features that the tests need, so `make test` reuses them.
 dev:             ## build, then run three nodes on loopback with a demo user (ends with Ctrl-C)
-	$(CARGO) build --locked -p flotilla
+	$(CARGO) build --locked --workspace --examples --bin flotilla
 	@$$($(CARGO) metadata --format-version 1 --no-deps | sed -E 's/.*"target_directory":"([^"]*)".*/\1/')/debug/flotilla dev --portal $(ARGS)
 
 # The build information that a release binary reports at /version. Using the commit's date keeps builds reproducible.
@@ -29,7 +30,7 @@ fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 
-test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, Net::SFTP, phpseclib, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
+test-needs:      ## install the other suites' tools and servers, through sudo if needed: OpenSSH client and server, sshpass, lftp, sshfs, PuTTY, curl, Net::SFTP, phpseclib, HAProxy (tests install sftpgo-client and openapi-spec-validator from PyPI into the target folder), strace, Checkstyle, nftables, faketime, memcached, OpenLDAP, PostgreSQL, MariaDB, python3-venv, cargo-nextest
 	@need=(); for pair in sftp:openssh-client ssh-keygen:openssh-client sshpass:sshpass /usr/sbin/sshd:openssh-server lftp:lftp sshfs:sshfs psftp:putty-tools curl:curl php:php-cli /usr/share/php/phpseclib3/autoload.php:php-phpseclib3 haproxy:haproxy faketime:faketime /usr/sbin/slapd:slapd ldapadd:ldap-utils /usr/share/zoneinfo/Europe:tzdata memcached:memcached /usr/lib/openssh/sftp-server:openssh-sftp-server strace:strace checkstyle:checkstyle logrotate:logrotate ip:iproute2 nft:nftables '/usr/lib/postgresql/*/bin/initdb:postgresql' /usr/sbin/mariadbd:mariadb-server-core mariadb:mariadb-client-core; do \
 	  tool=$${pair%%:*}; command -v $$tool >/dev/null || [ -e $$tool ] || need+=($${pair##*:}); done; \
 	ruby -rnet/sftp -red25519 -rbcrypt_pbkdf -e '' 2>/dev/null || need+=(ruby-net-sftp ruby-ed25519 ruby-bcrypt-pbkdf); \
@@ -40,23 +41,36 @@ test-needs:      ## install the tests' tools: OpenSSH client and server, sshpass
 	@.ci/nextest --version >/dev/null
 
 NEXTEST = .ci/nextest run --workspace --locked --cargo-quiet
-# What `make test` leaves to `make test-slow`: exhaustive searches, repetitions, and clusters that wait for timeouts.
-SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|demonstration|manual|sessions)::/)) \
+# What `make test` leaves to `make test-slow`: exhaustive searches, repetitions, clusters that wait for timeouts, and
+# ciphers and hashes that need the optimised profile.
+SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|demonstration|first_hour|manual|sessions)::/)) \
   | (package(flotilla-raft) & kind(test) & not test(/^store::/)) \
   | (package(flotilla-session) & test(/^scans_nodes::/)) \
   | (package(flotilla-model) & test(/^(bounds|escrow|groups::updates|random_run)::/)) \
+  | test(=transfer::sixty_four_mebibytes_pass_with_every_cipher) \
+  | test(=stored::what_is_verified_lets_the_password_in_and_not_the_hash) \
   | (package(flotilla-check) & not test(=escrow::every_variant_is_caught))
-test: test-needs test-programs ## every crate's quick tests, and the main job with real clients; ends with the list of flaky tests
-	PROGRAM=$(TARGET)/debug/flotilla deploy/check.sh gate
-	said=$$($(CARGO) test --workspace --exclude flotilla-russh --locked --quiet --doc) || { echo "$$said"; exit 1; }
-	@rm -rf target/test-reports
-	@$(NEXTEST) --status-level pass --filterset 'not ($(SLOW))'; passed=$$?; .ci/flaky; exit $$passed
+# `make test` reuses the build of `make dev`. The other suites need the optimised profile `test`, so the gate sets that.
+TEST_PROFILE ?= dev
+CLIENTS = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/flotilla-clients
+TEST_REPORT = target/nextest/quick/report.xml
+test:            ## every crate's quick tests, and the main job with real clients; needs no root, and ends with what it skipped
+	@.ci/clients "$(CLIENTS)"
+	@.ci/nextest --version >/dev/null
+	$(CARGO) test --workspace --locked --profile $(TEST_PROFILE) --no-run
+	@said=$$($(CARGO) test --workspace --exclude flotilla-russh --locked --profile $(TEST_PROFILE) --quiet --doc) || { echo "$$said"; exit 1; }
+	@rm -rf target/test-reports $(TEST_REPORT)
+	@PATH="$$PATH:$(CLIENTS)/bin" FLOTILLA_MAY_SKIP=1 \
+	  $(NEXTEST) --cargo-profile $(TEST_PROFILE) --profile quick --status-level pass --filterset 'not ($(SLOW))'; passed=$$?; \
+	  echo 'The summary counts the tests of `make test-slow` as skipped. TESTING.md lists the other suites.'; \
+	  .ci/flaky; .ci/skipped $(TEST_REPORT) && exit $$passed
 
 # The model checks are CPU-bound, so they run at low priority while the other tests wait.
 test-slow: test-needs test-programs ## the other Rust tests: the models, the storage on simulated shares, and clusters with kills, partitions and databases
 	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '$(SLOW)' & \
 	  $(NEXTEST) --profile others --filterset '$(SLOW)'; others=$$?; \
 	  $(NEXTEST) --profile shares || others=1; \
+	  $(NEXTEST) --profile without-root || others=1; \
 	  wait $$!; models=$$?; .ci/flaky; [ $$models = 0 ] && exit $$others
 
 TESTS ?= kind(test) & package(/^flotilla-(jepsen|raft|ssh|api|session)$$/)
@@ -66,6 +80,14 @@ shake: test-needs test-programs ## tests with random delays in their threads, to
 
 deploy-check:    ## check everything under deploy/ with the installed tools (see deploy/check.sh install)
 	deploy/check.sh
+
+test-deploy: test-needs test-programs ## the checks of deploy/ that need no release binary, with their linters
+	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint deploy/containers
+	.ci/lint-python $(TARGET)/tmp/python-lint deploy/containers/steps.py deploy/docker/sandbox.py deploy/grafana/check_lag.py
+	PROGRAM=$(TARGET)/debug/flotilla deploy/check.sh gate
+
+test-containers: test-programs ## the image and the Compose file under Podman, without a registry (root on Debian)
+	deploy/containers/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-programs:
 	$(CARGO) test --workspace --locked --no-run
@@ -158,7 +180,7 @@ jepsen:          ## one fault run: W=workloads F=faults N=nodes S=seconds OUT=fo
 	$(CARGO) build --release --locked -p flotilla -p flotilla-jepsen
 	$(TARGET)/release/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(S) -o $(OUT) $(ARGS)
 
-# Reuses the build of `make test`. Only an inconclusive run is repeated.
+# Reuses the build of `make test-programs`. Only an inconclusive run is repeated.
 jepsen-smoke: test-programs ## a fault run of some two minutes, the last part of .ci/run: three nodes, kill, pause, partition, fast restart
 	.ci/twice jepsen-smoke jepsen/scripts/smoke.sh $(TARGET)/debug/flotilla-jepsen $(OUT) --seed $(SEED) $(ARGS)
 
@@ -187,7 +209,7 @@ mutants:         ## builds with planted bugs; each must be caught by its workloa
 	$(TARGET)/debug/flotilla-jepsen selftest --binary $(TARGET)/planted/debug/flotilla --seeds $(SEEDS) --out $(OUT)
 	$(CARGO) test --locked -p flotilla-session --features planted-bugs --target-dir $(TARGET)/planted --test it planted
 
-# Uses the whole workspace's features, to reuse the dependencies that `make test` built.
+# Uses the whole workspace's features, to reuse the dependencies that `make test-programs` built.
 SECONDS ?= 60
 SEED ?= 1
 SIM_TEST = CARGO_PROFILE_DEV_OPT_LEVEL=1 $(CARGO) test --workspace --quiet --locked --features flotilla-raft/simulation --test sim

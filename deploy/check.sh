@@ -2,7 +2,7 @@
 # Checks everything under deploy/ with the installed tools, and reports each skipped check with the reason.
 #
 #   check.sh            all checks; with REQUIRE=1 a missing tool fails
-#   check.sh gate       checks that need no release binary; installs its linters (part of `make test`)
+#   check.sh gate       checks that need no release binary; installs its linters (`make test-deploy`)
 #   check.sh kubernetes the manual's procedures against a real API server, which it installs (root; some 2 minutes)
 #   check.sh install    installs all tools (Debian packages, and a Python environment under $DEPLOY_TOOLS)
 #
@@ -126,6 +126,7 @@ for script in check.sh boot.sh debian/build.sh debian/postinst debian/prerm debi
 done
 with promtool "prometheus: rules" promtool check rules prometheus/flotilla.rules.yml
 with promtool "prometheus: what the rules raise" promtool test rules prometheus/flotilla.rules.test.yml
+with promtool "grafana: the lag's query" python3 grafana/check_lag.py
 with yamllint "yaml: style" yamllint -d '{extends: relaxed, rules: {line-length: {max: 200}}}' prometheus docker
 with hadolint "docker: Dockerfile (linted only, no engine here)" hadolint --failure-threshold warning docker/Dockerfile
 with docker-compose "docker: compose file (read only, no engine here)" docker-compose -f docker/compose.yaml config -q

@@ -6,7 +6,7 @@ use russh_sftp::protocol::{FileAttributes, OpenFlags};
 use serde_json::json;
 use tokio::process::Command;
 
-use crate::sftpgo_client::{python, run};
+use crate::sftpgo_client::{lacks_python, python, run};
 
 const MIB: u64 = 1 << 20;
 const PARAMIKO: &str = "paramiko==5.1.0";
@@ -123,6 +123,10 @@ print("right")
 /// Runs a Python script against node 1 as `user`, with the pip package `package` installed. The script must print
 /// "right".
 async fn drive(lab: &Lab, package: &str, user: &str, script: &str) {
+    if lacks_python() {
+        return;
+    }
+
     let (module, _) = package.split_once("==").unwrap();
     let mut drive = Command::new(python(package, module).await.unwrap());
     let [port, pid] = [lab.sftp_port(1).to_string(), lab.pid(1).to_string()];

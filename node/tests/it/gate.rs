@@ -61,3 +61,20 @@ fn a_broken_promise_or_a_panic_of_the_product_gets_no_second_run() {
         assert_eq!(run_twice(1, message), Outcome { passes: false, runs: 1, is_listed_as_flaky: false }, "{message}");
     }
 }
+
+#[test]
+fn a_skipped_check_is_listed_and_fails_only_the_gate() {
+    let report = tempfile::NamedTempFile::new().unwrap();
+    let run = |output: &str, no_skips: &str| {
+        let xml = format!("<testcase name=\"a::b\" classname=\"vfs\">\n  <system-err>{output}\n</system-err>");
+        std::fs::write(report.path(), xml).unwrap();
+
+        let mut script = Command::new(root().join(".ci/skipped"));
+        let ran = script.arg(report.path()).env("FLOTILLA_NO_SKIPS", no_skips).output().unwrap();
+        (ran.status.success(), String::from_utf8(ran.stdout).unwrap().contains("SKIPPED vfs a::b: it needs root"))
+    };
+
+    assert_eq!(run("skipped: it needs root", ""), (true, true));
+    assert_eq!(run("running 1 test\nskipped: it needs root", "1"), (false, true));
+    assert_eq!(run("rows skipped: 2", "1"), (true, false));
+}

@@ -8,7 +8,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-const SFTP: &str = "/usr/bin/sftp";
+const SFTP: &str = "sftp";
 
 /// Returns the path of the example server, which `cargo test` builds next to the test binary's folder.
 fn server() -> PathBuf {
@@ -29,7 +29,6 @@ struct Run {
 
 impl Field {
     fn new() -> Self {
-        assert!(Path::new(SFTP).exists(), "no OpenSSH client at {SFTP}: make test-needs installs it");
         assert!(server().exists(), "build the example first: cargo build -p flotilla-sftp --example stdio_server");
         Self { root: tempfile::tempdir().unwrap(), local: tempfile::tempdir().unwrap() }
     }

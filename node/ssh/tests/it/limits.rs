@@ -60,6 +60,10 @@ async fn a_folder_of_a_hundred_thousand_files_is_listed_whole() {
 
 #[tokio::test]
 async fn a_client_that_vanished_without_a_word_makes_way_for_the_next() {
+    if crate::machine::lacks_socket_filters() {
+        return;
+    }
+
     let world = World::build().await;
     world.update(UserPatch { max_sessions: Some(1), ..UserPatch::default() });
     let (cable, stream) = Cable::of(TcpStream::connect(world.address()).await.unwrap());
@@ -94,6 +98,10 @@ async fn a_silent_client_that_lives_keeps_its_slot() {
 /// If the closed channel kept waiting, it would take the free place and hold it for as long as its connection lives.
 #[tokio::test]
 async fn a_channel_that_is_closed_while_it_waits_takes_no_slot() {
+    if crate::machine::lacks_socket_filters() {
+        return;
+    }
+
     let world = World::build().await;
     world.update(UserPatch { max_sessions: Some(2), ..UserPatch::default() });
     let (cable, stream) = Cable::of(TcpStream::connect(world.address()).await.unwrap());

@@ -36,6 +36,10 @@ async fn a_program_that_reads_nothing_keeps_its_session_for_as_long_as_it_rests(
 
 #[tokio::test]
 async fn a_client_whose_machine_is_gone_is_found_though_nobody_asks() {
+    if crate::machine::lacks_socket_filters() {
+        return;
+    }
+
     let world = World::with(|config| hasty(&mut config.limits)).await;
     let (cable, stream) = Cable::of(TcpStream::connect(world.address()).await.unwrap());
     let mut client = client::over(stream).await;

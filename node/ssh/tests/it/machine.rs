@@ -27,6 +27,16 @@ impl Cable {
     }
 }
 
+/// Returns whether the kernel lets only root filter a TCP socket, and reports the test as skipped if so.
+pub fn lacks_socket_filters() -> bool {
+    let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let is_refused = SockRef::from(&socket).attach_filter(&[SockFilter::new(0x06, 0, 0, 0)]).is_err();
+    if is_refused {
+        println!("skipped: dropping a socket's packets needs root");
+    }
+    is_refused
+}
+
 /// A client that reads its socket only while it expects a reply, like libssh2 and phpseclib.
 pub struct Resting {
     stream: TcpStream,

@@ -66,8 +66,8 @@ async fn a_tree_deeper_than_the_open_levels_is_counted_to_its_end() {
 async fn a_root_that_does_not_exist_counts_nothing_and_a_closed_folder_fails() {
     let fixture = Fixture::new().await;
     assert_eq!(fixture.storage.scan("nowhere", 99, &free()).await.unwrap(), Usage::default());
+    // No folder is closed to root. The gate runs this test without root too.
     if rustix::process::geteuid().is_root() {
-        println!("skipped: folders that this process may not read (runs as root)");
         return;
     }
     std::fs::create_dir(fixture.inside("closed")).unwrap();
