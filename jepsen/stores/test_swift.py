@@ -45,6 +45,11 @@ def test_containers_of_one_policy_are_the_top_folders(swift, user_on):
     assert sftp.listdir() == ["box"] and swift.ask("HEAD", "box", account="policy").headers["x-storage-policy"] == "tin"
     pytest.raises(OSError, sftp.write, "f", b"x").match("outside a container")
     pytest.raises(FileNotFoundError, sftp.write, "golden/f", b"x")
+    ok(swift.ask("PUT", "golden/secret", account="policy"))
+    pytest.raises(FileNotFoundError, sftp.read, "golden/secret")
+    pytest.raises(FileNotFoundError, sftp.rename, "golden/secret", "box/s")
+    pytest.raises(FileNotFoundError, sftp.mkdir, "golden/d")
+    assert sftp.listdir("box") == ["f"]
     with socket.create_connection(("127.0.0.1", swift.cache)) as tokens:
         tokens.sendall(b"flush_all\r\n")
         tokens.recv(9)
@@ -62,7 +67,7 @@ def test_swift_checks_the_password_and_the_cluster_the_limits(swift, cluster_wit
     assert service.seen == [], "an ordinary user's password stays in the cluster"
     pytest.raises(paramiko.AuthenticationException, log_in, 0, password="wrong")
     sftp = log_in(0)
-    assert [headers["x-forwarded-for"] for _, headers in service.seen] == ["127.0.0.1"] * 2
+    assert [headers["x-forwarded-for"] for line, headers in service.seen if "/auth/" in line] == ["127.0.0.1"] * 2
     sftp.mkdir("box")
     sftp.write("box/f", bytes(10))
     pytest.raises(OSError, sftp.write, "box/g", b"x").match("quota")

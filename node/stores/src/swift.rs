@@ -87,8 +87,13 @@ impl Store for Swift {
         let Some(response) = newest(Method::HEAD, key).send(self, guard).await?.unless(&[404])? else {
             return Ok(None);
         };
-        if !key.contains('/') {
+        let Some((container, _)) = key.split_once('/') else {
             return Ok(self.has_policy(&response).then(|| Object::folder(key)));
+        };
+        // Every read and copy begins here. The hidden container may be older than the policy's setting.
+        let needs_policy = !self.settings.storage_policy.is_empty() && container != crate::store::INTERNAL_DIR;
+        if needs_policy && self.head(container, guard).await?.is_none() {
+            return Ok(None);
         }
         let (layout, is_shared) = segments::layout(&response);
         Ok(Some(Object { layout, is_shared, ..response.object(key, META)? }))
@@ -125,6 +130,9 @@ impl Store for Swift {
     }
 
     async fn make_folder(&self, key: &str, guard: &GuardRef) -> VfsResult<()> {
+        if key.contains('/') {
+            self.check_policy(key, guard).await?;
+        }
         let call = match key.contains('/') {
             true => StoreRequest::new(Method::PUT, &format!("{key}/")).header("content-type", "application/directory"),
             false => StoreRequest::new(Method::PUT, key).header("x-storage-policy", &self.settings.storage_policy),
