@@ -321,6 +321,42 @@ def test_an_admins_edit_holds_until_the_user_is_handed_back(nodes, name):
     assert attempt(nodes, name) == UNAVAILABLE and nodes.directory("gone")["state"] == "missing"
 
 
+@pytest.mark.parametrize("exempt_by", ["user", "group", "other hook"])
+def test_an_imported_user_stays_exempt_from_its_hook(nodes, name, tmp_path, exempt_by):
+    flag = "pre_login_disabled" if exempt_by == "other hook" else "external_auth_disabled"
+    exemption = {"filters": {"hooks": {flag: True}}}
+    group = {"name": name, "user_settings": exemption if exempt_by == "group" else {}}
+    user = whole(name, password=PASSWORD_HASH, home_dir=str(nodes.homes / name), groups=[{"name": name, "type": 1}])
+    dump = tmp_path / "dump.json"
+    dump.write_text(json.dumps({"groups": [group], "users": [user if exempt_by == "group" else user | exemption]}))
+    nodes.answer("auth", name, lambda asked: whole(name) if asked["password"] == "of the hook" else {"username": ""})
+
+    options = ["--source", name, "--plan", tmp_path / "plan", "--checked-by", "auth", "--apply"]
+    nodes.cli("import", "sftpgo", dump, *options)
+
+    expected = [REFUSED, ACCEPTED] if exempt_by == "other hook" else [ACCEPTED, REFUSED]
+    assert [attempt(nodes, name), attempt(nodes, name, "of the hook")] == expected
+
+
+def test_a_later_exemption_suspends_the_user_until_the_hooks_rights_are_dropped(nodes, name, tmp_path):
+    user = whole(name, password=PASSWORD_HASH, home_dir=str(nodes.homes / name), permissions={"/": ["list"]})
+    other = whole(name + "-other", home_dir=str(nodes.homes / f"{name}-other"))
+    nodes.answer("auth", name, lambda asked: whole(name) if asked["password"] == "of the hook" else {"username": ""})
+
+    def logins_after_import(*words):
+        dump = tmp_path / "dump.json"
+        dump.write_text(json.dumps({"users": [user, other]}))
+        options = ["--source", name, "--plan", tmp_path / "plan", "--checked-by", "auth", "--skip-refused", "--apply"]
+        nodes.cli("import", "sftpgo", dump, *options, *words)
+        return [attempt(nodes, name), attempt(nodes, name, "of the hook")]
+
+    assert logins_after_import() == [REFUSED, ACCEPTED]
+    user["filters"] = {"hooks": {"external_auth_disabled": True, "check_password_disabled": True}}
+    assert logins_after_import() == [REFUSED, REFUSED]
+    assert logins_after_import("--overwrite", name) == [ACCEPTED, REFUSED]
+    assert nodes.get(f"users/{name}")["permissions"] == {"/": ["list"]}
+
+
 def test_an_answer_reaches_only_what_its_section_allows(nodes, name):
     for fields, error in [
         ({"home_dir": str(nodes.homes)}, "home_below"),

@@ -8,6 +8,7 @@
 
 mod automation;
 mod event_rules;
+mod exemptions;
 mod folders;
 mod group_order;
 mod json;
@@ -22,6 +23,7 @@ use anyhow::Result;
 use serde_json::Value;
 
 use self::event_rules::EventRules;
+pub use self::exemptions::{drop_exemptions, settle_exemptions};
 use self::folders::Folders;
 pub use self::folders::check_mount;
 pub use self::group_order::GroupOrder;

@@ -36,6 +36,7 @@ impl Installation {
         notes.extend(keep_expiry(user, settings, created_at).filter(|_| !self.is_own));
         if !self.is_own {
             check_login_hook(user, settings, &self.choices.login_hooks)?;
+            crate::exemptions::inherit(user, settings);
             self.folders.check_own_mounts(user)?;
             notes.extend(group_order::fit(user, &mut groups, self.choices.group_order)?);
             notes.extend(leave_own_store(user, settings));

@@ -35,6 +35,8 @@ impl Catalog {
         let (mut installation, is_own) = (Installation::new(records, choices), self.is_own);
         for group in self.usable(Kind::Group) {
             group.refusal = installation.fit_group(&mut group.json).err().map(|why| format!("{why:#}"));
+            // The members get these. `loaddata` refuses such a group, because its members may come in a later dump.
+            flotilla_sftpgo::drop_exemptions(&mut group.json["user_settings"]);
             // A group keeps its retention if the source does not mention it. Flotilla's dump omits an empty one.
             if is_own && group.json["user_settings"]["filters"]["retention"].is_null() {
                 group.json["user_settings"]["filters"]["retention"] = json!([]);

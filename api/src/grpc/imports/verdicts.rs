@@ -100,6 +100,9 @@ impl GrpcAdapter {
     ) -> Result<v1::RowVerdict, ApiError> {
         let PlannedRound { trial: state, source, .. } = round;
         let mut json: Value = serde_json::from_str(&row.user_json).unwrap_or_default();
+        if !row.overwrite {
+            self.service.refuse_new_exemption(state, &json)?;
+        }
         let settled = self.service.settle_user(state, Some(source), &mut json);
         let has_ascii = ftp_ascii.is_some_and(|for_new| settle_ascii(state, Some(source), &mut json, for_new));
         let is_rewritten = has_ascii || settled.is_some();

@@ -52,7 +52,13 @@ impl Service {
         json: &str,
         untold: &[String],
     ) -> Result<UserSpec, ApiError> {
-        let mut json = only_rights(json)?;
+        // `only_rights` drops the exemptions, so they apply first.
+        let mut whole: Value = serde_json::from_str(json).unwrap_or_default();
+        self.refuse_new_exemption(&round.trial, &whole)?;
+        let mut json = match self.settle_exemptions(&mut whole) {
+            Some(_) => only_rights(&whole.to_string())?,
+            None => only_rights(json)?,
+        };
         self.settle_user(&round.trial, Some(&round.source), &mut json);
 
         // A member's own home may be unused, and lie in no storage.

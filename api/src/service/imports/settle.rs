@@ -6,6 +6,7 @@ use flotilla_model::{Name, State, UserSpec};
 use flotilla_sftpgo::Stored;
 use serde_json::Value;
 
+use crate::error::ApiError;
 use crate::service::Service;
 
 impl Service {
@@ -36,7 +37,42 @@ impl Service {
             let rules = state.imported_spec(user).rules;
             Stored { has_retention: !rules.retention.is_empty(), has_monthly_reset: rules.transfer_quota.monthly }
         });
-        flotilla_sftpgo::settle(json, stored, |home| self.root_of(home).is_ok())
+        let settled = flotilla_sftpgo::settle(json, stored, |home| self.root_of(home).is_ok());
+        match self.settle_exemptions(json) {
+            Some(notes) => Some([settled.unwrap_or_default(), notes].concat()),
+            None => settled,
+        }
+    }
+
+    /// Refuses a row that exempts its user from the hook which checks it here. A merge would take the rights from that
+    /// hook's answers for an admin's edits, and keep them.
+    pub(crate) fn refuse_new_exemption(&self, state: &State, json: &Value) -> Result<(), ApiError> {
+        let username = name::username(json["username"].as_str().unwrap_or_default()).ok();
+        let Some(user) = username.and_then(|username| state.user(&username)) else { return Ok(()) };
+        if user.rules.checked_by.is_empty() || json["filters"]["checked_by"] != user.rules.checked_by.as_str() {
+            return Ok(());
+        }
+
+        let mut settled = json.clone();
+        self.settle_exemptions(&mut settled);
+        if settled["filters"]["checked_by"] == "" {
+            let why =
+                "the source exempts it from its login hook. Name it in --overwrite, which drops what the hook gave";
+            return Err(ApiError::field("checked_by", why));
+        }
+        Ok(())
+    }
+
+    /// Applies a user's exemptions from SFTPGo's login hooks. Without a known directory they stay, and are refused.
+    pub(super) fn settle_exemptions(&self, json: &mut Value) -> Option<Vec<String>> {
+        if json["filters"]["checked_by"] == "" {
+            let had_any = !flotilla_sftpgo::drop_exemptions(json).is_empty();
+            return had_any.then(Vec::new);
+        }
+
+        let mut all = self.core.iter().flat_map(|core| core.directories()).map(|one| &one.directory);
+        let directory = all.find(|one| json["filters"]["checked_by"] == one.name())?;
+        flotilla_sftpgo::settle_exemptions(json, directory.kind())
     }
 }
 

@@ -193,6 +193,10 @@ impl CheckedRow {
 pub(super) fn with_advice(reason: String) -> String {
     match reason.split_once(": ") {
         Some(("role", _)) => format!("{reason}: make it with `flotilla role add`, or say `--without role`"),
+        Some(("filters.hooks" | "user_settings.filters.hooks", _)) => format!(
+            "{reason}: add the login hook's directory, and say `--checked-by`. `--without filters.hooks` brings the \
+             user all the same, but ends each exemption from that hook"
+        ),
         Some((field, why)) if why.starts_with("not served") => {
             let field = field.trim_start_matches("user_settings.");
             format!("{reason}; `--without {field}` brings the user all the same")
