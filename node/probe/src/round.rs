@@ -43,7 +43,14 @@ impl Round<'_> {
         self.check("look", async |reader| expect_missing(reader, name).await).await;
 
         self.change("upload", writer.write(name, &first)).await?;
-        self.check("read", async |reader| expect_content(reader, name, &first).await).await;
+        let has_arrived = async |reader: &Client| {
+            if !reader.exists(name).await? {
+                let cause = why_missing(writer, reader, name, renamed).await.unwrap_or(OTHER_SHARE);
+                return Err(Failure::new(format!("{name} is missing"), cause));
+            }
+            expect_content(reader, name, &first).await
+        };
+        self.check("read", has_arrived).await;
 
         self.change("replace", writer.write(name, &second)).await?;
         self.check("read", async |reader| expect_content(reader, name, &second).await).await;
@@ -74,15 +81,20 @@ impl Round<'_> {
     }
 }
 
+/// Shows the file under a name that the reader has never asked for, and so cannot remember as missing.
+async fn why_missing(writer: &Client, reader: &Client, name: &str, unseen: &str) -> Result<&'static str, Failure> {
+    writer.rename(name, unseen).await?;
+    let is_seen = reader.exists(unseen).await;
+    writer.rename(unseen, name).await?;
+
+    Ok(if is_seen? { STALE } else { OTHER_SHARE })
+}
+
 async fn expect_content(reader: &Client, name: &str, expected: &[u8]) -> Result<(), Failure> {
     match reader.read(name, expected.len()).await? {
         Some(content) if content == expected => Ok(()),
         Some(_) => Err(Failure::new(format!("{name} has other bytes than were uploaded"), STALE)),
-        None => {
-            // A listing asks the share's server, also if the node remembers the name as missing.
-            let cause = if reader.lists(name).await? { STALE } else { OTHER_SHARE };
-            Err(Failure::new(format!("{name} is missing"), cause))
-        }
+        None => Err(Failure::new(format!("{name} is missing"), STALE)),
     }
 }
 
