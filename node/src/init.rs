@@ -205,6 +205,7 @@ pub async fn join(arguments: JoinArgs) -> Result<()> {
     for note in &welcome.notes {
         eprintln!("note: {note}");
     }
+    eprintln!("note: each node reads its own file. Give this one the others' hooks, directories and limits");
     next_steps::warn_of_obstacles(config, &arguments.machine.config);
     eprintln!("start it: {}", how_to_start(&arguments.machine.config));
     Ok(())

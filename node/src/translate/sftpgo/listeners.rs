@@ -147,6 +147,9 @@ fn ftp(settings: &mut Settings, has_proxy: bool, out: &mut Translation) -> Resul
             out.file.set("ftp.active", true);
         }
     }
+    if settings.flag("ftpd.enable_site")? != Some(true) {
+        out.note("ftpd.enable_site", "SITE CHMOD is served to users with the permission chmod");
+    }
     passive_ports(settings, out)
 }
 

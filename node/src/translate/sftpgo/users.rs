@@ -74,7 +74,9 @@ fn has_login_hook(settings: &mut Settings, out: &mut Translation) -> bool {
     }
 
     for key in &keys {
-        out.restriction(key, "add a [[directory]] named login-hook before the import. See docs/directories.md");
+        let remark = "add a [[directory]] named login-hook before the import, and keep partners out until no row is \
+            refused. See docs/import.md";
+        out.restriction(key, remark);
     }
     !keys.is_empty()
 }

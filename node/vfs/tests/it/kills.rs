@@ -44,7 +44,7 @@ async fn a_killed_process_leaves_whole_files_and_nothing_after_its_fence() {
     let fixture = Fixture::new().await;
     let mut seen = 0;
     for round in 0..15 {
-        let mut child = Command::new(std::env::current_exe().unwrap())
+        let mut child = Command::new("/proc/self/exe")
             .args(["--exact", "kills::the_child_that_is_killed", "--nocapture"])
             .env(FOLDER, fixture.folder.path())
             .stdout(Stdio::null())
