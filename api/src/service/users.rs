@@ -94,6 +94,22 @@ impl Service {
         caller: &Caller,
         id: Option<RequestId>,
         username: Username,
+        spec: WithSecret<UserSpec>,
+    ) -> Result<CreatedUser, ApiError> {
+        let created = self.store_new_user(caller, id, username, spec).await?;
+        if super::dry_run::lacks_credential(&created.user) {
+            let name = &created.user.username;
+            request_context::warn(format!("user {name} has neither a password nor a key, so only sshd can admit it"));
+        }
+        Ok(created)
+    }
+
+    /// Creates a user without the warning about credentials, which would crowd out a dump's other warnings.
+    pub(super) async fn store_new_user(
+        &self,
+        caller: &Caller,
+        id: Option<RequestId>,
+        username: Username,
         WithSecret { record: mut spec, sealed }: WithSecret<UserSpec>,
     ) -> Result<CreatedUser, ApiError> {
         caller.authorize(Verb::CreateUser)?;
@@ -106,9 +122,6 @@ impl Service {
         let called = format!("user {username}");
         let as_made = |index| Arc::new(User::create(username, spec, account, index, WallTime(wall_ms())));
         let user = changed.record(there.map(|user| (user.incarnation, Arc::clone(user))), as_made, &called)?;
-        if super::dry_run::lacks_credential(&user) {
-            request_context::warn(format!("{called} has neither a password nor a key, so only sshd can admit it"));
-        }
         Ok(CreatedUser { changed, state, user })
     }
 

@@ -192,7 +192,7 @@ impl Writer<'_> {
 
     async fn write_users(&self, rows: Vec<UserRow>) -> Result<Option<AppliedChange>, ApiError> {
         let write = async |((first, second), (name, spec, omitted)): (Ids, UserRow)| {
-            let created = self.service.create_user(self.caller, first, name.clone(), spec.clone()).await;
+            let created = self.service.store_new_user(self.caller, first, name.clone(), spec.clone()).await;
             let replacement = self.service.replace_user(self.caller, second, name.clone(), None, spec, omitted);
             let done = self.finish_record(RecordKind::User, created.map(|created| created.changed), replacement).await;
             done.map_err(|error| write_error(RecordKind::User, name.as_str(), error))
