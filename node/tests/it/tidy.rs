@@ -250,6 +250,31 @@ fn no_test_is_switched_off_and_no_module_is_called_mod() {
     }
 }
 
+/// Cargo runs no unit test of a library with `test = false`, and does not say so.
+#[test]
+fn a_library_that_builds_no_unit_tests_has_none() {
+    let workspace = manifest("");
+    let mut checked = 0;
+
+    for member in workspace["workspace"]["members"].as_array().unwrap() {
+        let folder = member.as_str().unwrap();
+        let builds_tests = manifest(folder).get("lib").and_then(|lib| lib.get("test")?.as_bool());
+        if builds_tests != Some(false) {
+            continue;
+        }
+
+        for file in files(&root().join(folder).join("src")) {
+            let content = std::fs::read(&file).unwrap();
+            let text = String::from_utf8_lossy(&content);
+            let has_tests = ["#[test]", "#[tokio::test", "#[cfg(test)]"].iter().any(|mark| text.contains(mark));
+            assert!(!has_tests, "{} has tests that never run", file.display());
+            checked += 1;
+        }
+    }
+
+    assert!(checked > 0, "no library sets `test = false`");
+}
+
 /// Every test that `TESTING.md` names must exist. An identifier in backticks counts as a test name if it has at least
 /// three underscores.
 #[test]
