@@ -1,8 +1,8 @@
-# `verify` changes no files, and `fix` does. CI calls the same targets.
+# `verify` changes no files, and `fix` does. CI calls the same targets, but it lints while it compiles.
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-slow shake test-needs test-programs deploy-check test-deploy test-containers test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify fix test test-slow shake test-needs test-programs suite-programs bench-programs deploy-check test-deploy test-containers test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
 help:            ## this text
 	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
@@ -24,6 +24,7 @@ build:           ## the release binary
 verify:          ## check formatting, lints and, with cargo-deny, licences; changes no files
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked --quiet -- -D warnings
+	$(CARGO) clippy --workspace --features flotilla-raft/simulation --test sim --locked --quiet -- -D warnings
 	@if command -v cargo-deny >/dev/null; then $(CARGO) deny --log-level error check licenses bans sources; fi
 
 fix:             ## apply automatic formatting and lint fixes
@@ -91,6 +92,14 @@ test-containers: test-programs ## the image and the Compose file under Podman, w
 
 test-programs:
 	$(CARGO) test --workspace --locked --no-run
+
+# The part of `test-programs` that the suites outside Rust need. `--examples` gives the libraries the tests' features.
+suite-programs:
+	$(CARGO) build --workspace --locked --profile test --examples --bins
+
+# The gate lints what it compiles, so it compiles these too.
+bench-programs:
+	$(CARGO) test --workspace --locked --no-run --bench '*'
 
 test-boot: test-programs ## the package under systemd on three small machines, whose storage and power are cut (root on Debian; some 90 s)
 	deploy/boot.sh install
@@ -181,7 +190,7 @@ jepsen:          ## one fault run: W=workloads F=faults N=nodes S=seconds OUT=fo
 	$(TARGET)/release/flotilla-jepsen run -w $(W) -f $(F) -n $(N) -s $(S) -o $(OUT) $(ARGS)
 
 # Reuses the build of `make test-programs`. Only an inconclusive run is repeated.
-jepsen-smoke: test-programs ## a fault run of some two minutes, the last part of .ci/run: three nodes, kill, pause, partition, fast restart
+jepsen-smoke: test-programs ## the gate's fault run of some two minutes: three nodes, kill, pause, partition, fast restart
 	.ci/twice jepsen-smoke jepsen/scripts/smoke.sh $(TARGET)/debug/flotilla-jepsen $(OUT) --seed $(SEED) $(ARGS)
 
 # Run test-long before a release, or after changes to sessions, quotas, storage or consensus. It tries new seeds,
