@@ -12,7 +12,7 @@ mod history;
 mod layers;
 mod literal_values;
 mod new_file;
-mod outlets;
+mod notifier;
 mod parse;
 mod port_range;
 mod portal;
@@ -47,7 +47,7 @@ pub use self::layers::Layers;
 #[cfg(test)]
 use self::layers::Origin;
 pub use self::new_file::{NewFile, listener, storage_folder};
-pub use self::outlets::{MailSection, MailTls, ReceiverSection};
+pub use self::notifier::{MailSection, MailTls, ReceiverSection};
 pub use self::port_range::PortRange;
 pub use self::portal::PortalSection;
 pub use self::sftp::{SftpSection, identification_flaw};

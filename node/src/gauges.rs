@@ -95,7 +95,7 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
     gauge!("flotilla_actions_given_up").set(state.action_count(ActionSet::GivenUp) as f64);
     let total =
         |count: &dyn Fn(&Automation) -> u64| state.records_after(None).map(|row| count(row)).sum::<u64>() as f64;
-    gauge!("flotilla_automation_jobs_owed").set(total(&|row| state.job_count(&row.id(), JobState::Owed)));
+    gauge!("flotilla_automation_jobs_owed").set(total(&|row| state.job_count(&row.id(), JobState::Pending)));
     gauge!("flotilla_automation_jobs_given_up").set(total(&|row| state.job_count(&row.id(), JobState::GivenUp)));
     gauge!("flotilla_automation_deadlines_missed").set(total(&|row| state.missed_deadlines(row)));
     gauge!("flotilla_automation_users_removed").set(total(&|row| state.removed_users(&row.spec).count() as u64));

@@ -9,7 +9,7 @@ use tokio::signal::unix::Signal;
 
 use crate::config::{Config, ConfigArgs, LogSection, flat};
 use crate::listener_tls::{Certificates, Section};
-use crate::outlets::{Loaded, NodeOutlets};
+use crate::notifier::{Loaded, NodeNotifier};
 use crate::telemetry::Logs;
 use crate::{admin_tls, notify};
 
@@ -68,7 +68,7 @@ pub struct Reloader {
     pub arguments: ConfigArgs,
     pub running: Arc<RunningConfig>,
     pub logs: Logs,
-    pub outlets: Arc<NodeOutlets>,
+    pub notifier: Arc<NodeNotifier>,
     pub ssh: flotilla_ssh::Handle,
     pub tls: Option<Arc<flotilla_api::Tls>>,
     pub certificates: Certificates,
@@ -115,11 +115,11 @@ impl Reloader {
 
         // All that can fail the whole reload comes first.
         let ssh = merged.sftp.limits()?.reloadable(merged.sftp.trusted_proxies()?);
-        let outlets = Loaded::of(&merged)?;
+        let notifier = Loaded::of(&merged)?;
         let log = self.logs.prepare(&merged.log)?;
 
         self.logs.replace(log);
-        self.outlets.loaded.store(outlets);
+        self.notifier.loaded.store(notifier);
         self.ssh.reload(ssh);
         self.reload_certificates(&config, &mut merged);
         self.running.replace(merged.clone());

@@ -24,6 +24,6 @@ pub async fn run(core: Arc<Core>, retention_interval: Duration) {
         rechecks::run(&core),
         runner::run::<moves::Moves>(&core),
         retention::run_all(&core, retention_interval),
-        runner::run::<automations::Lanes>(&core)
+        runner::run::<automations::Queues>(&core)
     );
 }

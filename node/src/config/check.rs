@@ -35,7 +35,7 @@ pub fn values(config: &Config, layers: &Layers) -> Vec<Problem> {
     peers(config, &mut found);
     storages(config, &mut found);
     super::directory::check(config, &mut found);
-    super::outlets::check(config, &mut found);
+    super::notifier::check(config, &mut found);
     address_ranges(config, &mut found);
     sftp(config, &mut found);
     admin(config, &mut found);

@@ -30,7 +30,7 @@ pub fn check_reloadable(config: &Config, layers: &Layers) -> Vec<Problem> {
     certificates(config, &mut found);
     listener_certificates(config, &mut found);
     log_file(config, &mut found);
-    outlets(config, &mut found);
+    notifier(config, &mut found);
     found.problems
 }
 
@@ -65,7 +65,7 @@ pub fn check_all(config: &Config, layers: &Layers) -> Vec<Problem> {
     listener_certificates(config, &mut found);
     log_file(config, &mut found);
     hook(config, &mut found);
-    outlets(config, &mut found);
+    notifier(config, &mut found);
     for (number, section) in config.directory.iter().enumerate() {
         if let Err(error) = crate::directory::preflight(section) {
             found.note(&format!("directory[{number}]"), format!("{error:#}"), "see docs/directories.md");
@@ -158,11 +158,11 @@ fn program(key: &str, program: &Path, found: &mut ProblemCollector<'_>) {
     }
 }
 
-fn outlets(config: &Config, found: &mut ProblemCollector<'_>) {
+fn notifier(config: &Config, found: &mut ProblemCollector<'_>) {
     for (number, receiver) in config.receiver.iter().enumerate() {
         program(&format!("receiver[{number}].hook"), Path::new(&receiver.hook), found);
     }
-    if let Err(error) = crate::outlets::Loaded::of(config) {
+    if let Err(error) = crate::notifier::Loaded::of(config) {
         let text = format!("{error:#}");
         let (key, why) = text.split_once(": ").unwrap_or(("mail", &text));
         found.note(key, why, "see docs/automations.md");

@@ -16,7 +16,7 @@ use crate::authority::ClusterAuthority;
 use crate::config::Config;
 use crate::hook::FileLocator;
 use crate::identity::Identity;
-use crate::outlets::{Loaded, NodeOutlets};
+use crate::notifier::{Loaded, NodeNotifier};
 use crate::readiness::NodeReadiness;
 use crate::secrets::Keyring;
 use crate::stores::{Stores, UserStores};
@@ -32,7 +32,7 @@ pub(super) struct NodeServices {
     pub archive: Arc<Archive>,
     pub core: Arc<Core>,
     pub codes: Arc<Codes>,
-    pub outlets: Arc<NodeOutlets>,
+    pub notifier: Arc<NodeNotifier>,
     pub readiness: Arc<NodeReadiness>,
 }
 
@@ -42,7 +42,7 @@ impl NodeServices {
         let identity = Arc::new(Identity::open(&config.node.data)?);
         check_pins(config, &identity.member)?;
         let keyring = Arc::new(identity.keyring()?);
-        let (stores, outlets) = (Stores::new(&config.stores), Loaded::of(config)?);
+        let (stores, notifier) = (Stores::new(&config.stores), Loaded::of(config)?);
         let storages = [stores.folders(&config.storage, config.sftp.umask()), stores.configured(&config.storage)];
         let storages = storages.into_iter().collect::<Result<Vec<_>, _>>().map_err(anyhow::Error::msg)?.concat();
         let cluster_id = identity.member.cluster_id.clone();
@@ -62,9 +62,9 @@ impl NodeServices {
             ca_fingerprint: flotilla_raft::pki::fingerprint(&identity.ca_pem)?,
         });
         let files = FileLocator::new(&config.storage, Arc::clone(&user_stores), Arc::clone(&cluster));
-        let outlets = Arc::new(NodeOutlets { loaded: outlets.into(), files });
+        let notifier = Arc::new(NodeNotifier { loaded: notifier.into(), files });
         let settings = CoreConfig {
-            outlets: Some(Arc::clone(&outlets) as _),
+            notifier: Some(Arc::clone(&notifier) as _),
             archive: Some(Arc::clone(&archive)),
             codes: Some(Arc::clone(&codes)),
             ..core_config(config, &user_stores, &cluster)?
@@ -87,7 +87,7 @@ impl NodeServices {
                 archive,
                 core,
                 codes,
-                outlets,
+                notifier,
                 readiness,
             },
             raft,

@@ -62,8 +62,8 @@ impl RunningNode {
         let ssh = start_sftp(config, &services, parse_host_keys(&host_keys)?, &mut front_ends)?;
         ftp::start(config, &services, &ssh, &certificates, &mut front_ends)?;
         portal::start(config, &services, &ssh, &certificates, &mut front_ends)?;
-        let outlets = Arc::clone(&services.outlets);
-        tokio::spawn(Reloader { arguments, running, logs, outlets, ssh: ssh.clone(), tls, certificates }.run(hangup));
+        let notifier = Arc::clone(&services.notifier);
+        tokio::spawn(Reloader { arguments, running, logs, notifier, ssh: ssh.clone(), tls, certificates }.run(hangup));
         let key_updates =
             tokio::spawn(follow_host_keys(handle.clone(), Arc::clone(keyring), cluster_id, ssh, revision));
         let archive = flotilla_archive::Upkeep::new(

@@ -13,7 +13,7 @@ impl State {
     ///
     /// Nodes with their leases and stored replies, sessions, tickets, links, moves and storage registrations are
     /// dropped. Reserved quota counts as used. Every account needs a scan, because files may have changed since the
-    /// save. An account with a limit accepts no upload until then. Owed hook calls count as given up, because the saved
+    /// save. An account with a limit accepts no upload until then. Pending hook calls count as given up, because the saved
     /// cluster may have made them since. The time since the last saved event becomes a [`LostPeriod`].
     ///
     /// `secrets` holds the re-encrypted secrets by name. All others are dropped.
@@ -94,7 +94,7 @@ impl State {
             action_blocks: self.action_blocks.clone(),
             automations: self.automations.clone(),
             job_blocks: self.job_blocks.clone(),
-            lane_runs: self.lane_runs.clone(),
+            queue_states: self.queue_states.clone(),
             lost_periods: self.lost_periods.clone(),
             history: self.history.clone(),
             indices: self.indices.clone(),

@@ -77,7 +77,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::SshClients>(),
     section::<crate::Automation>(),
     section::<crate::JobBlock>(),
-    section::<crate::LaneRun>(),
+    section::<crate::QueueState>(),
     section::<crate::AutomationMark>(),
     section::<crate::record::portal::PortalUser>(),
     section::<crate::Link>(),

@@ -61,7 +61,7 @@ pub struct State {
     pub(crate) ssh_clients: Table<crate::SshClients>,
     pub(crate) automations: Table<crate::Automation>,
     pub(crate) job_blocks: Table<crate::JobBlock>,
-    pub(crate) lane_runs: Table<crate::LaneRun>,
+    pub(crate) queue_states: Table<crate::QueueState>,
     pub(crate) automation_marks: Table<crate::AutomationMark>,
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
     pub(crate) links: Table<crate::Link>,

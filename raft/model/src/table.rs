@@ -216,7 +216,7 @@ row!(crate::RecordOrigin, 35, record_origins, crate::RecordKey, |row| row.key.cl
 row!(crate::record::tenancy::Authorship, 47, authorships, Username, |row| row.username.clone());
 row!(crate::SshClients, 48, ssh_clients, Username, |row| row.username.clone());
 row!(crate::JobBlock, 50, job_blocks, crate::JobBlockKey, |row| row.key.clone());
-row!(crate::LaneRun, 51, lane_runs, (crate::Lane, crate::AutomationId), |row| (row.lane, row.id.clone()));
+row!(crate::QueueState, 51, queue_states, (crate::Queue, crate::AutomationId), |row| (row.queue, row.id.clone()));
 row!(crate::AutomationMark, 52, automation_marks, (crate::AutomationId, String), |row| (
     row.id.clone(),
     row.subject.clone()

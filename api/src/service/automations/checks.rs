@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, Name, RecordKind, State, Trigger, User, Username};
-use flotilla_session::events::notices::Outlets;
+use flotilla_session::events::notices::Notifier;
 
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
@@ -48,9 +48,9 @@ pub(super) fn adopt_users(state: &State, spec: &mut AutomationSpec, adopted: &[U
 }
 
 impl Service {
-    pub(super) fn outlets(&self) -> Result<&dyn Outlets, String> {
-        let outlets = self.core.as_ref().and_then(|core| core.config().outlets.as_deref());
-        outlets.ok_or_else(|| "this node has no receiver and no mail server".into())
+    pub(super) fn notifier(&self) -> Result<&dyn Notifier, String> {
+        let notifier = self.core.as_ref().and_then(|core| core.config().notifier.as_deref());
+        notifier.ok_or_else(|| "this node has no receiver and no mail server".into())
     }
 
     /// What `before` has named already stays allowed, so that an automation can always be disabled.
@@ -81,13 +81,13 @@ impl Service {
             return missing("role", "role", role.as_str());
         }
         if spec.call != before.call && !spec.call.is_empty() {
-            let checked = self.outlets().and_then(|outlets| outlets.check_receiver(&spec.call, spec.owner.as_ref()));
+            let checked = self.notifier().and_then(|notifier| notifier.check_receiver(&spec.call, spec.owner.as_ref()));
             checked.map_err(|why| ApiError::field("call", why))?;
         }
         for address in spec.mail.iter().filter(|address| !before.mail.contains(address)) {
             let address = Some(address.as_str()).filter(|address| *address != AutomationSpec::THE_USER);
-            self.outlets()
-                .and_then(|outlets| outlets.check_mail(address))
+            self.notifier()
+                .and_then(|notifier| notifier.check_mail(address))
                 .map_err(|why| ApiError::field("mail", why))?;
         }
         let expects = matches!(spec.trigger, Trigger::Missing(_)) && !spec.is_disabled;
@@ -113,7 +113,7 @@ impl Service {
         }
         let mails_user = spec.mail.iter().any(|address| address == AutomationSpec::THE_USER);
         let refusal = |user: &&Arc<User>| {
-            let checked = self.outlets().and_then(|outlets| outlets.check_mail(Some(&user.email)));
+            let checked = self.notifier().and_then(|notifier| notifier.check_mail(Some(&user.email)));
             let why = if user.email.is_empty() { "it has no e-mail address".into() } else { checked.err()? };
             Some(format!("mail: the mails to {} will be given up: {why}", user.username))
         };

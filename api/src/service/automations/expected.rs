@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_model::{
-    Automation, AutomationSpec, Deadline, Lane, LogIndex, MarkValue, Outcome, RecordKind, State, Trigger, User,
+    Automation, AutomationSpec, Deadline, LogIndex, MarkValue, Outcome, Queue, RecordKind, State, Trigger, User,
     Username,
 };
 use flotilla_proto::admin::v1;
@@ -35,7 +35,7 @@ impl Service {
         };
         for row in Vec::from_iter(state.records_after::<AutomationSpec>(None).filter(seen)) {
             let Trigger::Missing(deadline) = &row.spec.trigger else { continue };
-            let (today, judged) = (day_of(deadline, now).unwrap_or_default(), state.lane(row, Lane::Clock).through);
+            let (today, judged) = (day_of(deadline, now).unwrap_or_default(), state.queue(row, Queue::Clock).through);
             let next =
                 due_times(deadline, judged.max(today.start.saturating_sub(1))).next().filter(|due| today.contains(due));
             for user in Vec::from_iter(state.users_selected_by(&row.spec).take(MAX_EXPECTED)) {

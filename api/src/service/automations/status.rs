@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_archive::text;
-use flotilla_model::{Automation, JobState, Lane, State, Trigger};
+use flotilla_model::{Automation, JobState, Queue, State, Trigger};
 use flotilla_proto::admin::v1;
 use flotilla_session::events::notices::Notice;
 use flotilla_session::jobs::automations::deadline::due_times;
@@ -15,29 +15,30 @@ const MAX_GIVEN_UP_SHOWN: usize = 100;
 const MAX_RECENT: usize = 20;
 
 pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
-    let (id, lanes) = (row.id(), Lane::ALL.map(|lane| state.lane(row, lane)));
-    let runner = |lane: &flotilla_model::LaneRun| lane.runner.filter(|(node, epoch)| state.epoch_alive(*node, *epoch));
-    let mut behind = lanes.iter().filter(|lane| state.jobs(&id, lane.lane, JobState::Owed).next().is_some());
-    let problem = behind.find_map(|lane| match lane.lane {
+    let (id, queues) = (row.id(), Queue::ALL.map(|queue| state.queue(row, queue)));
+    let runner =
+        |queue: &flotilla_model::QueueState| queue.runner.filter(|(node, epoch)| state.epoch_alive(*node, *epoch));
+    let mut behind = queues.iter().filter(|queue| state.jobs(&id, queue.queue, JobState::Pending).next().is_some());
+    let problem = behind.find_map(|queue| match queue.queue {
         _ if row.spec.is_disabled => Some("the automation is disabled".to_owned()),
-        Lane::Call if runner(lane).is_none() => {
+        Queue::Call if runner(queue).is_none() => {
             Some(format!("no node with the receiver {} runs it yet", row.spec.call))
         }
-        Lane::Mail if runner(lane).is_none() => Some("no node with a mail server runs it yet".to_owned()),
-        _ => Some(lane.problem.clone()).filter(|problem| !problem.is_empty()),
+        Queue::Mail if runner(queue).is_none() => Some("no node with a mail server runs it yet".to_owned()),
+        _ => Some(queue.problem.clone()).filter(|problem| !problem.is_empty()),
     });
     let next_due = match &row.spec.trigger {
         Trigger::Missing(deadline) if !row.spec.is_disabled => due_times(deadline, wall_ms()).next(),
         _ => None,
     };
-    let next_mail = state.lane(row, Lane::Mail).through + u64::from(row.spec.digest_seconds) * 1_000;
-    let mails_wait = next_mail > wall_ms() && state.jobs(&id, Lane::Mail, JobState::Owed).next().is_some();
+    let next_mail = state.queue(row, Queue::Mail).through + u64::from(row.spec.digest_seconds) * 1_000;
+    let mails_wait = next_mail > wall_ms() && state.jobs(&id, Queue::Mail, JobState::Pending).next().is_some();
     let status = v1::AutomationStatus {
         next_mail_at: if mails_wait { next_mail } else { 0 },
-        runners: std::collections::BTreeSet::from_iter(lanes.iter().filter_map(runner).map(|(node, _)| node.0))
+        runners: std::collections::BTreeSet::from_iter(queues.iter().filter_map(runner).map(|(node, _)| node.0))
             .into_iter()
             .collect(),
-        owed: state.job_count(&id, JobState::Owed),
+        owed: state.job_count(&id, JobState::Pending),
         given_up: state.job_count(&id, JobState::GivenUp),
         missed: state.missed_deadlines(row),
         removed_users: state.removed_users(&row.spec).map(ToString::to_string).collect(),
@@ -64,7 +65,7 @@ pub(super) fn outcome(Notice { at_ms, outcome, report, .. }: Notice) -> v1::Auto
 }
 
 pub(super) fn warn_of_dropped(state: &State, row: &Automation) {
-    if let count @ 1.. = state.job_count(&row.id(), JobState::Owed) {
+    if let count @ 1.. = state.job_count(&row.id(), JobState::Pending) {
         request_context::warn(format!("its owed jobs are dropped: {count}"));
     }
 }
@@ -73,12 +74,12 @@ impl Service {
     pub(super) async fn show_with_outcomes(&self, state: &Arc<State>, row: &Automation) -> v1::Automation {
         let (mut shown, history, id) = (show(state, row), self.bounded_history(), row.id());
         let status = shown.status.get_or_insert_default();
-        let given_up = Lane::WITH_JOBS
+        let given_up = Queue::WITH_JOBS
             .into_iter()
-            .flat_map(|lane| state.jobs(&id, lane, JobState::GivenUp).take(MAX_GIVEN_UP_SHOWN));
+            .flat_map(|queue| state.jobs(&id, queue, JobState::GivenUp).take(MAX_GIVEN_UP_SHOWN));
         status.given_up_jobs =
             std::collections::BTreeSet::from_iter(given_up).into_iter().take(MAX_GIVEN_UP_SHOWN).collect();
-        let mut recent = Lane::ALL.map(|lane| state.lane(row, lane).recent).concat();
+        let mut recent = Queue::ALL.map(|queue| state.queue(row, queue).recent).concat();
         recent.sort_unstable();
         for number in recent.into_iter().rev().take(MAX_RECENT) {
             status

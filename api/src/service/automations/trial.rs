@@ -253,15 +253,15 @@ impl Service {
         let failed = |field, why: &dyn std::fmt::Display| {
             ApiError::new(Code::Conflict, format!("{field}: the trial has failed: {why}"))
         };
-        let (outlets, mut sent) = (self.outlets().map_err(|why| failed("send", &why))?, Vec::new());
+        let (notifier, mut sent) = (self.notifier().map_err(|why| failed("send", &why))?, Vec::new());
         let notice = Notice { at_ms: wall_ms(), outcome: "trial", ..Notice::default() };
         if !row.spec.call.is_empty() {
-            outlets.call(row, &notice).await.map_err(|error| failed("call", &error))?;
+            notifier.call(row, &notice).await.map_err(|error| failed("call", &error))?;
             sent.push(row.spec.call.as_str());
         }
         for address in row.spec.mail.iter().filter(|address| *address != AutomationSpec::THE_USER) {
             let (subject, body) = digest::compose(row, &[&notice], false);
-            outlets
+            notifier
                 .mail(address, &subject, body)
                 .await
                 .map_err(|error| failed("mail", &format!("{address}: {error}")))?;

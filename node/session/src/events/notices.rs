@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_model::event::{Detail, EventKind};
-use flotilla_model::{Automation, AutomationSpec, Event, FileEvent, Lane, Name, OutcomeReport, Trigger, file_of};
+use flotilla_model::{Automation, AutomationSpec, Event, FileEvent, Name, OutcomeReport, Queue, Trigger, file_of};
 
 use super::actions::{ActionId, HookError};
 
@@ -57,9 +57,9 @@ impl Notice {
 
 /// The receivers and the mail server in this node's configuration. A reload may change them at any time.
 #[async_trait]
-pub trait Outlets: Send + Sync + std::fmt::Debug {
-    /// Returns how long a notice of the lane is retried, or `None` if this node cannot deliver it.
-    fn retry_time(&self, spec: &AutomationSpec, lane: Lane) -> Option<Duration>;
+pub trait Notifier: Send + Sync + std::fmt::Debug {
+    /// Returns how long a notice of the queue is retried, or `None` if this node cannot deliver it.
+    fn retry_time(&self, spec: &AutomationSpec, queue: Queue) -> Option<Duration>;
     /// Checks that the receiver exists, and that an automation of the role `owner` may call it.
     fn check_receiver(&self, name: &str, owner: Option<&Name>) -> Result<(), String>;
     /// Checks that mail can be sent, and that it may go to `address`.

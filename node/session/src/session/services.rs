@@ -41,7 +41,7 @@ pub struct CoreConfig {
     /// requests. Zero disables this optimization.
     pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
-    pub outlets: Option<Arc<dyn crate::events::notices::Outlets>>,
+    pub notifier: Option<Arc<dyn crate::events::notices::Notifier>>,
     /// Whether the `upload` hook accepts or refuses a file before it gets its final name.
     pub reviews_uploads: bool,
     /// Whether file events are recorded in the history.
@@ -82,7 +82,7 @@ impl Default for CoreConfig {
             ignore_attributes: false,
             series_gap: Duration::ZERO,
             actions: None,
-            outlets: None,
+            notifier: None,
             reviews_uploads: false,
             file_events: true,
             strict_events: false,

@@ -1,16 +1,16 @@
-//! Owes, claims and ends the jobs of automations (protocol section 23).
+//! Queues, claims and ends the jobs of automations (protocol section 23).
 
 mod job_sets;
 
 use self::job_sets::{add, take};
 use super::{Scope, account, open_session, validate};
-use crate::JobState::{GivenUp, Owed};
-use crate::command::{AutomationCommand, AutomationStep, LaneStep, MAX_JOBS, OpenSession};
+use crate::JobState::{GivenUp, Pending};
+use crate::command::{AutomationCommand, AutomationStep, MAX_JOBS, OpenSession, QueueStep};
 use crate::event::EventKind;
 use crate::table::Row;
 use crate::*;
 
-/// The number of events that a lane lists as its last.
+/// The number of events that a queue lists as its last.
 const MAX_RECENT: usize = 10;
 /// The maximum number of a removed automation's rows that are deleted after one log entry.
 const SWEEP_SLICE: usize = 256;
@@ -24,15 +24,17 @@ pub(super) fn apply(
     let automation = &*scope.state.automation(id).cloned().ok_or_else(missing)?;
     let sender = if let CommandId::Node { node, epoch, .. } = sender { Some((node, epoch)) } else { None };
     match step {
-        AutomationStep::Claim(lane) => {
-            let run = scope.state.lane(automation, *lane);
-            if *lane == Lane::Removed || run.runner.is_some_and(|(node, epoch)| scope.state.epoch_alive(node, epoch)) {
+        AutomationStep::Claim(queue) => {
+            let run = scope.state.queue(automation, *queue);
+            if *queue == Queue::Removed || run.runner.is_some_and(|(node, epoch)| scope.state.epoch_alive(node, epoch))
+            {
                 return Err(overtaken());
             }
-            scope.put(LaneRun { runner: sender, ..run });
+            scope.put(QueueState { runner: sender, ..run });
         }
-        AutomationStep::Run(lane, step) => {
-            let run = Some(scope.state.lane(automation, *lane)).filter(|run| sender.is_some() && run.runner == sender);
+        AutomationStep::Run(queue, step) => {
+            let run =
+                Some(scope.state.queue(automation, *queue)).filter(|run| sender.is_some() && run.runner == sender);
             let mut run = run.ok_or_else(overtaken)?;
             run_step(scope, automation, &mut run, step)?;
             scope.put(run);
@@ -50,7 +52,8 @@ fn follow_rewrite(scope: &mut Scope<'_>, id: &AutomationId, from: u64, to: u64) 
         let of_event = || Some(version_in(&state.history.window.get(&job)?.details)?.inode);
         state.delivered(id, job).rewritten_as.or_else(of_event)
     };
-    let job = state.jobs(id, Lane::Files, Owed).rev().take(SUPERSEDED_WITHIN).find(|job| inode_of(*job) == Some(from));
+    let job =
+        state.jobs(id, Queue::Files, Pending).rev().take(SUPERSEDED_WITHIN).find(|job| inode_of(*job) == Some(from));
     if let Some(job) = job {
         let value = MarkValue::Delivered(Delivered { rewritten_as: Some(to), ..state.delivered(id, job) });
         scope.put(AutomationMark { id: id.clone(), subject: job.to_string(), value });
@@ -61,12 +64,17 @@ fn overtaken() -> Refusal {
     validate::invalid("automation", "another node runs it")
 }
 
-fn run_step(scope: &mut Scope<'_>, automation: &Automation, run: &mut LaneRun, step: &LaneStep) -> Result<(), Refusal> {
+fn run_step(
+    scope: &mut Scope<'_>,
+    automation: &Automation,
+    run: &mut QueueState,
+    step: &QueueStep,
+) -> Result<(), Refusal> {
     match step {
-        LaneStep::Release => run.runner = None,
-        LaneStep::Advance(through) => run.through = run.through.max(*through),
-        LaneStep::Problem(text) => run.problem = validate::shortened(text, 512),
-        LaneStep::Mark { subject, value, report } => {
+        QueueStep::Release => run.runner = None,
+        QueueStep::Advance(through) => run.through = run.through.max(*through),
+        QueueStep::Problem(text) => run.problem = validate::shortened(text, 512),
+        QueueStep::Mark { subject, value, report } => {
             if !is_news(scope.state.automation_mark(&run.id, subject), value.as_ref()) {
                 return Ok(());
             }
@@ -76,15 +84,15 @@ fn run_step(scope: &mut Scope<'_>, automation: &Automation, run: &mut LaneRun, s
             }
             report.iter().for_each(|report| record(scope, automation, run, OutcomeReport::clone(report)));
         }
-        LaneStep::Finish { jobs, .. } if jobs.len() > MAX_JOBS => return Err(validate::invalid("jobs", "too many")),
-        LaneStep::Finish { jobs, report } => {
-            let jobs = take(scope, &run.id, run.lane, Owed, jobs);
+        QueueStep::Finish { jobs, .. } if jobs.len() > MAX_JOBS => return Err(validate::invalid("jobs", "too many")),
+        QueueStep::Finish { jobs, report } => {
+            let jobs = take(scope, &run.id, run.queue, Pending, jobs);
             let Some(&job) = jobs.first() else { return Ok(()) };
             run.problem.clear();
             if report.outcome.is_failure() {
-                add(scope, &run.id, run.lane, GivenUp, &jobs);
+                add(scope, &run.id, run.queue, GivenUp, &jobs);
             } else {
-                forget_progress(scope, &run.id, run.lane, &jobs);
+                forget_progress(scope, &run.id, run.queue, &jobs);
             }
             if report.outcome == Outcome::Mailed {
                 run.through = scope.wall.0;
@@ -111,21 +119,21 @@ fn is_news(old: Option<&MarkValue>, new: Option<&MarkValue>) -> bool {
     }
 }
 
-fn forget_progress(scope: &mut Scope<'_>, id: &AutomationId, lane: Lane, jobs: &[u64]) {
-    for job in jobs.iter().filter(|_| lane == Lane::Files) {
+fn forget_progress(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) {
+    for job in jobs.iter().filter(|_| queue == Queue::Files) {
         scope.beside_budget(|scope| scope.remove::<AutomationMark>(&(id.clone(), job.to_string())));
     }
 }
 
-/// Adds an outcome to the history, and owes the notices that it needs.
-fn record(scope: &mut Scope<'_>, automation: &Automation, run: &mut LaneRun, report: OutcomeReport) {
-    let is_silent = report.outcome == Outcome::OnTime || matches!(run.lane, Lane::Call | Lane::Mail);
+/// Adds an outcome to the history, and queues the notices that it needs.
+fn record(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, report: OutcomeReport) {
+    let is_silent = report.outcome == Outcome::OnTime || matches!(run.queue, Queue::Call | Queue::Mail);
     emit(scope, automation, report);
     let number = scope.state.last_event_number();
     run.recent.insert(0, number);
     run.recent.truncate(MAX_RECENT);
-    for lane in automation.spec.notice_lanes().filter(|_| !is_silent) {
-        owe(scope, automation, lane, number);
+    for queue in automation.spec.notice_queues().filter(|_| !is_silent) {
+        enqueue(scope, automation, queue, number);
     }
 }
 
@@ -135,8 +143,8 @@ fn emit(scope: &mut Scope<'_>, automation: &Automation, report: OutcomeReport) {
     scope.event_with(fact, automation.spec.owner.as_ref(), Vec::new());
 }
 
-fn owe(scope: &mut Scope<'_>, automation: &Automation, lane: Lane, job: u64) {
-    if !add(scope, &automation.id(), lane, Owed, &[job]) {
+fn enqueue(scope: &mut Scope<'_>, automation: &Automation, queue: Queue, job: u64) {
+    if !add(scope, &automation.id(), queue, Pending, &[job]) {
         let (outcome, reason) = (Outcome::Undelivered, "too many jobs are owed".into());
         let report = OutcomeReport { outcome, job, count: 1, reason, ..OutcomeReport::default() };
         scope.beside_budget(|scope| emit(scope, automation, report));
@@ -146,18 +154,18 @@ fn owe(scope: &mut Scope<'_>, automation: &Automation, lane: Lane, job: u64) {
 /// Resends or dismisses given-up jobs.
 fn reopen(scope: &mut Scope<'_>, automation: &Automation, wanted: &[u64], outcome: Outcome) -> Result<(), Refusal> {
     let id = &automation.id();
-    let all = Lane::WITH_JOBS.map(|lane| Vec::from_iter(scope.state.jobs(id, lane, GivenUp)));
+    let all = Queue::WITH_JOBS.map(|queue| Vec::from_iter(scope.state.jobs(id, queue, GivenUp)));
     if let Some(job) = wanted.iter().find(|job| all.iter().all(|jobs| jobs.binary_search(job).is_err())) {
         return Err(Refusal::NameNotFound { name: format!("given-up job {job}") });
     }
     let mut count = 0;
-    for (lane, all) in Lane::WITH_JOBS.into_iter().zip(&all) {
-        let jobs = take(scope, id, lane, GivenUp, if wanted.is_empty() { all } else { wanted });
+    for (queue, all) in Queue::WITH_JOBS.into_iter().zip(&all) {
+        let jobs = take(scope, id, queue, GivenUp, if wanted.is_empty() { all } else { wanted });
         count += jobs.len() as u64;
         if outcome == Outcome::Resent {
-            add(scope, id, lane, Owed, &jobs);
+            add(scope, id, queue, Pending, &jobs);
         } else {
-            forget_progress(scope, id, lane, &jobs);
+            forget_progress(scope, id, queue, &jobs);
         }
     }
     if count > 0 {
@@ -166,30 +174,31 @@ fn reopen(scope: &mut Scope<'_>, automation: &Automation, wanted: &[u64], outcom
     Ok(())
 }
 
-/// Owes a job to each automation that the event `number` matches.
+/// Queues a job for each automation that the event `number` matches.
 pub(super) fn file_event(scope: &mut Scope<'_>, number: u64, event: &FileEvent, details: &[event::Detail]) {
     for automation in scope.state.automations_of(event, details).iter().filter(|row| !row.spec.trigger.is_timed()) {
         let has_files = automation.spec.destinations().next().is_some();
-        let notices = automation.spec.notice_lanes().filter(|_| !has_files);
-        for lane in notices.chain(has_files.then_some(Lane::Files)) {
-            let superseded = superseded(scope.state, automation, lane, number);
-            take(scope, &automation.id(), lane, Owed, superseded.as_slice());
-            forget_progress(scope, &automation.id(), lane, superseded.as_slice());
-            owe(scope, automation, lane, number);
+        let notices = automation.spec.notice_queues().filter(|_| !has_files);
+        for queue in notices.chain(has_files.then_some(Queue::Files)) {
+            let superseded = superseded(scope.state, automation, queue, number);
+            take(scope, &automation.id(), queue, Pending, superseded.as_slice());
+            forget_progress(scope, &automation.id(), queue, superseded.as_slice());
+            enqueue(scope, automation, queue, number);
         }
     }
 }
 
 /// Returns the waiting job whose place the event `number` takes.
-fn superseded(state: &State, automation: &Automation, lane: Lane, number: u64) -> Option<u64> {
+fn superseded(state: &State, automation: &Automation, queue: Queue, number: u64) -> Option<u64> {
     let (id, spec, event) = (automation.id(), &automation.spec, |number| state.history.window.get(&number));
-    let (later, begun) = (event(number)?, if lane == Lane::Files { state.lane(automation, lane).through } else { 0 });
-    let newest = state.jobs(&id, lane, Owed).rev().take(SUPERSEDED_WITHIN).map_while(event);
+    let (later, begun) =
+        (event(number)?, if queue == Queue::Files { state.queue(automation, queue).through } else { 0 });
+    let newest = state.jobs(&id, queue, Pending).rev().take(SUPERSEDED_WITHIN).map_while(event);
     let mut waiting = newest.take_while(|earlier| earlier.number > begun && later.wall.0 < spec.due_at(earlier));
     waiting.find(|earlier| spec.supersedes(later, earlier)).map(|earlier| earlier.number)
 }
 
-/// Owes a job for the newest event, which says that events of this session may be missing.
+/// Queues a job for the newest event, which says that events of this session may be missing.
 pub(super) fn events_in_doubt(scope: &mut Scope<'_>, session: &Session) {
     let is_own_job = session.protocol == AutomationSpec::PROTOCOL;
     let Some(user) = scope.state.users.get(&session.username).filter(|_| !is_own_job) else { return };
@@ -199,7 +208,7 @@ pub(super) fn events_in_doubt(scope: &mut Scope<'_>, session: &Session) {
     let near = scope.state.automations_near(user).filter(|row| can_fire(&row.spec) && row.spec.selects(user));
     let number = scope.state.last_event_number();
     for automation in Vec::from_iter(near.cloned()) {
-        owe(scope, &automation, Lane::Files, number);
+        enqueue(scope, &automation, Queue::Files, number);
     }
 }
 
@@ -217,14 +226,19 @@ pub(super) fn open_session(scope: &mut Scope<'_>, id: SessionId, command: &OpenS
 
 /// Deletes a batch of the rows that a removed automation has left.
 pub(super) fn sweep(scope: &mut Scope<'_>) {
-    let Some(removed) = scope.state.lane_runs.first().filter(|run| run.lane == Lane::Removed).cloned() else { return };
+    let Some(removed) = scope.state.queue_states.first().filter(|run| run.queue == Queue::Removed).cloned() else {
+        return;
+    };
     let (id, state) = (&removed.id, &*scope.state);
-    let sets = Lane::WITH_JOBS.into_iter().flat_map(|lane| [(lane, Owed), (lane, GivenUp)]);
-    let blocks = sets.flat_map(|(lane, jobs)| state.job_blocks_of(id, lane, jobs));
+    let sets = Queue::WITH_JOBS.into_iter().flat_map(|queue| [(queue, Pending), (queue, GivenUp)]);
+    let blocks = sets.flat_map(|(queue, jobs)| state.job_blocks_of(id, queue, jobs));
     let blocks = Vec::from_iter(blocks.take(SWEEP_SLICE).map(|block| block.key()));
     let marks = Vec::from_iter(state.automation_marks(id).take(SWEEP_SLICE - blocks.len()).map(|mark| mark.key()));
     if blocks.is_empty() && marks.is_empty() {
-        Lane::ALL.into_iter().chain([Lane::Removed]).for_each(|lane| _ = scope.remove::<LaneRun>(&(lane, id.clone())));
+        Queue::ALL
+            .into_iter()
+            .chain([Queue::Removed])
+            .for_each(|queue| _ = scope.remove::<QueueState>(&(queue, id.clone())));
     }
     blocks.iter().for_each(|key| _ = scope.remove::<JobBlock>(key));
     marks.iter().for_each(|key| _ = scope.remove::<AutomationMark>(key));
@@ -235,7 +249,7 @@ impl State {
     pub(crate) fn stop_automations(&mut self) {
         let stopped = |row: &Automation| AutomationSpec { is_disabled: true, ..row.spec.clone() };
         self.automations = self.automations.rewritten(|row| Some(Automation { spec: stopped(row), ..row.clone() }));
-        self.lane_runs = self.lane_runs.rewritten(|run| Some(LaneRun { runner: None, ..run.clone() }));
+        self.queue_states = self.queue_states.rewritten(|run| Some(QueueState { runner: None, ..run.clone() }));
         for block in std::mem::take(&mut self.job_blocks).rows() {
             let key = (block.key.0.clone(), block.key.1, GivenUp, block.key.3);
             let bits = block.bits | self.job_blocks.get(&key).map_or(0, |other| other.bits);

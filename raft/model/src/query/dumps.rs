@@ -43,7 +43,7 @@ impl State {
             visits: _,
             // These belong to the automations.
             job_blocks: _,
-            lane_runs: _,
+            queue_states: _,
             automation_marks: _,
             former_deliveries: _,
             // These belong to the import sources.

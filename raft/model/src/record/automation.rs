@@ -126,11 +126,11 @@ impl AutomationSpec {
         self.copy_to.iter().chain(&self.move_to)
     }
 
-    /// Returns the lanes that deliver its notices.
-    pub fn notice_lanes(&self) -> impl Iterator<Item = Lane> + use<> {
-        [(Lane::Call, self.call.is_empty()), (Lane::Mail, self.mail.is_empty())]
+    /// Returns the queues that deliver its notices.
+    pub fn notice_queues(&self) -> impl Iterator<Item = Queue> + use<> {
+        [(Queue::Call, self.call.is_empty()), (Queue::Mail, self.mail.is_empty())]
             .into_iter()
-            .filter_map(|(lane, is_unused)| (!is_unused).then_some(lane))
+            .filter_map(|(queue, is_unused)| (!is_unused).then_some(queue))
     }
 
     /// Returns the keys under which the index lists the automation. Each user that it selects has one of them.

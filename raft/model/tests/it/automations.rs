@@ -1,6 +1,6 @@
 //! Tests that an event makes exactly one job for each automation, and that each outcome is recorded once.
 
-use flotilla_model::JobState::{GivenUp, Owed};
+use flotilla_model::JobState::{GivenUp, Pending};
 use flotilla_model::command::*;
 use flotilla_model::event::{Detail, EventKind};
 use flotilla_model::*;
@@ -48,11 +48,11 @@ fn step(world: &mut World, node: u64, id: &AutomationId, step: AutomationStep) -
 
 pub fn finish(job: u64, outcome: Outcome) -> AutomationStep {
     let report = OutcomeReport { outcome, ..Default::default() };
-    AutomationStep::Run(Lane::Files, LaneStep::Finish { jobs: vec![job], report: report.into() })
+    AutomationStep::Run(Queue::Files, QueueStep::Finish { jobs: vec![job], report: report.into() })
 }
 
-fn jobs(world: &World, id: &AutomationId, lane: Lane, state: JobState) -> Vec<u64> {
-    world.state.jobs(id, lane, state).collect()
+fn jobs(world: &World, id: &AutomationId, queue: Queue, state: JobState) -> Vec<u64> {
+    world.state.jobs(id, queue, state).collect()
 }
 
 #[test]
@@ -68,35 +68,35 @@ fn a_file_fires_once_whatever_names_it_has_had() {
         arrival(session, None, "/inbox/c.csv", 4),
         arrival(session, None, "/in/x.csv", 5),
     ]);
-    assert_eq!(jobs(&world, &id, Lane::Files, Owed), [events[1], events[3], events[4]]);
+    assert_eq!(jobs(&world, &id, Queue::Files, Pending), [events[1], events[3], events[4]]);
 
     // A job that may have begun is not superseded.
-    step(&mut world, 1, &id, AutomationStep::Claim(Lane::Files)).unwrap();
-    step(&mut world, 1, &id, AutomationStep::Run(Lane::Files, LaneStep::Advance(events[4]))).unwrap();
+    step(&mut world, 1, &id, AutomationStep::Claim(Queue::Files)).unwrap();
+    step(&mut world, 1, &id, AutomationStep::Run(Queue::Files, QueueStep::Advance(events[4]))).unwrap();
     world.record_files(vec![arrival(session, Some("/in/a.csv"), "/in/d.csv", 3)]);
-    assert_eq!(world.state.job_count(&id, Owed), 4);
+    assert_eq!(world.state.job_count(&id, Pending), 4);
 }
 
 #[test]
-fn only_the_runner_ends_a_job_and_its_notice_is_owed_once() {
+fn only_the_runner_ends_a_job_and_its_notice_is_pending_once() {
     let (mut world, session) = logged_in(level::AUTOMATIONS);
     let id = add(&mut world, "a", moves());
     let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
-    step(&mut world, 2, &id, AutomationStep::Claim(Lane::Files)).unwrap();
-    assert!(step(&mut world, 1, &id, AutomationStep::Claim(Lane::Files)).is_err());
+    step(&mut world, 2, &id, AutomationStep::Claim(Queue::Files)).unwrap();
+    assert!(step(&mut world, 1, &id, AutomationStep::Claim(Queue::Files)).is_err());
     assert!(step(&mut world, 1, &id, finish(job, Outcome::Moved)).is_err());
     let late = world.id(2);
     world.expire(2).unwrap();
-    step(&mut world, 1, &id, AutomationStep::Claim(Lane::Files)).unwrap();
+    step(&mut world, 1, &id, AutomationStep::Claim(Queue::Files)).unwrap();
     assert!(world.run_as(late, command(&id, finish(job, Outcome::Moved))).is_err());
     for _ in 0..2 {
         step(&mut world, 1, &id, finish(job, Outcome::Gone)).unwrap();
     }
-    assert_eq!(jobs(&world, &id, Lane::Call, Owed), [world.state.last_event_number()]);
-    assert_eq!(jobs(&world, &id, Lane::Files, GivenUp), [job]);
+    assert_eq!(jobs(&world, &id, Queue::Call, Pending), [world.state.last_event_number()]);
+    assert_eq!(jobs(&world, &id, Queue::Files, GivenUp), [job]);
     assert!(world.run(command(&id, AutomationStep::Resend(vec![job, job + 1]))).is_err());
     world.run(command(&id, AutomationStep::Resend(Vec::new()))).unwrap();
-    assert_eq!((jobs(&world, &id, Lane::Files, Owed), world.state.job_count(&id, GivenUp)), (vec![job], 0));
+    assert_eq!((jobs(&world, &id, Queue::Files, Pending), world.state.job_count(&id, GivenUp)), (vec![job], 0));
 }
 
 #[test]
@@ -105,26 +105,26 @@ fn a_session_in_doubt_makes_a_job_and_a_removed_automation_leaves_nothing() {
     let id = add(&mut world, "a", moves());
     world.expire(1).unwrap();
     let doubt = world.last.events.iter().find(|event| matches!(event.fact, EventKind::FileEventsInDoubt { .. }));
-    assert_eq!(jobs(&world, &id, Lane::Files, Owed), [doubt.unwrap().number]);
+    assert_eq!(jobs(&world, &id, Queue::Files, Pending), [doubt.unwrap().number]);
     world.run(AutomationSpec::delete(Delete { name: kept("a"), expected_revision: None })).unwrap();
     let again = add(&mut world, "a", moves());
-    assert_eq!((world.state.job_count(&id, Owed), world.state.job_count(&again, Owed)), (0, 0));
+    assert_eq!((world.state.job_count(&id, Pending), world.state.job_count(&again, Pending)), (0, 0));
 }
 
 #[test]
 fn a_due_time_is_judged_once_and_can_then_become_late() {
     let (mut world, _) = logged_in(level::AUTOMATIONS);
     let id = add(&mut world, "a", AutomationSpec { move_to: None, trigger: deadline(&[360], 12), ..moves() });
-    step(&mut world, 1, &id, AutomationStep::Claim(Lane::Clock)).unwrap();
+    step(&mut world, 1, &id, AutomationStep::Claim(Queue::Clock)).unwrap();
     use Outcome::{Late, Missing, OnTime};
     for (due, outcome, notices) in
         [(1, Missing, 1), (1, Missing, 1), (1, Late, 2), (1, Late, 2), (2, OnTime, 2), (2, Late, 2)]
     {
         let (value, report) =
             (MarkValue::Verdict { due, late_until: 9, outcome }, OutcomeReport { outcome, ..Default::default() });
-        let mark = LaneStep::Mark { subject: "demo".into(), value: Some(value), report: Some(report.into()) };
-        step(&mut world, 1, &id, AutomationStep::Run(Lane::Clock, mark)).unwrap();
-        assert_eq!(world.state.job_count(&id, Owed), notices, "{due} {outcome:?}");
+        let mark = QueueStep::Mark { subject: "demo".into(), value: Some(value), report: Some(report.into()) };
+        step(&mut world, 1, &id, AutomationStep::Run(Queue::Clock, mark)).unwrap();
+        assert_eq!(world.state.job_count(&id, Pending), notices, "{due} {outcome:?}");
     }
 }
 
@@ -189,5 +189,5 @@ fn a_restore_disables_automations_and_gives_their_jobs_up() {
     world.record_files(vec![arrival(session, None, "/in/a", 1)]);
     let state = world.state.restored("new", &Default::default(), put_node(1), WallTime(world.wall)).unwrap();
     assert!(state.automation(&id).unwrap().spec.is_disabled);
-    assert_eq!((state.job_count(&id, Owed), state.job_count(&id, GivenUp)), (0, 1));
+    assert_eq!((state.job_count(&id, Pending), state.job_count(&id, GivenUp)), (0, 1));
 }

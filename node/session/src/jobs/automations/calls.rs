@@ -29,5 +29,5 @@ async fn call(run: &Run, automation: &Automation, event: &Event) -> Result<(), H
         let cause = run.core.services.history().get(&run.state(), notice.report.job).await;
         notice.cause = cause.and_then(|cause| cause.file().cloned());
     }
-    run.outlets().map_err(HookError::Failed)?.call(automation, &notice).await
+    run.notifier().map_err(HookError::Failed)?.call(automation, &notice).await
 }

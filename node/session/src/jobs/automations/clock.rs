@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_model::command::LaneStep;
+use flotilla_model::command::QueueStep;
 use flotilla_model::{Automation, Deadline, MarkValue, Outcome, OutcomeReport, Trigger};
 use tokio::time::{Instant, sleep};
 
@@ -26,10 +26,10 @@ const NOBODY: &str = "";
 
 pub(super) async fn work(run: &Run) {
     let (mut walked, mut searched_through) = (None, 0);
-    while let Some((automation, lane)) = run.current() {
+    while let Some((automation, queue)) = run.current() {
         if let Trigger::Missing(deadline) = &automation.spec.trigger {
             find_late(run, &automation, &mut searched_through).await;
-            if judge_overdue(run, &automation, deadline, lane.through).await {
+            if judge_overdue(run, &automation, deadline, queue.through).await {
                 searched_through = 0;
             }
         } else if walked
@@ -43,7 +43,7 @@ pub(super) async fn work(run: &Run) {
 }
 
 async fn mark(run: &Run, subject: &str, value: Option<MarkValue>, report: Option<OutcomeReport>) -> bool {
-    run.step(LaneStep::Mark { subject: subject.to_owned(), value, report: report.map(Box::new) }).await
+    run.step(QueueStep::Mark { subject: subject.to_owned(), value, report: report.map(Box::new) }).await
 }
 
 /// Judges the due times after `through` that have passed, and returns whether there were any.
@@ -92,7 +92,7 @@ async fn judge_overdue(run: &Run, automation: &Automation, deadline: &Deadline, 
                 mark(run, old, None, None).await;
             }
         }
-        run.step(LaneStep::Advance(due)).await;
+        run.step(QueueStep::Advance(due)).await;
     }
     true
 }

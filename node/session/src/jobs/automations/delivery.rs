@@ -6,7 +6,7 @@ mod rights;
 mod source;
 mod target;
 
-use flotilla_model::command::LaneStep;
+use flotilla_model::command::QueueStep;
 use flotilla_model::{Automation, Delivered, Destination, Event, FileVerb, MarkValue, Outcome};
 use flotilla_vfs::{GuardRef, VfsError};
 
@@ -138,7 +138,7 @@ impl Delivery<'_> {
 
     async fn log_progress(&self) -> Result<(), Stop> {
         let (subject, value) = (self.event.number.to_string(), Some(MarkValue::Delivered(self.done.clone())));
-        let is_logged = self.run.step(LaneStep::Mark { subject, value, report: None }).await;
+        let is_logged = self.run.step(QueueStep::Mark { subject, value, report: None }).await;
         if is_logged { Ok(()) } else { Err(Stop::Passing("another node runs the automation".into())) }
     }
 }

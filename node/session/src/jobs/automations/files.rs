@@ -1,10 +1,10 @@
-//! The lane that copies and moves files. Its jobs share one session for each user.
+//! The queue that copies and moves files. Its jobs share one session for each user.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flotilla_model::command::LaneStep;
+use flotilla_model::command::QueueStep;
 use flotilla_model::{Automation, AutomationSpec, Event, Outcome, OutcomeReport, User, Username};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
@@ -31,7 +31,7 @@ pub(super) struct Files {
 
 impl Files {
     pub fn new(run: &Run) -> Files {
-        let begun_before = run.current().map_or(u64::MAX, |(_, lane)| lane.through);
+        let begun_before = run.current().map_or(u64::MAX, |(_, queue)| queue.through);
         Files { begun_before, begun: Mutex::default(), sessions: Mutex::default() }
     }
 
@@ -56,11 +56,11 @@ impl Files {
         let job = event.number;
         // From here on no arrival supersedes the job, and every later attempt knows that it is a retry.
         let is_begun =
-            run.current().is_some_and(|(_, lane)| lane.through >= job) || run.step(LaneStep::Advance(job)).await;
+            run.current().is_some_and(|(_, queue)| queue.through >= job) || run.step(QueueStep::Advance(job)).await;
         if !is_begun {
             return Err("another node runs the automation".into());
         }
-        if !run.is_owed(job) {
+        if !run.is_pending(job) {
             // An arrival has superseded the job, so apply ignores the report.
             return Ok(about(event));
         }

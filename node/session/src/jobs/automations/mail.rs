@@ -53,17 +53,17 @@ struct Outbox {
 }
 
 pub(super) async fn work(run: &Run) {
-    let Some((_, lane)) = run.current() else { return };
+    let Some((_, queue)) = run.current() else { return };
     let (mut outbox, mut busy_at) = (Outbox::default(), Instant::now());
     while let Some((automation, _)) = run.current().filter(|_| busy_at.elapsed() < IDLE_TIME) {
         let digest_ms = u64::from(automation.spec.digest_seconds) * 1_000;
         // It is unknown whom an earlier runner has mailed, so all wait.
-        if wall_time().0 >= lane.through + digest_ms {
+        if wall_time().0 >= queue.through + digest_ms {
             outbox.load(run, &automation).await;
             outbox.send(run, &automation, digest_ms).await;
             outbox.settle(run).await;
         }
-        busy_at = if super::has_jobs(&run.state(), &run.id, run.lane) { Instant::now() } else { busy_at };
+        busy_at = if super::has_jobs(&run.state(), &run.id, run.queue) { Instant::now() } else { busy_at };
         sleep(TICK).await;
     }
 }
@@ -71,7 +71,7 @@ pub(super) async fn work(run: &Run) {
 impl Outbox {
     async fn load(&mut self, run: &Run, automation: &Automation) {
         let (state, history) = (run.state(), run.core.services.history());
-        let mut new = BTreeSet::from_iter(state.jobs(&run.id, run.lane, JobState::Owed).take(MAX_JOBS));
+        let mut new = BTreeSet::from_iter(state.jobs(&run.id, run.queue, JobState::Pending).take(MAX_JOBS));
         let is_unchanged = std::mem::replace(&mut self.revision, automation.revision) == automation.revision;
         self.jobs.retain(|job, _| is_unchanged && new.remove(job));
         let mut missing = Vec::new();
@@ -106,7 +106,7 @@ impl Outbox {
             let notices = Vec::from_iter(jobs.iter().map(|job| &self.jobs[job].notice));
             let (subject, body) = compose(automation, &notices, to.is_user);
             let sent =
-                async { run.outlets().map_err(HookError::Failed)?.mail(&to.address, &subject, body).await }.await;
+                async { run.notifier().map_err(HookError::Failed)?.mail(&to.address, &subject, body).await }.await;
             let is_passing = matches!(sent, Err(HookError::Unreachable(_) | HookError::TimedOut(_)));
             let refusal = sent.err().map(|error| format!("{error} (to {})", to.address));
             let pause = self.pauses.entry(to.clone()).or_default();

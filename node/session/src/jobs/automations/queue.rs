@@ -1,4 +1,4 @@
-//! Works on the jobs of a lane, several at a time, with the retries of hook calls.
+//! Works on the jobs of a queue, several at a time, with the retries of hook calls.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ const TICK: Duration = Duration::from_millis(200);
 const MAX_SCHEDULED: usize = 10_000;
 pub(super) const NO_EVENT: &str = "no reachable archive has its event";
 
-/// The work of one lane.
+/// The work of one queue.
 pub(super) trait Worker: Sync {
     /// The outcome of a job whose retries have run out.
     const GIVEN_UP: Outcome;
@@ -34,7 +34,7 @@ pub(super) trait Worker: Sync {
     fn tidy(&self) {}
 }
 
-/// Returns when the lane has been idle for a while, or this node may not go on.
+/// Returns when the queue has been idle for a while, or this node may not go on.
 pub(super) async fn work<W: Worker>(run: &Run, worker: &W) {
     let (mut schedule, mut running) = (Schedule::new(run.retry_time.unwrap_or_default()), FuturesUnordered::new());
     let (mut ticks, mut busy_at) = (interval(TICK), Instant::now());
@@ -52,7 +52,7 @@ pub(super) async fn work<W: Worker>(run: &Run, worker: &W) {
                 }
             },
             _ = ticks.tick() => {
-                let owed = Vec::from_iter(run.state().jobs(&run.id, run.lane, JobState::Owed).take(MAX_SCHEDULED));
+                let owed = Vec::from_iter(run.state().jobs(&run.id, run.queue, JobState::Pending).take(MAX_SCHEDULED));
                 busy_at = if owed.is_empty() { busy_at } else { Instant::now() };
                 schedule.update(owed.into_iter().map(|job| (job, Duration::ZERO)));
                 worker.tidy();
@@ -96,12 +96,12 @@ async fn attempt(run: &Run, worker: &impl Worker, job: u64) -> Verdict {
     }
 }
 
-/// Waits until the job may begin. Returns `None` if it is no longer owed.
+/// Waits until the job may begin. Returns `None` if it is no longer pending.
 async fn await_due(run: &Run, event: &Event) -> Option<Arc<Automation>> {
     loop {
         let (automation, _) = run.current()?;
         match automation.spec.due_at(event).saturating_sub(wall_time().0) {
-            0 => return run.is_owed(event.number).then_some(automation),
+            0 => return run.is_pending(event.number).then_some(automation),
             left => sleep(Duration::from_millis(left.min(1_000))).await,
         }
     }

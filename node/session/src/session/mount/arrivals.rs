@@ -2,7 +2,7 @@
 
 use flotilla_model::command::{AutomationCommand, AutomationStep};
 use flotilla_model::event::Detail;
-use flotilla_model::{Command, FileVersion, JobState, Lane};
+use flotilla_model::{Command, FileVersion, JobState, Queue};
 use flotilla_vfs::{FileKind, FileStat, InodeName};
 
 use super::Mount;
@@ -47,7 +47,7 @@ impl Mount {
     pub(crate) async fn report_rewrite(&self, from: InodeName, to: InodeName) -> Result<(), FileError> {
         let (state, user) = (self.session.state(), self.session.user_record()?);
         for id in Vec::from_iter(state.automations_near(&user).map(|automation| automation.id())) {
-            if state.jobs(&id, Lane::Files, JobState::Owed).next().is_some() {
+            if state.jobs(&id, Queue::Files, JobState::Pending).next().is_some() {
                 let step = AutomationStep::Rewritten { from: from.inode, to: to.inode };
                 self.session.submit(Command::Automation(Box::new(AutomationCommand { id, step }))).await?;
             }

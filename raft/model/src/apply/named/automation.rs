@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::{RecordRules, display_name};
 use crate::apply::validate::{self, invalid};
 use crate::apply::{Scope, reused_names};
-use crate::{AutomationSpec, Deadline, Destination, FolderSpec, GroupSpec, Lane, LaneRun, Name, NodeId};
+use crate::{AutomationSpec, Deadline, Destination, FolderSpec, GroupSpec, Name, NodeId, Queue, QueueState};
 use crate::{RecordKind, Refusal, RoleSpec, Selector, State, Trigger, rights};
 
 const MAX_AUTOMATIONS: usize = 1_000;
@@ -41,7 +41,7 @@ impl RecordRules for AutomationSpec {
             to.iter().try_for_each(|to| self.check_destination(field, to))?;
         }
         require(self.copy_to.is_none() || self.copy_to != self.move_to, "move_to", "it is the same as copy_to")?;
-        let has_step = self.destinations().next().is_some() || self.notice_lanes().next().is_some();
+        let has_step = self.destinations().next().is_some() || self.notice_queues().next().is_some();
         require(has_step, "mail", "an automation needs a step: copy_to, move_to, mail or call")?;
         require(self.after_seconds <= 3_600, "after_seconds", "it is more than an hour")?;
         require((60..=86_400).contains(&self.digest_seconds), "digest_seconds", "give a minute to a day")?;
@@ -78,10 +78,10 @@ impl RecordRules for AutomationSpec {
         reused_names::reserve_for_automation(scope, before);
 
         match after {
-            None => scope.put(scope.state.lane(&row, Lane::Removed)),
+            None => scope.put(scope.state.queue(&row, Queue::Removed)),
             // A deadline counts only if it was in force at its time.
             Some(after) if before.is_disabled || before.trigger != after.trigger => {
-                scope.put(LaneRun { through: scope.wall.0, ..scope.state.lane(&row, Lane::Clock) });
+                scope.put(QueueState { through: scope.wall.0, ..scope.state.queue(&row, Queue::Clock) });
             }
             Some(_) => {}
         }

@@ -1,4 +1,4 @@
-//! What an automation owes, who works on it, and what came of it.
+//! The jobs of an automation, who works on them, and their outcomes.
 //!
 //! A job is named by the number of its event, and is one bit. Its runner reads the event from the history.
 
@@ -16,7 +16,7 @@ pub struct AutomationId(pub Name, pub LogIndex);
 
 /// A part of an automation's work. Each has a runner of its own, so a dead receiver holds up no move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Lane {
+pub enum Queue {
     /// Stands for a removed automation whose rows are not yet swept.
     Removed,
     /// Copies and moves, and the sessions whose events are in doubt.
@@ -27,9 +27,9 @@ pub enum Lane {
     Clock,
 }
 
-impl Lane {
-    pub const WITH_JOBS: [Lane; 3] = [Lane::Files, Lane::Call, Lane::Mail];
-    pub const ALL: [Lane; 4] = [Lane::Files, Lane::Call, Lane::Mail, Lane::Clock];
+impl Queue {
+    pub const WITH_JOBS: [Queue; 3] = [Queue::Files, Queue::Call, Queue::Mail];
+    pub const ALL: [Queue; 4] = [Queue::Files, Queue::Call, Queue::Mail, Queue::Clock];
 
     pub fn word(self) -> &'static str {
         ["removed", "files", "call", "mail", "clock"][self as usize]
@@ -38,11 +38,11 @@ impl Lane {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum JobState {
-    Owed,
+    Pending,
     GivenUp,
 }
 
-/// The jobs of one lane and state among 128 consecutive event numbers. A block without jobs is not stored.
+/// The jobs of one queue and state among 128 consecutive event numbers. A block without jobs is not stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JobBlock {
     pub key: JobBlockKey,
@@ -50,14 +50,14 @@ pub(crate) struct JobBlock {
 }
 
 /// The last part is the event number of the lowest bit.
-pub(crate) type JobBlockKey = (AutomationId, Lane, JobState, u64);
+pub(crate) type JobBlockKey = (AutomationId, Queue, JobState, u64);
 
 impl JobBlock {
     const SIZE: u64 = u128::BITS as u64;
 
     /// Returns the block with `job` as its only member.
-    pub fn of(id: &AutomationId, lane: Lane, state: JobState, job: u64) -> Self {
-        JobBlock { key: (id.clone(), lane, state, job - job % Self::SIZE), bits: 1 << (job % Self::SIZE) }
+    pub fn of(id: &AutomationId, queue: Queue, state: JobState, job: u64) -> Self {
+        JobBlock { key: (id.clone(), queue, state, job - job % Self::SIZE), bits: 1 << (job % Self::SIZE) }
     }
 
     pub fn members(&self) -> impl DoubleEndedIterator<Item = u64> + use<> {
@@ -66,11 +66,11 @@ impl JobBlock {
     }
 }
 
-/// The state of one lane.
+/// The state of one queue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneRun {
+pub struct QueueState {
     pub id: AutomationId,
-    pub lane: Lane,
+    pub queue: Queue,
     pub runner: Option<(NodeId, Epoch)>,
     /// For files, the newest job that may have begun. For mail, the time of the last one. For the clock, the last due
     /// time that was judged.
@@ -177,30 +177,30 @@ impl State {
         self.automations.get(&id.0).filter(|row| row.incarnation == id.1)
     }
 
-    /// Returns the jobs of one lane and state, oldest first.
-    pub fn jobs(&self, id: &AutomationId, lane: Lane, state: JobState) -> impl DoubleEndedIterator<Item = u64> {
-        self.job_blocks_of(id, lane, state).flat_map(|block| block.members())
+    /// Returns the jobs of one queue and state, oldest first.
+    pub fn jobs(&self, id: &AutomationId, queue: Queue, state: JobState) -> impl DoubleEndedIterator<Item = u64> {
+        self.job_blocks_of(id, queue, state).flat_map(|block| block.members())
     }
 
     pub fn job_count(&self, id: &AutomationId, state: JobState) -> u64 {
-        let blocks = Lane::WITH_JOBS.into_iter().flat_map(|lane| self.job_blocks_of(id, lane, state));
+        let blocks = Queue::WITH_JOBS.into_iter().flat_map(|queue| self.job_blocks_of(id, queue, state));
         blocks.map(|block| u64::from(block.bits.count_ones())).sum()
     }
 
     pub(crate) fn job_blocks_of<'a>(
         &'a self,
         id: &AutomationId,
-        lane: Lane,
+        queue: Queue,
         state: JobState,
     ) -> impl DoubleEndedIterator<Item = &'a Arc<JobBlock>> + use<'a> {
-        self.job_blocks.range((id.clone(), lane, state, 0)..=(id.clone(), lane, state, u64::MAX))
+        self.job_blocks.range((id.clone(), queue, state, 0)..=(id.clone(), queue, state, u64::MAX))
     }
 
-    /// Returns the state of a lane. One that has never run has judged all that came before its automation.
-    pub fn lane(&self, automation: &Automation, lane: Lane) -> LaneRun {
-        let (id, through) = (automation.id(), if lane == Lane::Clock { automation.created_at } else { 0 });
-        let stored = self.lane_runs.get(&(lane, id.clone())).map(|run| LaneRun::clone(run));
-        stored.unwrap_or(LaneRun { id, lane, runner: None, through, problem: String::new(), recent: Vec::new() })
+    /// Returns the state of a queue. One that has never run has judged all that came before its automation.
+    pub fn queue(&self, automation: &Automation, queue: Queue) -> QueueState {
+        let (id, through) = (automation.id(), if queue == Queue::Clock { automation.created_at } else { 0 });
+        let stored = self.queue_states.get(&(queue, id.clone())).map(|run| QueueState::clone(run));
+        stored.unwrap_or(QueueState { id, queue, runner: None, through, problem: String::new(), recent: Vec::new() })
     }
 
     pub fn automation_mark(&self, id: &AutomationId, subject: &str) -> Option<&MarkValue> {

@@ -25,7 +25,7 @@ fn the_records_of_level_13_stay_the_same() {
     let (id, job) = (world.state.record::<AutomationSpec>(&kept("a")).unwrap().id(), world.state.last_event_number());
     let rewritten = AutomationStep::Rewritten { from: 1, to: 2 };
     for step in
-        [AutomationStep::Claim(Lane::Files), rewritten, finish(job, Outcome::Gone), AutomationStep::Resend(vec![job])]
+        [AutomationStep::Claim(Queue::Files), rewritten, finish(job, Outcome::Gone), AutomationStep::Resend(vec![job])]
     {
         let sender = world.id(1);
         run(&mut world, sender, command(&id, step));

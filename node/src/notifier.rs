@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
 use arc_swap::ArcSwap;
-use flotilla_model::{Automation, AutomationSpec, Lane, Name};
+use flotilla_model::{Automation, AutomationSpec, Name, Queue};
 use flotilla_session::events::actions::HookError;
-use flotilla_session::events::notices::{Notice, Outlets};
+use flotilla_session::events::notices::{Notice, Notifier};
 
 use self::mail::Mailer;
 use crate::config::{Config, ReceiverSection};
@@ -19,12 +19,12 @@ use crate::hook::{Callee, FileLocator, HookPayload};
 const NO_MAIL: &str = "this node's configuration has no [mail]";
 
 #[derive(Debug)]
-pub struct NodeOutlets {
+pub struct NodeNotifier {
     pub loaded: ArcSwap<Loaded>,
     pub files: FileLocator,
 }
 
-/// The outlets of one configuration, with their secrets read.
+/// The receivers and the mail server of one configuration, with their secrets read.
 #[derive(Debug)]
 pub struct Loaded {
     receivers: BTreeMap<String, (ReceiverSection, Callee)>,
@@ -54,11 +54,11 @@ impl Loaded {
 }
 
 #[async_trait::async_trait]
-impl Outlets for NodeOutlets {
-    fn retry_time(&self, spec: &AutomationSpec, lane: Lane) -> Option<Duration> {
+impl Notifier for NodeNotifier {
+    fn retry_time(&self, spec: &AutomationSpec, queue: Queue) -> Option<Duration> {
         let loaded = self.loaded.load();
-        let seconds = match lane {
-            Lane::Mail => loaded.mailer.as_ref()?.section.retry_seconds,
+        let seconds = match queue {
+            Queue::Mail => loaded.mailer.as_ref()?.section.retry_seconds,
             _ => loaded.receivers.get(&spec.call)?.0.retry_seconds,
         };
         Some(Duration::from_secs(seconds.into()))
