@@ -269,6 +269,7 @@ pub const CALLS: &[(&str, Verb)] = &[
     ("/flotilla.admin.v1.Automations/ListAutomations", Verb::of_automation(RecordAction::List)),
     ("/flotilla.admin.v1.Automations/PreviewAutomation", Verb::of_automation(RecordAction::Update)),
     ("/flotilla.admin.v1.Automations/TestAutomation", Verb::of_automation(RecordAction::Get)),
+    ("/flotilla.admin.v1.Automations/RunAutomation", Verb::of_automation(RecordAction::Update)),
     ("/flotilla.admin.v1.Automations/ResendAutomationJobs", Verb::of_automation(RecordAction::Update)),
     ("/flotilla.admin.v1.Automations/DismissAutomationJobs", Verb::of_automation(RecordAction::Update)),
     ("/flotilla.admin.v1.Automations/ListExpectedFiles", Verb::of_automation(RecordAction::List)),

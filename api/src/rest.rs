@@ -255,6 +255,7 @@ fn automation_routes(routes: Routes) -> Routes {
         .route(Delete, "/automations/{name}", delete, "Deletes an automation and its jobs", automations::delete)
         .route(Post, "/automations/{name}/preview", change, "When it would have fired", automations::preview)
         .route(Post, "/automations/{name}/test", read, "Tries a stored automation", automations::test)
+        .route(Post, "/automations/{name}/run", change, "Queues the matching files that exist", automations::run)
         .route(Post, "/automations/{name}/resend", change, "Queues given-up jobs again", automations::resend)
         .route(Post, "/automations/{name}/dismiss", change, "Forgets given-up jobs", automations::dismiss)
         .route(Get, "/expected-files", list, "The files that deadlines expect today", automations::expected_files)

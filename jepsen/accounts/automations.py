@@ -21,7 +21,8 @@ class MailServer:
 
     def __init__(self, folder):
         self.certificate, self.password = folder / "smtp.pem", folder / "smtp.password"
-        self.mails, self.answers = [], {}
+        self.mails, self.answers, self.greetings = [], {}, []
+        self.logins, self.accepts_logins = 0, True
         make_certificate(self.certificate, "-addext", "basicConstraints=CA:FALSE")
         self.password.touch(0o600)
         self.password.write_text(MAIL_PASSWORD + "\n")
@@ -37,10 +38,12 @@ class MailServer:
         self.server.start()
 
     def log_in(self, server, session, envelope, mechanism, login):
-        return AuthResult(success=login.password == MAIL_PASSWORD.encode(), handled=False)
+        self.logins += 1
+        return AuthResult(success=self.accepts_logins and login.password == MAIL_PASSWORD.encode(), handled=False)
 
     async def handle_DATA(self, server, session, envelope):
         (address,) = envelope.rcpt_tos
+        self.greetings.append(session.host_name)
         answer = (self.answers.get(address) or ["250 OK"]).pop(0)
         if answer in ["250 OK", None]:
             self.mails.append((address, email.message_from_bytes(envelope.content, policy=email.policy.default)))

@@ -106,14 +106,14 @@ def test_a_job_touches_only_its_version_and_follows_no_link(user, tmp_path):
     client.remove("b")
     assert sorted((call["file"], call["outcome"]) for call in orders.await_calls(3)) == [
         ("/a", "moved"),
-        ("/a", "replaced"),
+        ("/a", "moved"),
         ("/b", "gone"),
     ]
     assert "the file itself" in itself.await_calls(1)[0]["reason"]
     assert "symlink" in linked.await_calls(1)[0]["reason"]
-    assert (user.files(), shared.files()) == ({"done/a": 5, "l": 6, "link": 0}, {"a": 9})
-    assert orders.status()["given_up"] == 2
-    soon(lambda: user.cluster.metric("flotilla_automation_jobs_given_up") >= 2)
+    assert (sorted(user.files().values()), shared.files()) == ([0, 3, 5, 6], {"a": 9})
+    assert orders.status()["given_up"] == 1
+    soon(lambda: user.cluster.metric("flotilla_automation_jobs_given_up") >= 3)
     orders.cli("dismiss", "--all")
     assert orders.status()["given_up"] == 0
 
@@ -133,9 +133,9 @@ def test_a_rename_fetches_no_other_partners_file(cluster):
     orders = Automation(user, "--path /drop --move-to /mine --call erp")
     other.client().write("drop/secret", b"not yours")
     client = user.client()
-    client.rename("drop/secret", "drop/taken")
     client.write("drop/own.part", b"own")
     client.rename("drop/own.part", "drop/own")
+    client.rename("drop/secret", "drop/taken")
     assert {call["file"]: call["outcome"] for call in orders.await_calls(2)} == {
         "/drop/taken": "failed",
         "/drop/own": "moved",
@@ -157,7 +157,7 @@ def test_an_odd_name_moves_unchanged_and_stays_text(user_with):
     assert [inbox.name in mail.get_content() for mail in [to_user, to_ops]] == [False, True]
 
 
-def test_mail_is_retried_or_visibly_given_up_and_later_ones_wait(user):
+def test_mail_is_retried_and_one_dead_address_gives_up_no_job(user):
     mail, (busy, unheard, refusing) = user.cluster.mail, [address() for _ in range(3)]
     mail.answers |= {busy: ["451 later"], unheard: [None], refusing: ["550 no such mailbox"]}
     mail.server.stop()
@@ -168,13 +168,21 @@ def test_mail_is_retried_or_visibly_given_up_and_later_ones_wait(user):
     last = user.cluster.get(f"events?username={user.name}&kind=upload&limit=500")["events"][-1]
     soon(lambda: orders.cli("test")["count"] == 120 and time.time() * 1000 > last["timestamp"] + 1000)
     mail.start()
-    soon(lambda: orders.status()["given_up"] == 120, 60)
-    assert "no such mailbox" in orders.status()["recent"][0]["reason"]
+    soon(lambda: orders.status()["owed"] == 0, 60)
+    (refusal,) = orders.status()["refused_addresses"]
+    assert (refusing in refusal, "no such mailbox" in refusal, orders.status()["given_up"]) == (True, True, 0)
     assert [len(mail.to(one)) for one in [busy, unheard, refusing]] == [1, 2, 0]
     assert "And 20 more." in mail.to(busy)[0].get_content()
+
+    # A job that has reached nobody is given up.
+    mail.answers[refusing] = ["550 no such mailbox"]
+    orders.cli("update", "--mail", refusing)
+    client.write("last", b"x")
+    (failure,) = soon(lambda: orders.status()["failures"] or False)
+    assert (failure["path"], "no such mailbox" in failure["reason"]) == ("/last", True)
     orders.cli("resend", "--all")
-    assert "120 arrived" in mail.await_mail(refusing)["subject"]
-    assert len(mail.to(busy)) == 1
+    assert "1 arrived" in mail.await_mail(refusing)["subject"]
+    soon(lambda: orders.status()["refused_addresses"] == [])
 
 
 def test_a_waiting_mail_follows_the_users_address_and_role(user_with):
@@ -304,7 +312,7 @@ def test_a_reload_takes_a_new_receiver_and_its_node_runs_the_calls(user):
 
 
 def test_the_recipes_of_the_manual_work(cluster):
-    text = MANUAL.read_text().split("## Three recipes")[1].split("\n## ")[0]
+    text = MANUAL.read_text().split("## Recipes")[1].split("\n## ")[0]
     ok(cluster.rest("POST", "groups", {"name": "partners"}))
     ok(cluster.rest("POST", "folders", {"name": "inbox", "mapped_path": str(cluster.files.folder / "inbox")}))
     fields = {

@@ -5,7 +5,6 @@ import time
 
 import pytest
 from automations import Automation, Receiver
-from cluster import PROGRAM
 from ftp_cluster import FtpUser
 from logins import Console, new_admin
 from processes import soon
@@ -96,13 +95,8 @@ def test_a_deadline_within_the_period_that_a_restore_has_lost_is_unknown(tmp_pat
         nodes.set_clock(MIDNIGHT)
         prices = Automation(FtpUser(nodes, nodes.files), "--due 06:00 --zone UTC --call erp", "missing")
         nodes.cli("backup", "save", backup := tmp_path / "backup")
-        config, key = tmp_path / "node1/flotilla.toml", tmp_path / "old.key"
-        restore = f"""mv {tmp_path}/node1/data/identity/cluster.key {key}
-            rm -r {tmp_path}/node1/data {tmp_path}/files/.flotilla {tmp_path}/vault/.flotilla
-            sed -i /^cluster_id/d {config}
-            {PROGRAM} backup restore {backup} --old-cluster-key-file {key} --config {config} && exec "$@" """
         nodes.set_clock(MIDNIGHT + 5 * HOUR)
-        nodes.restart(0, "sh", "-c", restore, "sh")
+        nodes.restore(backup, nodes.files, nodes.vault)
         prices.cli("update", "--enable")
         nodes.set_clock(MIDNIGHT + 6 * HOUR + 60)
         (call,) = prices.await_calls(1)

@@ -36,9 +36,10 @@ def test_a_hook_can_refuse_the_copy_or_the_removal(user):
     inbox = Share(user.cluster)
     orders, client = Automation(user, f"--move-to folder:{inbox.name} --call erp"), user.client()
     for name in ["pre-upload", "pre-delete", "fine"]:
-        client.write(name, b"order")
-    assert outcomes(orders, 3) == {"/pre-upload": "failed", "/pre-delete": "failed", "/fine": "moved"}
-    assert (user.files(), inbox.files()) == ({"pre-upload": 5, "pre-delete": 5}, {"fine": 5})
+        client.mkdir(name)
+        client.write(f"{name}/a", b"order")
+    assert outcomes(orders, 3) == {"/pre-upload/a": "failed", "/pre-delete/a": "failed", "/fine/a": "moved"}
+    assert (user.files(), inbox.files()) == ({"pre-upload/a": 5, "pre-delete/a": 5}, {"fine/a": 5})
 
 
 @pytest.mark.parametrize("is_synced", [False, True])

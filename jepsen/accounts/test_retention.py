@@ -32,7 +32,7 @@ def timed(tmp_path_factory):
     hook.write_text(HOOK)
     hook.chmod(0o755)
     actions = f"[actions]\nexecute_on = ['pre-delete', 'delete']\nhook = '{hook}'\n"
-    yield from TimedCluster(folder).serve(actions + "[rules]\nretention_interval_seconds = 0\n")
+    yield from TimedCluster(folder).serve(actions + "[rules]\nretention_interval_seconds = 0\nclock_jump_hours = 0\n")
 
 
 def rules(*paths, keep=()):

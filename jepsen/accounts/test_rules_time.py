@@ -22,7 +22,7 @@ def timed(tmp_path_factory):
     folder = tmp_path_factory.mktemp("timed")
     subsystem = f"[subsystem]\nsocket = '{folder}/s'\nmin_uid = 0\n"
     folder.with_name("flotilla.toml").write_text(subsystem)
-    settings = f"[rules]\ntime_zone = '{ZONE}'\nretention_interval_seconds = 1\n"
+    settings = f"[rules]\ntime_zone = '{ZONE}'\nretention_interval_seconds = 1\nclock_jump_hours = 0\n"
     yield from TimedCluster(folder).serve(settings, per_node={0: subsystem})
 
 

@@ -97,8 +97,13 @@ fn node(cluster: &dyn Cluster, readiness: &NodeReadiness) {
         |count: &dyn Fn(&Automation) -> u64| state.records_after(None).map(|row| count(row)).sum::<u64>() as f64;
     gauge!("flotilla_automation_jobs_owed").set(total(&|row| state.job_count(&row.id(), JobState::Pending)));
     gauge!("flotilla_automation_jobs_given_up").set(total(&|row| state.job_count(&row.id(), JobState::GivenUp)));
+    gauge!("flotilla_automation_jobs_stuck").set(total(&|row| state.job_count(&row.id(), JobState::Stuck)));
+    gauge!("flotilla_automation_addresses_refused").set(total(&|row| state.refused_addresses(row).len() as u64));
+    gauge!("flotilla_automations_stopped").set(total(&|row| row.spec.is_stopped_by_restore.into()));
     gauge!("flotilla_automation_deadlines_missed").set(total(&|row| state.missed_deadlines(row)));
     gauge!("flotilla_automation_users_removed").set(total(&|row| state.removed_users(&row.spec).count() as u64));
+    let jump_ms = state.clock_jump_ms(readiness.core.config().clock_jump_time.as_millis() as u64);
+    gauge!("flotilla_clock_jump_seconds").set((jump_ms / 1_000) as f64);
     let refused = |storage: &flotilla_session::StorageStatus| f64::from(u8::from(storage.refused.is_some()));
     for storage in readiness.core.storages() {
         gauge!("flotilla_storage_refused", "storage" => storage.name.to_string()).set(refused(&storage));

@@ -38,7 +38,10 @@ pub struct Callee {
 
 /// A marker attached to an error that may pass, so that the call is worth a retry.
 #[derive(Debug)]
-struct DeliveryFailure;
+struct DeliveryFailure {
+    /// The time that the server has asked to wait.
+    pause: Option<Duration>,
+}
 
 impl std::fmt::Display for DeliveryFailure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -76,8 +79,14 @@ impl Callee {
         };
         match tokio::time::timeout(self.timeout, attempt).await {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) if error.is::<DeliveryFailure>() => Err(HookError::Unreachable(format!("{error:#}"))),
-            Ok(Err(error)) => Err(HookError::Failed(format!("{error:#}"))),
+            Ok(Err(error)) => {
+                let reason = format!("{error:#}");
+                Err(match error.downcast_ref() {
+                    Some(&DeliveryFailure { pause: Some(pause) }) => HookError::Busy { reason, pause },
+                    Some(DeliveryFailure { pause: None }) => HookError::Unreachable(reason),
+                    None => HookError::Failed(reason),
+                })
+            }
             Err(_) => Err(HookError::TimedOut(self.timeout)),
         }
     }

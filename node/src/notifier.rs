@@ -10,7 +10,7 @@ use anyhow::{Context, Result, anyhow};
 use arc_swap::ArcSwap;
 use flotilla_model::{Automation, AutomationSpec, Name, Queue};
 use flotilla_session::events::actions::HookError;
-use flotilla_session::events::notices::{Notice, Notifier};
+use flotilla_session::events::notices::{Mail, Notice, Notifier};
 
 use self::mail::Mailer;
 use crate::config::{Config, ReceiverSection};
@@ -68,6 +68,11 @@ impl Notifier for NodeNotifier {
         self.loaded.load().receiver(name, owner).map(drop)
     }
 
+    fn receivers(&self, owner: Option<&Name>) -> Vec<String> {
+        let loaded = self.loaded.load();
+        loaded.receivers.keys().filter(|name| loaded.receiver(name, owner).is_ok()).cloned().collect()
+    }
+
     fn check_mail(&self, address: Option<&str>) -> Result<(), String> {
         let loaded = self.loaded.load();
         let mailer = loaded.mailer.as_ref().ok_or(NO_MAIL)?;
@@ -81,8 +86,8 @@ impl Notifier for NodeNotifier {
         callee.call(async { Ok(()) }, || HookPayload::of_notice(automation, notice, &self.files)).await
     }
 
-    async fn mail(&self, address: &str, subject: &str, body: String) -> Result<(), HookError> {
+    async fn mail(&self, mail: Mail) -> Result<(), HookError> {
         let loaded = self.loaded.load_full();
-        loaded.mailer.as_ref().ok_or_else(|| HookError::Failed(NO_MAIL.into()))?.send(address, subject, body).await
+        loaded.mailer.as_ref().ok_or_else(|| HookError::Failed(NO_MAIL.into()))?.send(mail).await
     }
 }

@@ -10,7 +10,7 @@ use flotilla_archive::Store;
 use flotilla_cli::backup::{gap_notes, load_key, read_history, read_state};
 use flotilla_cli::{RestoreArgs, confirm};
 use flotilla_model::command::PutNode;
-use flotilla_model::{FolderSpec, GroupSpec, NodeId, SealedSecret, Spec, State, WallTime};
+use flotilla_model::{AutomationSpec, FolderSpec, GroupSpec, NodeId, SealedSecret, Spec, State, WallTime};
 use flotilla_raft::pki;
 
 use crate::bootstrap::{CA_KEY, HOST_KEYS};
@@ -82,7 +82,33 @@ pub fn run(arguments: &RestoreArgs) -> Result<Vec<String>> {
          cluster's marker (.flotilla/marker) is refused until you remove that file"
             .to_owned();
     let lost = "the events since the backup are gone, and searches of the history name that period".to_owned();
-    Ok([vec![first], history, vec![lost], notes, identity_notes(arguments, data), vec![storages]].concat())
+    Ok([
+        vec![first],
+        history,
+        vec![lost],
+        stopped_notes(&state),
+        notes,
+        identity_notes(arguments, data),
+        vec![storages],
+    ]
+    .concat())
+}
+
+/// Tells the operator what of the saved cluster does not go on by itself.
+fn stopped_notes(saved: &State) -> Vec<String> {
+    let mut notes = vec!["logins to the portal and links for guests have ended".to_owned()];
+
+    let running = saved.records_after::<AutomationSpec>(None).filter(|row| row.spec.queues_jobs());
+    let names = Vec::from_iter(running.map(|row| row.name.as_str()));
+    if !names.is_empty() {
+        notes.push(format!(
+            "these automations are stopped, and their waiting jobs are given up: {}. New files get jobs, which wait. For \
+             each, `flotilla automation run NAME` queues the files that came after the backup, and then \
+             `flotilla automation update NAME --enable` starts it. An alert stands until you enable or disable it",
+            names.join(", ")
+        ));
+    }
+    notes
 }
 
 /// Tells the operator which files of the new identity to copy.

@@ -9,7 +9,7 @@ use super::GrpcAdapter;
 use super::reply::{answer, caller, page_after, page_size, request_id, result};
 use crate::service::AppliedChange;
 use crate::service::actions::{ActionChange, ActionSelection};
-use crate::service::automations::TestRequest;
+use crate::service::automations::{RunRequest, TestRequest};
 use crate::service::rows::PageRequest;
 
 /// The prefix that ties a page token to the list of automations.
@@ -74,6 +74,13 @@ impl Automations for GrpcAdapter {
         let (index, trial) =
             self.service.test_automation(&caller, &name, TestRequest { from_time, event, send }).await?;
         Ok(answer(index, trial))
+    }
+
+    async fn run_automation(&self, request: Request<v1::RunAutomationRequest>) -> Answer<v1::AutomationRun> {
+        let caller = caller(&request)?;
+        let v1::RunAutomationRequest { name, dry_run, page_token } = request.into_inner();
+        let (index, run) = self.service.run_automation(&caller, &name, RunRequest { dry_run, page_token }).await?;
+        Ok(answer(index, run))
     }
 
     async fn resend_automation_jobs(&self, request: Request<v1::ChangeAutomationJobsRequest>) -> Answer {

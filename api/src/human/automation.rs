@@ -33,3 +33,11 @@ pub fn details(one: &v1::AutomationOutcome) -> String {
         ("", one.reason.clone()),
     ])
 }
+
+/// Returns whether an automation has something that its operator must look at. Lists show these first.
+pub fn needs_attention(one: &v1::Automation) -> bool {
+    one.status.as_ref().is_some_and(|status| {
+        let has_failures = status.stuck + status.given_up + status.missed > 0;
+        has_failures || status.stopped_by_restore || !status.refused_addresses.is_empty()
+    })
+}

@@ -23,6 +23,9 @@ const TEMPLATES: &[(&str, &str)] = &[
     ("automation_fired", "The automation {object} reports: {outcome}"),
     ("automation_notified", "The automation {object} has {outcome} its notice"),
     ("automation_given_up", "The automation {object} gave up the job of event {job}: {outcome}"),
+    ("automation_stuck", "The job {job} of the automation {object} is stuck"),
+    ("file_found", "The file {path} of {user} was found for an automation"),
+    ("clock_set_back", "The leader's clock was set back"),
     ("automation_resent", "{actor} queued the given-up jobs of {object} again"),
     ("automation_dismissed", "{actor} dismissed the given-up jobs of {object}"),
     ("link_created", "{user} made the link {name} for {path}"),
@@ -121,9 +124,13 @@ pub fn is_move_to_folder(kind: &str, protocol: &str) -> bool {
     kind == "delete" && protocol == AutomationSpec::PROTOCOL
 }
 
-/// Returns the verb for an event of a file, and the words that follow its path.
-pub fn file_words<'a>(kind: &'a str, protocol: &str) -> (&'a str, &'static str) {
-    if is_move_to_folder(kind, protocol) { ("moved", " to a virtual folder") } else { (verb(kind), "") }
+/// Returns the verb for an event of a file, and the words that follow its path. `names_target` says that the caller goes
+/// on with the event's `moved_to`.
+pub fn file_words<'a>(kind: &'a str, protocol: &str, names_target: bool) -> (&'a str, &'static str) {
+    if !is_move_to_folder(kind, protocol) {
+        return (verb(kind), "");
+    }
+    ("moved", if names_target { "" } else { " to a virtual folder" })
 }
 
 /// Returns the verb for an event of a session. A job's session is no login.

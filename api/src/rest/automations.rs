@@ -15,7 +15,7 @@ use super::reply::{JsonResponse, Message, done, location};
 use super::{ChangeHeaders, ErrorResponse, RequestIdHeader};
 use crate::error::ApiError;
 use crate::service::actions::{ActionChange, ActionSelection};
-use crate::service::automations::TestRequest;
+use crate::service::automations::{RunRequest, TestRequest};
 use crate::service::{Caller, Service};
 
 type Answer<T = Message, const STATUS: u16 = 200> = Result<JsonResponse<T, STATUS>, ErrorResponse>;
@@ -152,6 +152,16 @@ pub(super) async fn test(
 ) -> Answer<v1::AutomationTrial> {
     let (index, trial) = service.test_automation(&caller, &name, request).await?;
     Ok(JsonResponse::at(index, trial))
+}
+
+pub(super) async fn run(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    Path(name): Path<String>,
+    QueryParams(request): QueryParams<RunRequest>,
+) -> Answer<v1::AutomationRun> {
+    let (index, run) = service.run_automation(&caller, &name, request).await?;
+    Ok(JsonResponse::at(index, run))
 }
 
 pub(super) async fn resend(

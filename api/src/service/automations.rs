@@ -2,7 +2,9 @@
 
 mod checks;
 mod expected;
+mod failures;
 mod fields;
+mod run;
 mod status;
 mod trial;
 
@@ -12,6 +14,7 @@ use flotilla_model::{AutomationSpec, Command, LogIndex, Name, RequestId, State};
 use flotilla_proto::admin::v1;
 
 pub(super) use self::expected::EarlyArrivals;
+pub use self::run::RunRequest;
 pub use self::trial::TestRequest;
 use super::actions::{ActionChange, ActionSelection};
 use super::reach::Changed;
@@ -47,6 +50,12 @@ impl Service {
     pub async fn automation(&self, caller: &Caller, name: &str) -> Result<(LogIndex, v1::Automation), ApiError> {
         let (state, row) = self.record::<AutomationSpec>(caller, name, false).await?;
         Ok((state.applied_index(), self.show_with_outcomes(&state, &row).await))
+    }
+
+    /// Returns the receivers of this node that the caller's new automations may call.
+    pub fn receivers(&self, caller: &Caller) -> Vec<String> {
+        let notifier = self.notifier().ok().filter(|_| authorize_change(caller).is_ok());
+        notifier.map(|notifier| notifier.receivers(caller.role.as_ref())).unwrap_or_default()
     }
 
     /// Creates an automation if `expected` is `Absent`, and otherwise replaces it.
@@ -91,6 +100,7 @@ impl Service {
         let mut spec = AutomationSpec { owner, ..fields::parse(given, own_zone.unwrap_or("UTC"))? };
         spec.replaced_users = before.as_ref().map(|row| row.spec.replaced_users.clone()).unwrap_or_default();
         checks::adopt_users(state, &mut spec, &adopted)?;
+        spec.is_stopped_by_restore = before.as_ref().is_some_and(|row| checks::stays_stopped(&row.spec, &spec));
         self.check_automation(caller, state, before.as_ref().map(|row| &row.spec), &spec)?;
         // The owner and the checks hold only for the record that was read.
         let expected = match (expected, before) {

@@ -148,15 +148,23 @@ impl EventFilter {
         if !self.names_files() && self.places.is_empty() {
             return true;
         }
+        if let Some(path) = place::of_job(event) {
+            return self.places.is_empty() && self.matches_names(path);
+        }
+
         let Some(file) = event.file() else { return false };
         [&file.path, &file.target].into_iter().any(|path| self.matches_path(file, path))
     }
 
     fn matches_path(&self, file: &FileEvent, path: &[u8]) -> bool {
+        self.matches_names(path)
+            && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::in_event(file, path)))
+    }
+
+    fn matches_names(&self, path: &[u8]) -> bool {
         self.is_below(path)
             && self.newer.name_part.matches(path)
             && (self.name.is_empty() || place::names(path).last().is_some_and(|name| self.is_named(name)))
-            && (self.places.is_empty() || !path.is_empty() && self.places.contains(&place::in_event(file, path)))
     }
 
     fn is_below(&self, path: &[u8]) -> bool {

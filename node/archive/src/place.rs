@@ -1,6 +1,7 @@
 //! Names a file by its place on a storage, which is the same for all users who see the file.
 
-use flotilla_model::{FileEvent, Root};
+use flotilla_model::event::EventKind;
+use flotilla_model::{Event, FileEvent, Root, file_of, version_in};
 
 /// Returns `STORAGE/HOME/PATH` for a path in a user's home.
 pub(crate) fn of(home: &Root, path: &[u8]) -> Vec<u8> {
@@ -22,4 +23,14 @@ pub(crate) fn names(path: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// Returns the operation's path and target, as far as it has them.
 pub(crate) fn paths(file: &FileEvent) -> impl Iterator<Item = &[u8]> {
     [&file.path[..], &file.target].into_iter().filter(|path| !path.is_empty())
+}
+
+/// Returns the path that an automation's event is about. Outcomes from before feature level 14 have no version, and
+/// were stored without their names.
+pub(crate) fn of_job(event: &Event) -> Option<&[u8]> {
+    match &event.fact {
+        EventKind::FileFound { file, .. } => Some(file_of(file)),
+        EventKind::Automation { report, .. } => version_in(&event.details).map(|_| report.path.as_slice()),
+        _ => None,
+    }
 }

@@ -45,14 +45,19 @@ pub(crate) fn of_event(event: &Event) -> Vec<Term> {
     terms.extend(event.fact.is_change().then(|| Field::Change.term("")));
     if let Some(file) = event.file() {
         for path in place::paths(file) {
-            let names = place::names(path).take(INDEXED_DEPTH).chain(place::names(path).last());
-            terms.extend(names.map(|name| Field::Name.term(name)));
+            terms.extend(of_names(path));
             terms.push(Field::Place.term(place::in_event(file, path)));
         }
     }
+    terms.extend(place::of_job(event).into_iter().flat_map(of_names));
     terms.sort_unstable();
     terms.dedup();
     terms
+}
+
+fn of_names(path: &[u8]) -> impl Iterator<Item = Term> {
+    let names = place::names(path).take(INDEXED_DEPTH).chain(place::names(path).last());
+    names.map(|name| Field::Name.term(name))
 }
 
 /// Returns groups of terms, such that each matching event has a term of every group. The group that is usually rarest

@@ -30,7 +30,8 @@ impl EventText {
         text.details.extend(event.role().map(|role| ("role", role.to_string())));
         for detail in &event.details {
             match detail {
-                Detail::Role(_) | Detail::Version(_) => {}
+                Detail::Role(_) | Detail::Version(_) | Detail::FoundFor(_) => {}
+                Detail::MovedTo(target) => text.add("moved_to", &path(target)),
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {
                     let StoredProtocol { name, tls, link } = StoredProtocol::parse(stored);
@@ -235,6 +236,16 @@ impl EventText {
                 let (kind, details) = automation::describe(report);
                 event_text(kind, "automation", name, details)
             }
+            FileFound { automation, file } => {
+                let name = automation.as_ref().map(ToString::to_string).unwrap_or_default();
+                let details = vec![
+                    ("username", file.username.to_string()),
+                    ("path", path(flotilla_model::file_of(file))),
+                    ("size", file.size.to_string()),
+                ];
+                event_text("file_found", "automation", &name, details)
+            }
+            ClockSetBack { by_ms } => event_text("clock_set_back", "cluster", &"", vec![("by_ms", by_ms.to_string())]),
             Link { username, id, event: LinkEvent::Revoked } => {
                 event_text("link_revoked", "link", id, vec![("username", username.to_string())])
             }

@@ -103,7 +103,8 @@ impl Upkeep {
 
     /// Removes the oldest segments while they are too old or the archive is too large.
     async fn expire(&mut self) -> Result<()> {
-        let now = self.clock.confirmed(SystemClock.wall().0);
+        let own_time = flotilla_model::WallTime(self.clock.confirmed(SystemClock.wall().0));
+        let now = self.cluster.state().steady_time(own_time, crate::DAY_MS).0;
         let (sizes, cutoff) = (self.sizes().await?, self.cutoff(now));
         let (mut bytes, evicted) = (sizes.values().sum::<u64>(), self.cluster.state().events_compacted_through());
         let runs = self.archive.store.runs();

@@ -1,8 +1,10 @@
 //! The `flotilla automation` commands.
 
 mod fields;
+mod run;
 
 use clap::{Args, Subcommand};
+use flotilla_api::human::automation::needs_attention;
 use flotilla_api::human::date;
 use flotilla_api::human::value::sanitize;
 use flotilla_proto::admin::v1;
@@ -25,7 +27,7 @@ pub enum AutomationCommand {
     Update(Change),
     /// Removes an automation, and drops its jobs.
     Remove { name: String },
-    /// Lists the automations with their owed and given-up jobs.
+    /// Lists the automations with their jobs. Failures come first.
     List,
     /// Shows an automation, its runner, its next deadline and its last outcomes.
     Show { name: String },
@@ -44,9 +46,18 @@ pub enum AutomationCommand {
         #[arg(long, group = "what")]
         send: bool,
     },
+    /// Queues jobs for the matching files that exist now, such as those that came while it was disabled.
+    Run {
+        name: String,
+        /// Lists the files, and queues nothing.
+        #[arg(long)]
+        dry_run: bool,
+    },
     /// Queues given-up jobs again.
+    #[command(override_usage = "flotilla automation resend [OPTIONS] <NAME> <JOB...|--all>")]
     Resend(JobSelection),
     /// Forgets given-up jobs. Their events stay in the history.
+    #[command(override_usage = "flotilla automation dismiss [OPTIONS] <NAME> <JOB...|--all>")]
     Dismiss(JobSelection),
 }
 
@@ -76,7 +87,10 @@ pub struct JobSelection {
     all: bool,
 }
 
-const COLUMNS: &[&str] = &["name", "on", "steps", "disabled", "owed", "given_up", "missed", "next_due_at"];
+/// The most automations whose failures a list describes.
+const MAX_DESCRIBED: usize = 10;
+
+const COLUMNS: &[&str] = &["name", "on", "steps", "disabled", "owed", "stuck", "given_up", "missed", "next_due_at"];
 
 pub(super) async fn run(client: &Client, command: AutomationCommand) -> Result<Output, CliError> {
     let (mut service, request_id) = (client.automations(), client.request_id.clone());
@@ -93,6 +107,7 @@ pub(super) async fn run(client: &Client, command: AutomationCommand) -> Result<O
                 service.get_automation(v1::GetAutomationRequest { name: change.name.clone() }).await?.into_inner();
             return put(client, change, Some(stored)).await;
         }
+        AutomationCommand::Run { name, dry_run } => return run::run(client, name, dry_run).await,
         AutomationCommand::List => return list(client).await,
         AutomationCommand::Show { name } => {
             return Ok(show(service.get_automation(v1::GetAutomationRequest { name }).await?.into_inner()));
@@ -149,28 +164,64 @@ async fn list(client: &Client) -> Result<Output, CliError> {
         row
     };
 
-    let mut warnings = Vec::new();
-    for one in &all {
-        for user in one.status.iter().flat_map(|status| &status.removed_users) {
-            warnings.push(format!("{} names the removed user {user}", one.name));
-        }
-    }
+    let mut sorted = Vec::from_iter(&all);
+    sorted.sort_by_key(|one| !needs_attention(one));
 
-    let text = table(COLUMNS, &Vec::from_iter(all.iter().map(row)));
-    Ok(Output::preformatted(to_json(&all), text).with_warnings(&warnings))
+    let mut text = String::new();
+    let has_failures = |one: &&&v1::Automation| one.status.as_ref().is_some_and(|it| it.stuck + it.given_up > 0);
+    for one in sorted.iter().filter(has_failures).take(MAX_DESCRIBED) {
+        // An automation that was removed meanwhile has no failures.
+        let shown = client.automations().get_automation(v1::GetAutomationRequest { name: one.name.clone() }).await;
+        let status = shown.ok().and_then(|shown| shown.into_inner().status).unwrap_or_default();
+        text += &failures(&one.name, &status);
+    }
+    text += &table(COLUMNS, &Vec::from_iter(sorted.into_iter().map(row)));
+
+    Ok(Output::preformatted(to_json(&all), text).with_warnings(&Vec::from_iter(all.iter().flat_map(warnings))))
+}
+
+fn warnings(one: &v1::Automation) -> Vec<String> {
+    let Some(status) = &one.status else { return Vec::new() };
+    let name = &one.name;
+
+    let mut warnings = Vec::new();
+    if status.stopped_by_restore {
+        warnings.push(format!("a restore has stopped {name}: `automation run` it, and then enable or disable it"));
+    }
+    warnings.extend(status.removed_users.iter().map(|user| format!("{name} names the removed user {user}")));
+    warnings.extend(status.refused_addresses.iter().map(|refusal| format!("{name} could not mail {refusal}")));
+    warnings
+}
+
+/// Returns the table of an automation's stuck and given-up jobs, with a title and an empty line.
+fn failures(name: &str, status: &v1::AutomationStatus) -> String {
+    if status.failures.is_empty() {
+        return String::new();
+    }
+    let title = format!("{}: {} stuck, {} given up", sanitize(name), status.stuck, status.given_up);
+    format!("{title}\n{}\n", outcomes(&status.failures))
 }
 
 fn show(automation: v1::Automation) -> Output {
-    let (value, mut status) = (to_json(&automation), automation.status.clone().unwrap_or_default());
+    let value = to_json(&automation);
+    let mut status = automation.status.clone().unwrap_or_default();
+    let mut text = failures(&automation.name, &status);
+
     let recent = std::mem::take(&mut status.recent);
+    status.failures.clear();
     let mut fields = to_json(v1::Automation { status: None, ..automation });
     if let (Value::Object(fields), Value::Object(status)) = (&mut fields, to_json(status)) {
         fields.extend(status);
         let is_unset = |value: &Value| [json!(null), json!(""), json!([]), json!(0)].contains(value);
         fields.retain(|name, value| !is_unset(value) || ["owed", "given_up"].contains(&name.as_str()));
+        fields.retain(|name, value| name != "stopped_by_restore" || *value == true);
     }
-    let text = super::output::Data::One(fields).text(Format::Table);
-    Output::preformatted(value, if recent.is_empty() { text } else { format!("{text}\n{}", outcomes(&recent)) })
+
+    text += &super::output::Data::One(fields).text(Format::Table);
+    if !recent.is_empty() {
+        text += &format!("\n{}", outcomes(&recent));
+    }
+    Output::preformatted(value, text)
 }
 
 fn outcomes(all: &[v1::AutomationOutcome]) -> String {

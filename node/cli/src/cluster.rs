@@ -302,6 +302,11 @@ pub(super) fn recover(
     output
         .notes
         .push("history: events that only the lost nodes had are gone, and searches name that period".to_owned());
+    output.notes.push("portal: all logins and links for guests have ended".to_owned());
+    output.notes.push(
+        "automations: they go on, but the files of the lost period have no jobs: `flotilla automation run NAME` queues them"
+            .to_owned(),
+    );
     Ok(output)
 }
 

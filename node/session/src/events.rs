@@ -1,5 +1,6 @@
 //! Takes file events to the history and to the operator's hook (protocol section 12).
 
 pub mod actions;
+pub(crate) mod file_trail;
 pub(crate) mod journal;
 pub mod notices;

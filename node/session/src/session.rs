@@ -1,5 +1,6 @@
 //! An admitted session, with its connection, mounts and open files.
 
+pub(crate) mod announcements;
 pub(crate) mod bandwidth;
 mod channel;
 mod end;

@@ -155,6 +155,7 @@ fn sftp(config: &Config, found: &mut ProblemCollector<'_>) {
     if config.sftp.umask.is_some() && config.sftp.umask().is_none() {
         found.note("sftp.umask", "is not octal, or takes rights from the owner", "give a text from \"000\" to \"077\"");
     }
+    config.rules.check(found);
     if config.rules.time_zone().is_err() {
         found.note("rules.time_zone", "is not known here", "give a name such as \"Europe/Berlin\", and install tzdata");
     }

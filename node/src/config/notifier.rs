@@ -52,6 +52,9 @@ pub struct MailSection {
     pub password_file: Option<PathBuf>,
     /// The sender, such as `Flotilla <sftp@example.com>`.
     pub from: String,
+    /// The name with which the node greets the server. Empty: the host's full name, or else its address.
+    #[serde(default)]
+    pub helo_name: String,
     /// The domains that mail may go to. `*.example.com` allows subdomains, and `*` allows all.
     pub allowed_domains: Vec<String>,
     /// How long a mail is retried.
@@ -107,6 +110,9 @@ impl MailSection {
         if self.allowed_domains.is_empty() || self.allowed_domains.iter().any(|domain| domain.contains(['@', ' ', ',']))
         {
             found.note("mail.allowed_domains", "is no list of domains", "give one such as [\"example.com\"]");
+        }
+        if !self.helo_name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.:[]".contains(&byte)) {
+            found.note("mail.helo_name", "is no host name", "give one such as \"sftp.example.com\"");
         }
         if self.username.is_empty() == self.password_file.is_some() {
             found.note("mail.password_file", "a login needs both username and password_file", "give both, or neither");

@@ -14,11 +14,20 @@ pub struct RulesSection {
     pub time_zone: String,
     /// How often the node looks for expired files. 0: only on request. Give all nodes the same.
     pub retention_interval_seconds: u32,
+    /// How long retention ignores that the clock has jumped ahead, up to 168. 0: it believes the clock at once.
+    pub clock_jump_hours: u32,
+    /// The time after which an automation's job that makes no progress is reported as stuck.
+    pub stuck_job_seconds: u32,
 }
 
 impl Default for RulesSection {
     fn default() -> Self {
-        RulesSection { time_zone: "UTC".into(), retention_interval_seconds: 3_600 }
+        RulesSection {
+            time_zone: "UTC".into(),
+            retention_interval_seconds: 3_600,
+            clock_jump_hours: 24,
+            stuck_job_seconds: 300,
+        }
     }
 }
 
@@ -27,6 +36,15 @@ impl RulesSection {
         match self.time_zone.as_str() {
             "UTC" => Ok(TimeZone::UTC),
             name => TimeZone::get(name).or_else(|_| TimeZone::posix(name)).context("rules.time_zone"),
+        }
+    }
+
+    pub(super) fn check(&self, found: &mut ProblemCollector<'_>) {
+        if self.clock_jump_hours > 168 {
+            found.note("rules.clock_jump_hours", "is more than a week", "give 0 to 168; 24 is usual");
+        }
+        if self.stuck_job_seconds == 0 {
+            found.note("rules.stuck_job_seconds", "is 0", "give at least 1; 300 is usual");
         }
     }
 

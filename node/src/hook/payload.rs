@@ -28,7 +28,7 @@ pub struct HookPayload {
 }
 
 impl HookPayload {
-    pub fn of(&HookCall { action, event, id, flags, staged }: &HookCall<'_>, places: &FileLocator) -> Self {
+    pub fn of(&HookCall { action, event, id, flags, staged, moved_to }: &HookCall<'_>, places: &FileLocator) -> Self {
         let storage_of = |path: &[u8]| {
             let (base, store) = places.of(event, path).map(|(base, store)| (Some(base), store)).unwrap_or_default();
             (base, (store.provider != 0).then(|| PathBuf::from(&store.key_prefix)), store)
@@ -78,8 +78,9 @@ impl HookPayload {
             ("event_number", id.unwrap_or_default().event_number),
         ];
         let link = event.protocol().link.map(|id| ("link", id.to_string().into()));
+        let moved_to = (!moved_to.is_empty()).then(|| ("moved_to", OsString::from_vec(moved_to.to_vec())));
         HookPayload {
-            texts: texts.into_iter().chain(link).collect(),
+            texts: texts.into_iter().chain(link).chain(moved_to).collect(),
             numbers: numbers.into(),
             tls: event.protocol().tls,
         }
@@ -88,12 +89,7 @@ impl HookPayload {
     /// Returns the fields of the file operation that caused a notice, and those of the automation.
     pub fn of_notice(automation: &Automation, notice: &Notice, places: &FileLocator) -> Self {
         let (report, id) = (&notice.report, Some(notice.id));
-        let of = |event: &FileEvent| {
-            Self::of(
-                &HookCall { action: event.verb.name(), event, id, flags: OpenFlags::default(), staged: None },
-                places,
-            )
-        };
+        let of = |event: &FileEvent| Self::of(&HookCall { id, ..HookCall::new(event.verb.name(), event) }, places);
         let mut payload = notice.cause.as_ref().map(of).unwrap_or_default();
         if notice.cause.is_none() {
             payload.texts.push(("username", report.username.as_ref().map_or("", |name| name.as_str()).into()));
@@ -101,6 +97,15 @@ impl HookPayload {
                 (notice.id.hook_id, notice.id.event_number, notice.at_ms.saturating_mul(1_000_000));
             payload.numbers.extend([("id", id), ("event_number", number), ("timestamp", time)]);
         }
+
+        let copied = (&notice.copied_file, ["copied_path", "copied_key", "copied_bucket"]);
+        let moved = (&notice.moved_file, ["moved_path", "moved_key", "moved_bucket"]);
+        for (file, fields) in [copied, moved] {
+            let place = file.as_ref().map(of).unwrap_or_default();
+            let values = ["path", "key", "bucket"].map(|name| place.text(name));
+            payload.texts.extend(fields.into_iter().zip(values));
+        }
+
         if automation.spec.owner.is_some() {
             payload.texts.retain(|(name, _)| TENANT_FIELDS.split(' ').any(|allowed| allowed == *name));
         }
@@ -115,6 +120,10 @@ impl HookPayload {
         ]);
         payload.numbers.push(("due_at", report.due));
         payload
+    }
+
+    fn text(&self, field: &str) -> OsString {
+        self.texts.iter().find(|(name, _)| *name == field).map(|(_, text)| text.clone()).unwrap_or_default()
     }
 
     pub fn json(&self) -> String {

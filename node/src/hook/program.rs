@@ -22,12 +22,13 @@ pub fn isolated(program: &str) -> Command {
 pub(super) async fn run(program: &str, facts: &HookPayload) -> Result<()> {
     let mut command = isolated(program);
     command.envs(facts.variables("SFTPGO")).envs(facts.variables("FLOTILLA"));
-    let mut group = ProcessGroup(command.spawn().with_context(|| program.to_owned()).context(DeliveryFailure)?);
+    let mut group =
+        ProcessGroup(command.spawn().with_context(|| program.to_owned()).context(DeliveryFailure { pause: None })?);
     let status = group.0.wait().await?;
     let failure = || anyhow::anyhow!("{program} ended with {status}");
     match status.code() {
         Some(0) => Ok(()),
-        Some(EX_TEMPFAIL) | None => Err(failure().context(DeliveryFailure)),
+        Some(EX_TEMPFAIL) | None => Err(failure().context(DeliveryFailure { pause: None })),
         Some(_) => Err(failure()),
     }
 }

@@ -1,6 +1,7 @@
 //! Calls a URL as the hook. The request is a JSON POST, signed if a secret is configured.
 
 use std::path::Path;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, anyhow, bail};
 use aws_lc_rs::hmac;
@@ -13,6 +14,8 @@ use percent_encoding::percent_decode_str;
 
 use super::{DeliveryFailure, HookPayload};
 use crate::config::ActionsSection;
+
+const MAX_ASKED_PAUSE: Duration = Duration::from_hours(1);
 
 pub struct Endpoint {
     url: Uri,
@@ -53,18 +56,29 @@ impl Endpoint {
             request = request
                 .header("flotilla-signature", format!("sha256={}", hex::encode(hmac::sign(key, body.as_bytes()))));
         }
-        match self.http.status(request.body(body.into())?).await {
-            Ok(status) if status.is_success() => Ok(()),
-            Ok(busy)
-                if busy.is_server_error()
-                    || matches!(busy, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) =>
-            {
-                Err(anyhow!(busy).context(DeliveryFailure))
-            }
-            Ok(status) => bail!("the hook answered {status}"),
-            Err(error) => Err(described(&error).context(DeliveryFailure)),
+
+        let answer = self.http.head_of(request.body(body.into())?).await;
+        let answer = answer.map_err(|error| described(&error).context(DeliveryFailure { pause: None }))?;
+        let status = answer.status();
+        if status.is_success() {
+            return Ok(());
         }
+
+        if status.is_server_error() || matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS) {
+            return Err(anyhow!(status).context(DeliveryFailure { pause: asked_pause(answer.headers()) }));
+        }
+        bail!("the hook answered {status}")
     }
+}
+
+/// Returns the pause that `Retry-After` asks for, in seconds or until a date (RFC 9110, section 10.2.3).
+fn asked_pause(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
+    let pause = match text.parse() {
+        Ok(seconds) => Duration::from_secs(seconds),
+        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok()?,
+    };
+    Some(pause.min(MAX_ASKED_PAUSE))
 }
 
 /// Words an error of the HTTP client for a server that is no store.

@@ -106,6 +106,8 @@ fn core_config(config: &Config, user_stores: &Arc<UserStores>, cluster: &Arc<dyn
         series_gap: Duration::from_millis(config.stores.series_gap_ms.into()),
         ledger: config.quota.ledger(),
         time_zone: config.rules.time_zone()?,
+        stuck_job_time: Duration::from_secs(config.rules.stuck_job_seconds.into()),
+        clock_jump_time: Duration::from_hours(config.rules.clock_jump_hours.into()),
         strict_events: config.history.strict,
         checksums: config.history.checksums,
         ..config.sftp.core()

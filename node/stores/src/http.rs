@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flotilla_vfs::{Buffer, VfsError, VfsResult};
-use http::{Request, Response, StatusCode, Uri};
+use http::{Request, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full};
 use hyper::body::{Body as _, Incoming};
@@ -79,8 +79,8 @@ impl Http {
     }
 
     /// Sends a request, and ignores the body of the response. The caller must apply a timeout.
-    pub async fn status(&self, request: Request<Bytes>) -> VfsResult<StatusCode> {
-        Ok(self.begin(request.map(full_body)).await?.status())
+    pub async fn head_of(&self, request: Request<Bytes>) -> VfsResult<Response<()>> {
+        Ok(self.begin(request.map(full_body)).await?.map(drop))
     }
 
     /// Sends a request and waits for the response headers. The caller must apply a timeout.

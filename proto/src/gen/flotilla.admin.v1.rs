@@ -4126,6 +4126,18 @@ pub struct AutomationStatus {
     /// Those of its users that were removed. A new user of such a name does not match.
     #[prost(string, repeated, tag = "10")]
     pub removed_users: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The owed jobs that have made no progress for five minutes.
+    #[prost(uint64, tag = "11")]
+    pub stuck: u64,
+    /// The oldest 20 stuck and the oldest 20 given-up jobs, each with its file and its reason. Lists omit them.
+    #[prost(message, repeated, tag = "12")]
+    pub failures: ::prost::alloc::vec::Vec<AutomationOutcome>,
+    /// The addresses that did not get their last mail, each with the reason. At most 100.
+    #[prost(string, repeated, tag = "13")]
+    pub refused_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether a restore has disabled it, and nobody has enabled or disabled it since. It still queues jobs.
+    #[prost(bool, tag = "14")]
+    pub stopped_by_restore: bool,
 }
 /// What an automation has reported, or would have.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -4177,6 +4189,48 @@ pub struct AutomationTrial {
     pub gaps: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "5")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+/// The result of a run, for some of the selected users.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "AutomationRun")]
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct AutomationRun {
+    /// The number of files that got a job, or would have.
+    #[prost(uint64, tag = "1")]
+    pub count: u64,
+    /// The first 1,000 of these, in the order of their jobs.
+    #[prost(message, repeated, tag = "2")]
+    pub files: ::prost::alloc::vec::Vec<AutomationFile>,
+    /// The files that are left out because the automation has copied them or has called for them.
+    #[prost(uint64, tag = "3")]
+    pub delivered_before: u64,
+    /// The files that are left out because their last upload has failed.
+    #[prost(uint64, tag = "4")]
+    pub unfinished: u64,
+    /// The files that are left out because several selected users share their folder, and their sender is unknown.
+    #[prost(uint64, tag = "5")]
+    pub shared: u64,
+    /// Why a user's files were not all seen.
+    #[prost(string, repeated, tag = "6")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "7")]
+    pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Empty after the last user. Otherwise call again with it.
+    #[prost(string, tag = "8")]
+    pub next_page_token: ::prost::alloc::string::String,
+}
+/// A file that a run has found.
+#[derive(serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "AutomationFile")]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AutomationFile {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// In the user's view. Bytes that are not UTF-8 appear as \xNN.
+    #[prost(string, tag = "2")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub size: u64,
 }
 /// A file that a deadline expects.
 #[derive(serde::Serialize, schemars::JsonSchema)]
@@ -4262,6 +4316,17 @@ pub struct TestAutomationRequest {
     /// Sends a trial notice. Permission manage_automations.
     #[prost(bool, tag = "4")]
     pub send: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunAutomationRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Lists the files, and queues nothing.
+    #[prost(bool, tag = "2")]
+    pub dry_run: bool,
+    /// The next_page_token of the previous response. Empty for the first call.
+    #[prost(string, tag = "3")]
+    pub page_token: ::prost::alloc::string::String,
 }
 /// A selection of given-up jobs, by either jobs or all.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4568,6 +4633,30 @@ pub mod automations_client {
                 );
             self.inner.unary(req, path, codec).await
         }
+        /// Queues jobs for the matching files that exist now. It needs the permissions of a change.
+        pub async fn run_automation(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RunAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::AutomationRun>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Automations/RunAutomation",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Automations", "RunAutomation"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes given-up jobs owed again.
         pub async fn resend_automation_jobs(
             &mut self,
@@ -4715,6 +4804,11 @@ pub mod automations_server {
             &self,
             request: tonic::Request<super::TestAutomationRequest>,
         ) -> std::result::Result<tonic::Response<super::AutomationTrial>, tonic::Status>;
+        /// Queues jobs for the matching files that exist now. It needs the permissions of a change.
+        async fn run_automation(
+            &self,
+            request: tonic::Request<super::RunAutomationRequest>,
+        ) -> std::result::Result<tonic::Response<super::AutomationRun>, tonic::Status>;
         /// Makes given-up jobs owed again.
         async fn resend_automation_jobs(
             &self,
@@ -5119,6 +5213,51 @@ pub mod automations_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TestAutomationSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Automations/RunAutomation" => {
+                    #[allow(non_camel_case_types)]
+                    struct RunAutomationSvc<T: Automations>(pub Arc<T>);
+                    impl<
+                        T: Automations,
+                    > tonic::server::UnaryService<super::RunAutomationRequest>
+                    for RunAutomationSvc<T> {
+                        type Response = super::AutomationRun;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RunAutomationRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Automations>::run_automation(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunAutomationSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

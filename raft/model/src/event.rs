@@ -30,6 +30,14 @@ impl Event {
         if let EventKind::File(file) = &self.fact { Some(file) } else { None }
     }
 
+    /// Returns the file operation that a job may be for. Unlike [`Self::file`], it includes a file that was found.
+    pub fn job_file(&self) -> Option<&crate::FileEvent> {
+        match &self.fact {
+            EventKind::File(file) | EventKind::FileFound { file, .. } => Some(file),
+            _ => None,
+        }
+    }
+
     /// Returns the role that the event's user had at the time.
     pub fn role(&self) -> Option<&Name> {
         let mut details = self.details.iter();
@@ -63,6 +71,10 @@ pub enum Detail {
     Version(crate::FileVersion),
     /// The SHA-256 of the bytes that an upload has received.
     Sha256([u8; 32]),
+    /// Where an automation has moved the file that a `delete` removes, such as `folder:inbox/a.csv`.
+    MovedTo(Vec<u8>),
+    /// Makes a report an [`EventKind::FileFound`], for this automation or for all. No event has this detail.
+    FoundFor(Option<Name>),
 }
 
 impl Detail {
@@ -261,6 +273,16 @@ pub enum EventKind {
         id: crate::LinkId,
         event: crate::command::LinkEvent,
     },
+    /// A file has arrived without a request of its user that names it: with its folder, from another user, or by
+    /// `automation run`. It concerns one automation, or all.
+    FileFound {
+        automation: Option<Name>,
+        file: Box<crate::FileEvent>,
+    },
+    /// The leader's clock was set back. The events before this one may have dates that have not come yet.
+    ClockSetBack {
+        by_ms: u64,
+    },
 }
 
 impl EventKind {
@@ -284,7 +306,7 @@ impl EventKind {
             | Move { username, .. } => Some(username),
             Login(event) => event.username(),
             Automation { report, .. } => report.username.as_ref(),
-            File(file) => Some(&file.username),
+            File(file) | FileFound { file, .. } => Some(&file.username),
             _ => None,
         }
     }

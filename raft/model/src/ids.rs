@@ -319,3 +319,10 @@ impl fmt::Display for Root {
         write!(f, "{}:{}", self.storage, self.path)
     }
 }
+
+impl Name {
+    /// Returns a value that sorts before all names. It serves only as the start of a range.
+    pub(crate) fn lowest() -> Name {
+        Name("".into())
+    }
+}

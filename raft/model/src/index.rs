@@ -80,6 +80,10 @@ pub struct Indices {
     pub names_by_entry: OrdMap<(String, String), Username>,
     /// The names of the automations that may concern a set of users.
     pub automations: OrdMap<crate::Selector, OrdSet<Name>>,
+    /// The automations that tell a user of the files that others store for it.
+    pub announcing_automations: OrdSet<Name>,
+    /// The key of each pending file's place, with its job and its automation.
+    pub pending_files: OrdSet<(u64, u64, crate::AutomationId)>,
     /// The automatic bans, by their end.
     pub bans_by_end: OrdSet<(crate::LogTime, crate::BanKey)>,
 }

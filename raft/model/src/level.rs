@@ -106,3 +106,8 @@ pub const MORE_HASHES: u32 = 14;
 pub const DELEGATION: u32 = 14;
 /// The time of each account's last scan is stored.
 pub const LAST_SCANS: u32 = 14;
+/// The state lists the files that jobs wait for. Jobs keep their order, report that they are stuck, and see through
+/// temporary names and folders.
+pub const ORDERED_JOBS: u32 = 14;
+/// The state records the jumps of the leader's clock, and a login or a link from the future does not count.
+pub const CLOCK_JUMPS: u32 = 14;

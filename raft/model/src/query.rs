@@ -12,6 +12,7 @@ mod places;
 mod users;
 
 pub use places::Place;
+pub(crate) use places::undated_path;
 
 use std::collections::BTreeSet;
 use std::ops::Bound;

@@ -95,6 +95,7 @@ impl State {
             automations: self.automations.clone(),
             job_blocks: self.job_blocks.clone(),
             queue_states: self.queue_states.clone(),
+            pending_files: self.pending_files.clone(),
             lost_periods: self.lost_periods.clone(),
             history: self.history.clone(),
             indices: self.indices.clone(),
@@ -131,6 +132,7 @@ impl State {
             record_origins: self.record_origins.clone(),
             authorships: self.authorships.clone(),
             ssh_clients: self.ssh_clients.clone(),
+            leader_clock: self.leader_clock.clone(),
             automation_marks: self.automation_marks.clone(),
         }
     }

@@ -90,6 +90,8 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::record::tenancy::StatusLock>(),
     section::<crate::record::tenancy::FormerDelivery>(),
     section::<crate::LastScan>(),
+    section::<crate::PendingFile>(),
+    section::<crate::LeaderClock>(),
 ];
 
 /// An error in reading a snapshot.

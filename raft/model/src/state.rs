@@ -63,6 +63,8 @@ pub struct State {
     pub(crate) job_blocks: Table<crate::JobBlock>,
     pub(crate) queue_states: Table<crate::QueueState>,
     pub(crate) automation_marks: Table<crate::AutomationMark>,
+    pub(crate) pending_files: Table<crate::PendingFile>,
+    pub(crate) leader_clock: Table<crate::LeaderClock>,
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
     pub(crate) links: Table<crate::Link>,
     pub(crate) reserved_names: Table<crate::record::tenancy::ReservedName>,

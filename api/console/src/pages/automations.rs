@@ -1,16 +1,17 @@
 //! The pages that list and show automations, and resend or dismiss their given-up jobs.
 
 mod form;
+mod pickers;
 
 use std::sync::Arc;
 
 use flotilla_api::access::RecordAction;
-use flotilla_api::human::automation::{details, steps};
+use flotilla_api::human::automation::{details, needs_attention, steps};
 use flotilla_api::service::actions::{ActionChange, ActionSelection};
 use flotilla_api::service::automations::TestRequest;
 use flotilla_api::service::rows::PageRequest;
 use flotilla_api::{ApiError, Verb};
-use flotilla_proto::admin::v1::{Automation, AutomationOutcome, AutomationTrial, ExpectedFile};
+use flotilla_proto::admin::v1::{Automation, AutomationOutcome, AutomationStatus, AutomationTrial, ExpectedFile};
 use maud::{Markup, html};
 
 use crate::confirm::Question;
@@ -51,7 +52,10 @@ pub async fn all(cx: &Context) -> Result<Vec<Automation>, ApiError> {
 }
 
 async fn list(cx: Arc<Context>) -> Outcome {
-    let (all, expected) = (all(&cx).await?, expected_card(&cx, usize::MAX).await);
+    let expected = expected_card(&cx, usize::MAX).await;
+    let mut all = all(&cx).await?;
+    all.sort_by_key(|one| !needs_attention(one));
+
     let rows = html! { @for one in &all {
         tr {
             td { a href=(url(&one.name)) { (ui::text(&one.name)) } }
@@ -81,7 +85,10 @@ async fn list(cx: Arc<Context>) -> Outcome {
 fn state(one: &Automation) -> Markup {
     let status = one.status.clone().unwrap_or_default();
     html! {
-        @if one.disabled { (ui::pill(Tone::Soft, "Disabled")) " " }
+        @if status.stopped_by_restore { (ui::pill(Tone::Bad, "Stopped by a restore")) " " }
+        @else if one.disabled { (ui::pill(Tone::Soft, "Disabled")) " " }
+        @if status.stuck > 0 { (ui::pill(Tone::Bad, format!("{} stuck", ui::count(status.stuck)))) " " }
+        @if !status.refused_addresses.is_empty() { (ui::pill(Tone::Warn, "Mail refused")) " " }
         @if status.given_up > 0 { (ui::pill(Tone::Bad, format!("{} given up", ui::count(status.given_up)))) " " }
         @for name in &status.removed_users { (ui::pill(Tone::Warn, format!("{name} was removed"))) " " }
         @if status.missed > 0 { (ui::pill(Tone::Bad, format!("{} missed", ui::count(status.missed)))) " " }
@@ -130,18 +137,12 @@ async fn show(cx: Arc<Context>) -> Outcome {
             @if status.next_due_at > 0 { dt { "Next deadline" } dd { (ui::time(status.next_due_at)) } }
             @if status.next_mail_at > 0 { dt { "Next mail" } dd { (ui::time(status.next_mail_at)) } }
             @for node in &status.runners { dt { "Runs on" } dd { "Node " (node) } }
-            @if status.given_up > 0 {
-                dt { "Given up" }
-                dd { div.row {
-                    (cx.post_button(RESEND, &name, "slim", "Resend all"))
-                    (cx.post_button(DISMISS, &name, "slim danger", "Dismiss all…"))
-                } }
-            }
+            @for refusal in &status.refused_addresses { dt { "Could not mail" } dd { (ui::text(refusal)) } }
         }
         @if status.recent.is_empty() { (ui::empty(Icon::Clock, "No outcome yet", "", "")) }
         @else { (outcomes(&cx, status.recent.iter())) }
     };
-    let work = ui::card("Last outcomes", "", work);
+    let work = html! { div.stack { (failures_card(&cx, &one.name, &status)) (ui::card("Last outcomes", "", work)) } };
     // A live page would search the history again each second.
     let main = match cx.visit.query.has("test") || cx.visit.query.has("event") {
         true => html! { (test(&cx, &one.name).await) (work) },
@@ -155,6 +156,34 @@ async fn show(cx: Arc<Context>) -> Outcome {
         }
     };
     Ok(Page::new(one.name.clone(), content).into())
+}
+
+/// Lists the stuck and the given-up jobs, if there are any.
+fn failures_card(cx: &Context, name: &str, status: &AutomationStatus) -> Markup {
+    if status.stuck + status.given_up == 0 {
+        return html! {};
+    }
+
+    let row = |one: &AutomationOutcome| {
+        let job = one.job.to_string();
+        let fields = [("name", name), ("job", job.as_str())];
+        html! { tr {
+            td { (job) } td { (ui::pill(Tone::Bad, &one.outcome)) }
+            td { @if !one.username.is_empty() { (cx.user_link(&one.username)) } } td { (ui::text(details(one))) }
+            td { @if one.outcome != "stuck" { div.row {
+                (cx.post_button(RESEND, &fields, "slim", "Resend"))
+                (cx.post_button(DISMISS, &fields, "slim danger", "Dismiss…"))
+            } } }
+        } }
+    };
+    let rows = html! { @for one in &status.failures { (row(one)) } };
+    let columns = [("Job", ""), ("Outcome", ""), ("User", ""), ("Details", ""), ("Actions", "")];
+
+    let buttons = html! { @if status.given_up > 0 { div.row {
+        (cx.post_button(RESEND, &[("name", name)], "slim", "Resend all"))
+        (cx.post_button(DISMISS, &[("name", name)], "slim danger", "Dismiss all…"))
+    } } };
+    ui::card("Failures", buttons, ui::table("Failures", &columns, rows))
 }
 
 async fn test(cx: &Context, name: &str) -> Markup {
@@ -200,8 +229,11 @@ fn outcomes<'a>(cx: &Context, all: impl Iterator<Item = &'a AutomationOutcome>) 
 }
 
 async fn change_jobs(cx: &Context, change: ActionChange, done: &str) -> Outcome {
-    let (name, all) = (cx.form.get("name"), ActionSelection { ids: Vec::new(), all: true });
-    let changed = cx.service.change_automation_jobs(&cx.caller, cx.request_id(), (name, change), all).await?;
+    let name = cx.form.get("name");
+    let job = cx.form.number("job")?;
+    let jobs = ActionSelection { ids: Vec::from_iter(job), all: job.is_none() };
+
+    let changed = cx.service.change_automation_jobs(&cx.caller, cx.request_id(), (name, change), jobs).await?;
     Ok(cx.changed(&changed, done).at(url(name)))
 }
 
@@ -225,13 +257,14 @@ async fn dismiss(cx: Arc<Context>) -> Outcome {
     if cx.is_confirmed(None) {
         return change_jobs(&cx, ActionChange::Dismiss, "The given-up jobs are dismissed.").await;
     }
-    let (name, text) = (cx.form.get("name"), "They can never be sent again. Their events stay in the history.");
-    Ok(cx.ask(question(
-        format!("Dismiss the given-up jobs of {name}?"),
-        text,
-        &["automation", "dismiss", name, "--all"],
-        "Dismiss",
-    )))
+
+    let name = cx.form.get("name");
+    let (title, jobs) = match cx.form.get("job") {
+        "" => (format!("Dismiss the given-up jobs of {name}?"), "--all"),
+        job => (format!("Dismiss the job {job} of {name}?"), job),
+    };
+    let text = "A dismissed job can never be sent again. Its file and its events stay.";
+    Ok(cx.ask(question(title, text, &["automation", "dismiss", name, jobs], "Dismiss")))
 }
 
 async fn remove(cx: Arc<Context>) -> Outcome {

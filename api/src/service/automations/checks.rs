@@ -47,6 +47,13 @@ pub(super) fn adopt_users(state: &State, spec: &mut AutomationSpec, adopted: &[U
     Ok(())
 }
 
+/// Returns whether a change leaves open what becomes of an automation that a restore has stopped. The operator decides
+/// by enabling it, or by saving it as disabled without any other change.
+pub(super) fn stays_stopped(before: &AutomationSpec, after: &AutomationSpec) -> bool {
+    let is_unchanged = AutomationSpec { is_stopped_by_restore: false, ..before.clone() } == *after;
+    before.is_stopped_by_restore && after.is_disabled && !is_unchanged
+}
+
 impl Service {
     pub(super) fn notifier(&self) -> Result<&dyn Notifier, String> {
         let notifier = self.core.as_ref().and_then(|core| core.config().notifier.as_deref());
@@ -111,13 +118,12 @@ impl Service {
         for removed in state.removed_users(spec) {
             note(format!("users: {removed} was removed, and a new user of that name matches only after --adopt-user"));
         }
-        let mails_user = spec.mail.iter().any(|address| address == AutomationSpec::THE_USER);
         let refusal = |user: &&Arc<User>| {
             let checked = self.notifier().and_then(|notifier| notifier.check_mail(Some(&user.email)));
             let why = if user.email.is_empty() { "it has no e-mail address".into() } else { checked.err()? };
             Some(format!("mail: the mails to {} will be given up: {why}", user.username))
         };
-        users.iter().filter(|_| mails_user).find_map(refusal).into_iter().for_each(note);
+        users.iter().filter(|_| spec.mails_user()).find_map(refusal).into_iter().for_each(note);
         for folder in spec.destinations().filter_map(|to| state.record::<FolderSpec>(to.folder.as_ref()?)) {
             if state.folder_limits(&folder.spec).is_none() {
                 note(format!("the folder {} has no quota, so partners can fill its storage", folder.name));
@@ -141,10 +147,8 @@ fn warn_of_overlaps(state: &State, name: &Name, spec: &AutomationSpec, users: &[
                     .iter()
                     .any(|name| one.names.iter().any(|it| flotilla_model::rights::fits(it, name.as_bytes())))
         };
-        let competes = |one: &AutomationSpec, other: &AutomationSpec| {
-            one.move_to.is_some() && other.destinations().next().is_some()
-        };
-        (competes(spec, other) || competes(other, spec))
+        let competes = |one: &AutomationSpec, other: &AutomationSpec| one.move_to.is_some() && other.move_to.is_some();
+        competes(spec, other)
             && (is_within(spec, other) || is_within(other, spec))
             && (fits(spec, other) || fits(other, spec))
             && users.iter().any(|user| other.selects(user))

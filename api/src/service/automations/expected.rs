@@ -3,12 +3,14 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use flotilla_archive::{EventFilter, Search};
 use flotilla_model::{
     Automation, AutomationSpec, Deadline, LogIndex, MarkValue, Outcome, Queue, RecordKind, State, Trigger, User,
     Username,
 };
 use flotilla_proto::admin::v1;
-use flotilla_session::jobs::automations::deadline::{Evidence, day_of, due_times, window};
+use flotilla_session::jobs::automations::deadline::{day_of, due_times, missed_period, window};
+use flotilla_session::jobs::automations::evidence::{Evidence, WITHDRAWAL_MS, period_of};
 
 use crate::access::{RecordAction, Verb};
 use crate::error::ApiError;
@@ -20,8 +22,9 @@ const MAX_REMEMBERED: usize = 100_000;
 const STATES: [&str; 5] = ["missing", "unknown", "late", "waiting", "come"];
 
 /// How far the history was searched for a file that is not yet judged, by the automation's revision, its name, the user
-/// and the due time. `u64::MAX` means that the file has come.
-pub(crate) type EarlyArrivals = parking_lot::Mutex<HashMap<(LogIndex, flotilla_model::Name, Username, u64), u64>>;
+/// and the due time. It comes with whether the file has come. `u64::MAX` means that this is final.
+pub(crate) type EarlyArrivals =
+    parking_lot::Mutex<HashMap<(LogIndex, flotilla_model::Name, Username, u64), (u64, bool)>>;
 
 impl Service {
     /// Returns each user's last verdict of today, and its next due time if that is today. A miss stays until the next
@@ -51,6 +54,7 @@ impl Service {
                 };
                 files.extend(last.and_then(|(due, outcome)| match outcome {
                     Outcome::OnTime | Outcome::Late if !today.contains(&due) => None,
+                    Outcome::Dismissed => None,
                     Outcome::OnTime => Some(file(due, "come")),
                     _ => Some(file(due, outcome.word())),
                 }));
@@ -76,18 +80,33 @@ impl Service {
         user: &User,
         due: u64,
     ) -> bool {
-        let (key, window) = ((row.revision, row.name.clone(), user.username.clone(), due), window(deadline, due));
-        let (searched, last) = (self.early_arrivals.lock().get(&key).copied().unwrap_or(0), state.last_event_number());
-        if searched >= last || wall_ms() < window.start {
-            return searched == u64::MAX;
+        let key = (row.revision, row.name.clone(), user.username.clone(), due);
+        let (searched, had_come) = self.early_arrivals.lock().get(&key).copied().unwrap_or_default();
+        let last = state.last_event_number();
+        if searched >= last || wall_ms() < window(deadline, due).start {
+            return had_come;
         }
-        let found =
-            Evidence::gather(&self.bounded_history(), state, (&row.spec, user), (window.clone(), searched + 1..=last))
-                .await;
-        let (outcome, mut known) = (found.verdict(user, window).outcome, self.early_arrivals.lock());
-        if known.len() < MAX_REMEMBERED {
-            known.insert(key, if outcome == Outcome::OnTime { u64::MAX } else { last });
+
+        let history = self.bounded_history();
+        let filter = EventFilter { username: user.username.to_string(), ..EventFilter::default() };
+        let search = Search { filter, newest_first: true, limit: 1, numbers: searched + 1..=last };
+        let has_news = searched == 0 || !history.collect(state, search).await.events.is_empty();
+
+        let mut known = (last, had_come);
+        if has_news {
+            let missed = missed_period(state.automation_mark(&row.id(), user.username.as_str()));
+            let period = period_of(deadline, due, missed.as_ref());
+            let evidence = Evidence::gather(&history, state, &row.spec, user, period, 1..=last).await;
+            known = match evidence.file_for(deadline, due, missed.as_ref()).await {
+                Some(file) if file.at_ms + WITHDRAWAL_MS < wall_ms() => (u64::MAX, true),
+                file => (last, file.is_some()),
+            };
         }
-        outcome == Outcome::OnTime
+
+        let mut all = self.early_arrivals.lock();
+        if all.len() < MAX_REMEMBERED {
+            all.insert(key, known);
+        }
+        known.1
     }
 }

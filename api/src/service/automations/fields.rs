@@ -36,6 +36,7 @@ pub(super) fn parse(given: v1::Automation, own_zone: &str) -> Result<AutomationS
         digest_seconds: if given.digest_seconds == 0 { DIGEST_SECONDS } else { given.digest_seconds },
         call: given.call,
         replaced_users: Vec::new(),
+        is_stopped_by_restore: false,
         trigger,
     })
 }

@@ -1,17 +1,18 @@
-//! Shows what an automation owes, who runs it, and what it has done lately.
+//! Shows an automation's jobs, who runs them, and what it has done lately.
 
 use std::sync::Arc;
 
 use flotilla_archive::text;
-use flotilla_model::{Automation, JobState, Queue, State, Trigger};
+use flotilla_model::{Automation, JobState, Queue, State, Trigger, WallTime};
 use flotilla_proto::admin::v1;
 use flotilla_session::events::notices::Notice;
 use flotilla_session::jobs::automations::deadline::due_times;
 
-use super::fields;
+use super::{failures, fields};
 use crate::service::{Service, request_context, wall_ms};
 
 const MAX_GIVEN_UP_SHOWN: usize = 100;
+const MAX_REFUSED_SHOWN: usize = 100;
 const MAX_RECENT: usize = 20;
 
 pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
@@ -20,6 +21,7 @@ pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
         |queue: &flotilla_model::QueueState| queue.runner.filter(|(node, epoch)| state.epoch_alive(*node, *epoch));
     let mut behind = queues.iter().filter(|queue| state.jobs(&id, queue.queue, JobState::Pending).next().is_some());
     let problem = behind.find_map(|queue| match queue.queue {
+        _ if row.spec.is_stopped_by_restore => Some("a restore has stopped the automation".to_owned()),
         _ if row.spec.is_disabled => Some("the automation is disabled".to_owned()),
         Queue::Call if runner(queue).is_none() => {
             Some(format!("no node with the receiver {} runs it yet", row.spec.call))
@@ -32,7 +34,10 @@ pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
         _ => None,
     };
     let next_mail = state.queue(row, Queue::Mail).through + u64::from(row.spec.digest_seconds) * 1_000;
-    let mails_wait = next_mail > wall_ms() && state.jobs(&id, Queue::Mail, JobState::Pending).next().is_some();
+    let is_ahead = state.is_misdated(state.queue(row, Queue::Mail).through, WallTime(wall_ms()));
+    let refused = state.refused_addresses(row).into_iter().take(MAX_REFUSED_SHOWN);
+    let mails_wait =
+        next_mail > wall_ms() && !is_ahead && state.jobs(&id, Queue::Mail, JobState::Pending).next().is_some();
     let status = v1::AutomationStatus {
         next_mail_at: if mails_wait { next_mail } else { 0 },
         runners: std::collections::BTreeSet::from_iter(queues.iter().filter_map(runner).map(|(node, _)| node.0))
@@ -40,6 +45,9 @@ pub(super) fn show(state: &State, row: &Automation) -> v1::Automation {
             .collect(),
         owed: state.job_count(&id, JobState::Pending),
         given_up: state.job_count(&id, JobState::GivenUp),
+        stuck: state.job_count(&id, JobState::Stuck),
+        refused_addresses: refused.map(|refused| format!("{}: {}", refused.address, refused.reason)).collect(),
+        stopped_by_restore: row.spec.is_stopped_by_restore,
         missed: state.missed_deadlines(row),
         removed_users: state.removed_users(&row.spec).map(ToString::to_string).collect(),
         problem: problem.unwrap_or_default(),
@@ -79,6 +87,7 @@ impl Service {
             .flat_map(|queue| state.jobs(&id, queue, JobState::GivenUp).take(MAX_GIVEN_UP_SHOWN));
         status.given_up_jobs =
             std::collections::BTreeSet::from_iter(given_up).into_iter().take(MAX_GIVEN_UP_SHOWN).collect();
+        status.failures = failures::of(&history, state, row).await;
         let mut recent = Queue::ALL.map(|queue| state.queue(row, queue).recent).concat();
         recent.sort_unstable();
         for number in recent.into_iter().rev().take(MAX_RECENT) {

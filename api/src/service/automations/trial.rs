@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use flotilla_archive::{ChainedEvent, DAY_MS, EventFilter, Gap, Search};
 use flotilla_model::command::WriteCondition;
+use flotilla_model::event::EventKind;
+use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
-    Automation, AutomationSpec, Command, CommandId, Deadline, LogIndex, Outcome, OutcomeReport, SUPERSEDED_WITHIN,
-    State, Trigger,
+    Automation, AutomationSpec, Command, CommandId, Deadline, FileEvent, FileVerb, LogIndex, Outcome, OutcomeReport,
+    SUPERSEDED_WITHIN, State, Trigger, file_of,
 };
 use flotilla_proto::admin::v1;
-use flotilla_session::events::notices::Notice;
-use flotilla_session::jobs::automations::deadline::{self, Evidence};
+use flotilla_session::events::notices::{Mail, Notice};
+use flotilla_session::jobs::automations::deadline;
+use flotilla_session::jobs::automations::evidence::Evidence;
 use flotilla_session::jobs::automations::{digest, thresholds};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -153,7 +156,7 @@ impl Service {
         let kinds = match spec.trigger {
             Trigger::Download => &["download"][..],
             Trigger::Delete => &["delete"],
-            _ => &["upload", "rename"],
+            _ => &["upload", "rename", "file_found"],
         };
         let filter = EventFilter {
             username: if let [user] = &spec.users[..] { user.to_string() } else { String::new() },
@@ -170,8 +173,9 @@ impl Service {
             let page = self.history.search(state, search.clone()).await;
             trial.gaps.extend(page.missing.iter().map(deadline::describe));
             for event in page.events.into_iter().filter(|event| mismatch(state, spec, event).is_none()) {
-                let superseded = waiting.iter().rposition(|earlier| spec.supersedes(&event, earlier));
-                superseded.and_then(|at| waiting.remove(at));
+                if !supersede(state, spec, &event, &mut waiting) {
+                    continue;
+                }
                 let begun = waiting.iter().take_while(|earlier| spec.due_at(earlier) <= event.wall.0).count();
                 let settled = waiting.drain(..begun.max((waiting.len() + 1).saturating_sub(SUPERSEDED_WITHIN)));
                 settled.filter_map(|event| Notice::of(spec, &event)).for_each(|notice| trial.add(notice));
@@ -203,10 +207,13 @@ impl Service {
         );
         for user in users.iter().filter(|_| !windows.is_empty()) {
             check_time(end)?;
-            let range = (windows[0].start..now, 1..=state.last_event_number());
-            let evidence = Evidence::gather(&self.history, state, (spec, user), range).await;
+            let numbers = 1..=state.last_event_number();
+            let evidence = Evidence::gather(&self.history, state, spec, user, windows[0].start..now, numbers).await;
+
+            let mut missed = None;
             for window in windows.iter().filter(|window| user.created_at < window.end) {
-                let verdict = evidence.verdict(user, window.clone());
+                let verdict = evidence.verdict(deadline, window.end, missed.as_ref()).await;
+                missed = (verdict.outcome != Outcome::OnTime).then(|| deadline::late_period(deadline, window.end));
                 trial.gaps.extend((verdict.outcome == Outcome::Unknown).then(|| verdict.reason.clone()));
                 if verdict.outcome != Outcome::OnTime {
                     fired.insert(window.end);
@@ -238,6 +245,11 @@ impl Service {
         if let Some(why) = mismatch(state, &row.spec, &event) {
             return Ok(trial.end(format!("event {number} does not match ({why})")));
         }
+        if repeats_arrival(state, &row.spec, &event) {
+            let summary =
+                format!("event {number} renames a file that has arrived before, so only a waiting job follows it");
+            return Ok(trial.end(summary));
+        }
         Notice::of(&row.spec, &event).into_iter().for_each(|notice| trial.add(notice));
         let caveat = match () {
             () if event.index < row.incarnation => ", but it is older than the automation",
@@ -262,7 +274,12 @@ impl Service {
         for address in row.spec.mail.iter().filter(|address| *address != AutomationSpec::THE_USER) {
             let (subject, body) = digest::compose(row, &[&notice], false);
             notifier
-                .mail(address, &subject, body)
+                .mail(Mail {
+                    to: address.clone(),
+                    id: format!("{:032x}", flotilla_cluster::new_request_id().0),
+                    subject,
+                    body,
+                })
                 .await
                 .map_err(|error| failed("mail", &format!("{address}: {error}")))?;
             sent.push(address);
@@ -275,10 +292,46 @@ impl Service {
 }
 
 fn mismatch(state: &State, spec: &AutomationSpec, event: &ChainedEvent) -> Option<&'static str> {
-    let Some(file) = event.file() else { return Some("on: it is no file operation") };
+    let Some(file) = event.job_file() else { return Some("on: it is no file operation") };
+    if matches!(event.fact, EventKind::FileFound { automation: Some(_), .. }) {
+        let is_announced = spec.announces_files() && file.session.epoch.0 > 0;
+        if !is_announced {
+            return Some("on: the user has not stored the file");
+        }
+    }
+
     let user = state.user(&file.username).map(Arc::as_ref);
     if !spec.users.is_empty() && user.is_some_and(|user| user.incarnation > event.index) {
         return Some("users: it is an earlier user of that name");
     }
-    spec.mismatch(file, &event.details, user)
+    state.mismatch(spec, file, &event.details)
+}
+
+fn repeats_arrival(state: &State, spec: &AutomationSpec, event: &ChainedEvent) -> bool {
+    let has_seen = |file| spec.has_seen_source_of(file, event.file().is_none());
+    state.feature_level() >= ORDERED_JOBS && spec.waits_for_arrivals() && event.job_file().is_some_and(has_seen)
+}
+
+/// Removes the waiting events whose place `event` takes, and returns whether it gets a job. Apply knows which jobs still
+/// wait, and here that is told by the automation's wait.
+fn supersede(state: &State, spec: &AutomationSpec, event: &ChainedEvent, waiting: &mut VecDeque<ChainedEvent>) -> bool {
+    let level = state.feature_level();
+    let Some(file) = event.job_file() else { return false };
+    let newest_at = |waiting: &VecDeque<ChainedEvent>, path: &[u8]| {
+        let is_there = |other: &FileEvent| other.username == file.username && file_of(other) == path;
+        let at = waiting.iter().rposition(|earlier| earlier.job_file().is_some_and(is_there))?;
+        spec.supersedes(event, &waiting[at], level).then_some(at)
+    };
+
+    if file.verb == FileVerb::Rename {
+        match newest_at(waiting, &file.path) {
+            Some(at) => _ = waiting.remove(at),
+            None if repeats_arrival(state, spec, event) => return false,
+            None => {}
+        }
+    }
+    if let Some(at) = newest_at(waiting, file_of(file)) {
+        waiting.remove(at);
+    }
+    true
 }

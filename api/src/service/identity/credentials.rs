@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use flotilla_auth::{Cidr, name};
-use flotilla_model::{Admin, AdminSpec, Name, State, Status, Token, TokenKind};
+use flotilla_model::{Admin, AdminSpec, Name, State, Status, Token, TokenKind, WallTime};
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
@@ -64,6 +64,9 @@ pub(super) fn caller_of_token(
 ) -> Result<Caller, ApiError> {
     if row.expires_at != 0 && row.expires_at <= wall_ms() {
         return Err(refused(format!("token {} has expired", row.name)));
+    }
+    if matches!(row.kind, TokenKind::Login { .. }) && state.is_misdated(row.created_at, WallTime(wall_ms())) {
+        return Err(refused(format!("token {} was issued while the clock was ahead: log in again", row.name)));
     }
     let admin = match &row.kind {
         TokenKind::Standing => {

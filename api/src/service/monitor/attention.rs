@@ -103,7 +103,7 @@ async fn find_stuck(state: Arc<State>, now: u64) -> Result<Vec<AccountId>, ApiEr
 /// Returns whether the account's last scan was given up, or its quota has long been blocked for lack of one.
 fn is_stuck(state: &State, account: &Account, now: u64) -> bool {
     let has_quota = || state.users_of_account(account.id).any(|user| !user.limits().is_none());
-    let is_overdue = || account.marked && account.marked_wall.0 + SCAN_PATIENCE_MS < now;
+    let is_overdue = || account.marked && account.marked_wall.0.abs_diff(now) > SCAN_PATIENCE_MS;
     let is_blocked = || is_overdue() && state.account_is_uncertain(account) && has_quota();
     account.scan.is_none() && state.wants_scan(account) && (account.scan_given_up.is_some() || is_blocked())
 }

@@ -111,7 +111,7 @@ expect(201, "POST", "/automations", body=automation)
 assert expect(200, "GET", "/automations") == [expect(200, "GET", "/automations/one", "/automations/{name}")]
 expect(200, "PUT", "/automations/one", "/automations/{name}", body=automation | {"disabled": True})
 every_job = {"all": True}
-for status, verb, given in [(200, "preview", automation), (200, "test", None), (202, "resend", every_job)]:
+for status, verb, given in [(200, "preview", automation), (200, "test", None), (200, "run", None), (202, "resend", every_job)]:
     expect(status, "POST", f"/automations/one/{verb}", f"/automations/{{name}}/{verb}", body=given)
 expect(200, "POST", "/automations/one/dismiss", "/automations/{name}/dismiss", body=every_job)
 expect(200, "GET", "/expected-files")

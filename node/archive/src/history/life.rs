@@ -70,7 +70,7 @@ impl Tracer<'_> {
         let bytes = text::path_bytes(path.as_bytes());
         let used =
             self.find(EventFilter { username, path, until_time, ..Default::default() }, 1..=u64::MAX, true).await;
-        if let Some(file) = used.first().and_then(|event| event.file()) {
+        if let Some(file) = used.iter().find_map(|event| event.file()) {
             return Some(place::in_event(file, &bytes));
         }
         let user = user?;

@@ -83,7 +83,8 @@ impl Segment {
 
 /// Returns an event's paths on one line. It is empty for an event without a file.
 pub(super) fn line(event: &Event) -> Vec<u8> {
-    let paths = event.file().map(|file| [&file.path[..], &file.target].join(&0)).unwrap_or_default();
+    let paths = event.file().map(|file| [&file.path[..], &file.target].join(&0));
+    let paths = paths.or_else(|| crate::place::of_job(event).map(<[u8]>::to_vec)).unwrap_or_default();
     paths.into_iter().map(|byte| if byte == b'\n' { b' ' } else { byte }).collect()
 }
 

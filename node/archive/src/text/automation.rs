@@ -8,6 +8,7 @@ use super::path;
 pub(super) fn describe(report: &OutcomeReport) -> (&'static str, Vec<(&'static str, String)>) {
     let kind = match report.outcome {
         Outcome::Called | Outcome::Mailed => "automation_notified",
+        Outcome::Stuck => "automation_stuck",
         Outcome::Resent => "automation_resent",
         Outcome::Dismissed => "automation_dismissed",
         outcome if outcome.is_failure() && report.job > 0 => "automation_given_up",

@@ -15,6 +15,7 @@ const KINDS: &str = "
     action_given_up actions_resent actions_dismissed upload_removed link_created link_revoked
     automation_created automation_updated automation_deleted
     automation_fired automation_notified automation_given_up automation_resent automation_dismissed
+    automation_stuck file_found clock_set_back
     transfer_usage_set retention_requested retention_finished retention_failed
     account_scanned account_marked account_removed scan_asked scan_given_up epoch_fenced
     import_begun import_shown import_finished import_undone dump_loaded

@@ -75,7 +75,7 @@ pub struct AutomationFields {
     /// Calls this [[receiver]] of the nodes' configuration.
     #[arg(long, help_heading = STEPS, value_name = "RECEIVER")]
     call: Option<String>,
-    /// Stops it. It makes no new jobs, and its owed ones wait.
+    /// Stops it. It makes no new jobs, and its waiting ones stay. After a restore, this ends the alert.
     #[arg(long, conflicts_with = "enable")]
     disable: bool,
     /// Starts it again.

@@ -14,12 +14,13 @@ pub(super) fn of(event: &v1::Event) -> String {
     let (user, object) = (detail("username"), &event.object_name);
     let main = match event.object_type.as_str() {
         "file" => {
-            let target = event.details.get("target").map(|target| format!(" to {target}")).unwrap_or_default();
+            let target = event.details.get("target").or(event.details.get("moved_to"));
+            let (verb, place) = file_words(&event.kind, detail("protocol"), target.is_some());
+            let target = target.map(|target| format!(" to {target}")).unwrap_or_default();
             let is_transfer = ["upload", "download"].contains(&event.kind.as_str());
             let bytes = if is_transfer { format!(", {}", placeholder(event, "size")) } else { String::new() };
             let what = Vec::from_iter([detail("command"), object].into_iter().filter(|text| !text.is_empty()));
             let job = job(detail("protocol")).map(|job| format!(", done by {job}")).unwrap_or_default();
-            let (verb, place) = file_words(&event.kind, detail("protocol"));
             format!("{user} {verb} {}{place}{target}{bytes}{job}", what.join(" "))
         }
         _ if event.kind.starts_with("session_") => {

@@ -34,6 +34,8 @@ fn action(file: &FileEvent) -> &'static str {
         FileVerb::Upload => "Upload",
         FileVerb::Download => "Download",
         FileVerb::Rename => "Rename",
+        // An automation removes only what it has delivered.
+        _ if file.protocol().name == flotilla_model::AutomationSpec::PROTOCOL => "Move",
         _ => "Removal",
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flotilla_cluster::Cluster;
 use flotilla_cluster::report::HookFailure;
+use flotilla_model::event::Detail;
 use flotilla_model::{Epoch, FileEvent, NodeId};
 use parking_lot::Mutex;
 
@@ -29,6 +30,21 @@ pub struct HookCall<'a> {
     pub flags: OpenFlags,
     /// The path of an unpublished upload, relative to the storage.
     pub staged: Option<&'a [u8]>,
+    /// Where an automation has moved the file that a `delete` removes. It is empty for any other operation.
+    pub moved_to: &'a [u8],
+}
+
+impl<'a> HookCall<'a> {
+    /// Returns a synchronous call for an operation that is over.
+    pub fn new(action: &'a str, event: &'a FileEvent) -> HookCall<'a> {
+        HookCall { action, event, id: None, flags: OpenFlags::default(), staged: None, moved_to: &[] }
+    }
+}
+
+/// Returns the target among an event's details, or nothing.
+pub(crate) fn move_target(details: &[Detail]) -> &[u8] {
+    let target = details.iter().find_map(|detail| if let Detail::MovedTo(to) = detail { Some(to) } else { None });
+    target.map_or(&[], Vec::as_slice)
 }
 
 /// Identifies a queued action. The two numbers differ only after a restore or a recovery.
@@ -55,6 +71,12 @@ pub enum HookError {
     /// The hook did not finish in time. It may have had its effect.
     #[error("the hook took over {0:?}")]
     TimedOut(Duration),
+    /// The other side has asked for a pause before the next attempt.
+    #[error("{reason}")]
+    Busy { reason: String, pause: Duration },
+    /// The mail server has got the whole mail, but its answer was lost.
+    #[error("{0}")]
+    Unconfirmed(String),
     /// The hook refused the call. It is not retried.
     #[error("{0}")]
     Failed(String),

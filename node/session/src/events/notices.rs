@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flotilla_model::event::{Detail, EventKind};
-use flotilla_model::{Automation, AutomationSpec, Event, FileEvent, Name, OutcomeReport, Queue, Trigger, file_of};
+use flotilla_model::{
+    Automation, AutomationSpec, Event, FileEvent, Name, Outcome, OutcomeReport, Queue, Trigger, file_of, version_in,
+};
 
 use super::actions::{ActionId, HookError};
 
@@ -18,41 +20,67 @@ pub struct Notice {
     pub report: OutcomeReport,
     /// The file operation that caused it, if there is one and its event is known.
     pub cause: Option<FileEvent>,
+    /// The same operation with the path of the copy, and with that of the moved file. Only calls have these.
+    pub copied_file: Option<FileEvent>,
+    pub moved_file: Option<FileEvent>,
 }
 
 impl Notice {
     /// Describes a file event that an automation has matched, or one of its outcomes.
     pub fn of(spec: &AutomationSpec, event: &Event) -> Option<Notice> {
-        let (outcome, report) = match &event.fact {
-            EventKind::Automation { report, .. } => (report.outcome.word(), OutcomeReport::clone(report)),
-            EventKind::File(file) => {
-                let outcome = match spec.trigger {
-                    Trigger::Download => "downloaded",
-                    Trigger::Delete => "deleted",
-                    Trigger::Failure => "upload_failed",
-                    _ => "arrived",
-                };
-                let (username, path) = (Some(file.username.clone()), file_of(file).to_vec());
-                let reason = event
-                    .details
-                    .iter()
-                    .find_map(|it| if let Detail::Reason(why) = it { Some(why.clone()) } else { None });
-                (
-                    outcome,
-                    OutcomeReport {
-                        username,
-                        path,
-                        reason: reason.unwrap_or_default(),
-                        job: event.number,
-                        ..OutcomeReport::default()
-                    },
-                )
-            }
-            _ => return None,
-        };
         let id = ActionId { hook_id: event.number, event_number: event.number };
-        Some(Notice { id, at_ms: event.wall.0, outcome, report, cause: event.file().cloned() })
+        let notice = Notice { id, at_ms: event.wall.0, cause: cause_in(event), ..Notice::default() };
+        if let EventKind::Automation { report, .. } = &event.fact {
+            return Some(Notice { outcome: report.outcome.word(), report: OutcomeReport::clone(report), ..notice });
+        }
+
+        let file = event.job_file()?;
+        let outcome = match spec.trigger {
+            Trigger::Download => "downloaded",
+            Trigger::Delete => "deleted",
+            Trigger::Failure => "upload_failed",
+            _ => "arrived",
+        };
+        let report = OutcomeReport {
+            username: Some(file.username.clone()),
+            path: file_of(file).to_vec(),
+            reason: reason_in(event).to_owned(),
+            job: event.number,
+            ..OutcomeReport::default()
+        };
+        Some(Notice { outcome, report, ..notice })
     }
+
+    /// Returns whether it tells of a failure, a missed deadline or a stuck job.
+    pub fn needs_attention(&self) -> bool {
+        let outcome = self.report.outcome;
+        let is_outcome = self.outcome == outcome.word();
+        is_outcome && (outcome.is_failure() || matches!(outcome, Outcome::Missing | Outcome::Stuck))
+    }
+}
+
+/// Returns an event's file operation with the file's size, which that of a rename lacks.
+pub(crate) fn cause_in(event: &Event) -> Option<FileEvent> {
+    let file = event.job_file()?;
+    let size = version_in(&event.details).map_or(file.size, |version| version.size);
+    Some(FileEvent { size, ..file.clone() })
+}
+
+pub(crate) fn reason_in(event: &Event) -> &str {
+    let mut details = event.details.iter();
+    details
+        .find_map(|detail| if let Detail::Reason(why) = detail { Some(why.as_str()) } else { None })
+        .unwrap_or_default()
+}
+
+/// One mail to one recipient.
+#[derive(Clone, Debug)]
+pub struct Mail {
+    pub to: String,
+    /// The local part of its Message-ID. A repetition has the same.
+    pub id: String,
+    pub subject: String,
+    pub body: String,
 }
 
 /// The receivers and the mail server in this node's configuration. A reload may change them at any time.
@@ -62,10 +90,12 @@ pub trait Notifier: Send + Sync + std::fmt::Debug {
     fn retry_time(&self, spec: &AutomationSpec, queue: Queue) -> Option<Duration>;
     /// Checks that the receiver exists, and that an automation of the role `owner` may call it.
     fn check_receiver(&self, name: &str, owner: Option<&Name>) -> Result<(), String>;
+    /// Returns the names of the receivers that an automation of the role `owner` may call.
+    fn receivers(&self, owner: Option<&Name>) -> Vec<String>;
     /// Checks that mail can be sent, and that it may go to `address`.
     fn check_mail(&self, address: Option<&str>) -> Result<(), String>;
     /// Calls the automation's receiver, after [`Self::check_receiver`]. It returns in bounded time.
     async fn call(&self, automation: &Automation, notice: &Notice) -> Result<(), HookError>;
     /// Sends a mail, after [`Self::check_mail`]. It returns in bounded time.
-    async fn mail(&self, address: &str, subject: &str, body: String) -> Result<(), HookError>;
+    async fn mail(&self, mail: Mail) -> Result<(), HookError>;
 }

@@ -5,11 +5,15 @@ mod clock;
 pub mod deadline;
 mod delivery;
 pub mod digest;
+pub mod evidence;
+pub mod existing;
 mod files;
 mod mail;
+mod order;
 mod queue;
 mod run;
 pub mod thresholds;
+mod user_folder;
 
 use std::sync::Arc;
 

@@ -14,10 +14,9 @@ use crate::Core;
 use crate::events::journal::submit;
 
 pub(super) async fn run(core: &Arc<Core>) {
-    let (cluster, config) = (&core.services.cluster, &core.services.config);
-    let Some(actions) = &config.actions else { return };
+    let Some(actions) = &core.services.config.actions else { return };
     let history = core.services.history();
-    tokio::join!(runner::run::<Adoption>(core), actions.run_calls(cluster), actions.load_backlog(&history));
+    tokio::join!(runner::run::<Adoption>(core), actions.run_calls(&history), actions.load_backlog(&history));
 }
 
 /// Makes this node the runner of a call whose epoch has ended.

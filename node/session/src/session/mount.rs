@@ -9,6 +9,7 @@ mod change;
 mod claim;
 mod command_log;
 mod events;
+pub(crate) mod file_search;
 mod folder;
 mod kept;
 mod name_state;
@@ -16,9 +17,11 @@ mod notes;
 mod open_stored;
 mod operation;
 mod overtaken;
+mod pending;
 mod points;
 mod quota;
 mod refusal;
+mod renamed_folder;
 mod replaced_root;
 mod route;
 mod series;
@@ -40,6 +43,7 @@ pub(crate) use command_log::Line;
 pub(crate) use folder::{Folders, open_folder_root};
 pub(crate) use name_state::Found;
 pub(crate) use notes::{replaced_file, target_of};
+pub(crate) use pending::pending_files_at;
 pub(crate) use points::mount_point_stat;
 pub(crate) use quota::settle;
 
@@ -75,6 +79,8 @@ pub(crate) struct MountState {
     pub open_stored: open_stored::OpenStoredFiles,
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
+    /// The path of the session's last successful upload.
+    pub last_uploaded: Mutex<Option<VPath>>,
     pub checkpoint_timer: crate::session::file::CheckpointTimer,
     series: Mutex<series::Series>,
     shown_sizes: shown::ShownSizes,
@@ -120,10 +126,19 @@ impl MountState {
             uploads: Mutex::default(),
             open_stored: Default::default(),
             last_published: Mutex::default(),
+            last_uploaded: Mutex::default(),
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
             shown_sizes: shown::ShownSizes::default(),
         }
+    }
+
+    pub fn location(&self) -> &flotilla_model::Root {
+        &self.location
+    }
+
+    pub fn has_hard_links(&self) -> bool {
+        self.storage.storage.capability().hard_links
     }
 
     pub fn is_home(&self) -> bool {

@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use flotilla_model::command::{FileReport, FilesCommand};
 use flotilla_model::event::Detail;
 use flotilla_model::level::FULL_HISTORY;
-use flotilla_model::{Command, FileEvent, FileStatus, FileVerb};
+use flotilla_model::{Command, FileEvent, FileStatus, FileVerb, Trigger, version_in};
 
-use super::Session;
+use super::{Session, announcements};
 use crate::events::actions::{self, HookCall};
 use crate::events::journal::MAX_QUEUED;
+use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::files::{FileError, OpenFlags};
 use crate::session::mount::Line;
 
 /// The kind of channel that a request came through. One connection can carry all three.
@@ -59,9 +59,8 @@ impl Session {
         match config.actions.as_ref().filter(|actions| actions.on.contains(action)) {
             None => {}
             Some(actions) if actions.sync.contains(action) || !self.log_supports_uploads() => {
-                let agrees = actions
-                    .call(HookCall { action, event: &event, id: None, flags: OpenFlags::default(), staged: None })
-                    .await;
+                let call = HookCall { moved_to: actions::move_target(&details), ..HookCall::new(action, &event) };
+                let agrees = actions.call(call).await;
                 let can_refuse = (event.verb, event.status) == (FileVerb::Upload, FileStatus::Ok);
                 if !agrees && can_refuse && actions.sync.contains(action) {
                     (event.status, outcome) = (FileStatus::Failed, Err(FileError::RefusedByHook));
@@ -82,10 +81,33 @@ impl Session {
     /// Adds an event to the history, without calling the hook.
     pub(crate) async fn record(&self, event: FileEvent, details: Vec<Detail>) -> Result<(), FileError> {
         let report = FileReport { event, details, owes_action: false };
-        // An upload under a temporary name matches nothing, but it shows whose file a later rename brings.
-        let may_arrive = flotilla_model::version_in(&report.details).is_some();
-        let is_wanted = self.services.config.file_events || may_arrive || self.is_matched(&report);
-        if is_wanted && self.log_supports_uploads() { self.enqueue(report).await } else { Ok(()) }
+        let is_wanted = self.services.config.file_events || self.may_concern_automations(&report);
+        if is_wanted && self.log_supports_uploads() {
+            return self.enqueue(report).await;
+        }
+        self.log_found_files(announcements::of(&self.state(), &report)).await
+    }
+
+    /// Returns whether an automation needs the event, even if it matches none.
+    fn may_concern_automations(&self, report: &FileReport) -> bool {
+        let state = self.state();
+        let verb = report.event.verb;
+
+        // A truncation damages a file that may wait for its job.
+        if verb == FileVerb::Truncate {
+            return state.pending_file_count() > 0;
+        }
+        let Some(user) = state.user(&self.username) else { return false };
+        let mut near = state.automations_near(user);
+
+        // An upload under a temporary name shows whose file a later rename brings.
+        if version_in(&report.details).is_some() {
+            return near.next().is_some();
+        }
+
+        // A deadline asks whether a file was taken back before anybody had fetched it.
+        let has_deadline = near.any(|automation| matches!(automation.spec.trigger, Trigger::Missing(_)));
+        has_deadline && matches!(verb, FileVerb::Delete | FileVerb::Download) || self.is_matched(report)
     }
 
     /// Returns whether an automation matches the event (protocol rule 23.1).
@@ -96,9 +118,32 @@ impl Session {
     /// Queues an event, and waits until the client may be answered.
     async fn enqueue(&self, report: FileReport) -> Result<(), FileError> {
         let is_strict = report.owes_action || self.services.config.strict_events || self.is_matched(&report);
+        let announced = announcements::of(&self.state(), &report);
+
+        let position = self.add_to_journal(report);
+        self.log_found_files(announced).await?;
+        self.await_event(if is_strict { position } else { position.saturating_sub(MAX_QUEUED) }).await
+    }
+
+    fn add_to_journal(&self, report: FileReport) -> u64 {
         let position = self.services.journal.add(report);
         self.last_event.fetch_max(position, Ordering::Relaxed);
-        self.await_event(if is_strict { position } else { position.saturating_sub(MAX_QUEUED) }).await
+        position
+    }
+
+    /// Logs the reports of files that have arrived without a request that names them.
+    pub(crate) async fn log_found_files(&self, reports: Vec<FileReport>) -> Result<(), FileError> {
+        let mut last = 0;
+        for report in reports {
+            last = self.add_to_journal(report);
+            self.await_event(last.saturating_sub(MAX_QUEUED)).await?;
+        }
+        self.await_event(last).await
+    }
+
+    /// Waits until all events of this session are logged.
+    pub(crate) async fn await_own_events(&self) -> Result<(), FileError> {
+        self.await_event(self.last_event.load(Ordering::Relaxed)).await
     }
 
     /// Waits until the journal has logged the event at `position`. Fails if the node loses its lease first.

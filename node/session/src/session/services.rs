@@ -42,6 +42,10 @@ pub struct CoreConfig {
     pub series_gap: Duration,
     pub actions: Option<Arc<Actions>>,
     pub notifier: Option<Arc<dyn crate::events::notices::Notifier>>,
+    /// The time after which an automation's job that makes no progress is reported.
+    pub stuck_job_time: Duration,
+    /// The time for which retention ignores that the clock has jumped ahead.
+    pub clock_jump_time: Duration,
     /// Whether the `upload` hook accepts or refuses a file before it gets its final name.
     pub reviews_uploads: bool,
     /// Whether file events are recorded in the history.
@@ -83,6 +87,8 @@ impl Default for CoreConfig {
             series_gap: Duration::ZERO,
             actions: None,
             notifier: None,
+            stuck_job_time: Duration::from_mins(5),
+            clock_jump_time: Duration::from_hours(24),
             reviews_uploads: false,
             file_events: true,
             strict_events: false,

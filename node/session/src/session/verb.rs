@@ -3,6 +3,7 @@
 mod attributes;
 mod first_change;
 mod hard_link;
+pub(crate) mod keep_version;
 mod make_dir;
 mod move_objects;
 mod open;

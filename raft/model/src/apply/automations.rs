@@ -1,12 +1,17 @@
 //! Queues, claims and ends the jobs of automations (protocol section 23).
 
+mod arrivals;
 mod job_sets;
+mod pending_files;
+mod restore;
 
+pub(super) use self::arrivals::{events_in_doubt, file_event, file_found};
 use self::job_sets::{add, take};
 use super::{Scope, account, open_session, validate};
-use crate::JobState::{GivenUp, Pending};
+use crate::JobState::{GivenUp, Pending, Stuck};
 use crate::command::{AutomationCommand, AutomationStep, MAX_JOBS, OpenSession, QueueStep};
-use crate::event::EventKind;
+use crate::event::{Detail, EventKind};
+use crate::level::ORDERED_JOBS;
 use crate::table::Row;
 use crate::*;
 
@@ -14,6 +19,8 @@ use crate::*;
 const MAX_RECENT: usize = 10;
 /// The maximum number of a removed automation's rows that are deleted after one log entry.
 const SWEEP_SLICE: usize = 256;
+/// The most refused addresses that one command dismisses.
+const MAX_DISMISSED_ADDRESSES: usize = 1_000;
 
 pub(super) fn apply(
     scope: &mut Scope<'_>,
@@ -23,25 +30,30 @@ pub(super) fn apply(
     let missing = || Refusal::NameNotFound { name: format!("automation {}", id.0) };
     let automation = &*scope.state.automation(id).cloned().ok_or_else(missing)?;
     let sender = if let CommandId::Node { node, epoch, .. } = sender { Some((node, epoch)) } else { None };
+
     match step {
         AutomationStep::Claim(queue) => {
             let run = scope.state.queue(automation, *queue);
-            if *queue == Queue::Removed || run.runner.is_some_and(|(node, epoch)| scope.state.epoch_alive(node, epoch))
-            {
+            let has_runner = run.runner.is_some_and(|(node, epoch)| scope.state.epoch_alive(node, epoch));
+            if *queue == Queue::Removed || has_runner {
                 return Err(overtaken());
             }
             scope.put(QueueState { runner: sender, ..run });
         }
         AutomationStep::Run(queue, step) => {
-            let run =
-                Some(scope.state.queue(automation, *queue)).filter(|run| sender.is_some() && run.runner == sender);
-            let mut run = run.ok_or_else(overtaken)?;
+            let mut run = scope.state.queue(automation, *queue);
+            if sender.is_none() || run.runner != sender {
+                return Err(overtaken());
+            }
             run_step(scope, automation, &mut run, step)?;
             scope.put(run);
         }
         AutomationStep::Rewritten { from, to } => follow_rewrite(scope, id, *from, *to),
         AutomationStep::Resend(jobs) => reopen(scope, automation, jobs, Outcome::Resent)?,
         AutomationStep::Dismiss(jobs) => reopen(scope, automation, jobs, Outcome::Dismissed)?,
+        AutomationStep::File { job, step } => pending_files::step(scope, id, *job, *step)?,
+        AutomationStep::Stuck { queue, report } => report_stuck(scope, automation, *queue, report),
+        AutomationStep::QueueFiles(reports) => arrivals::queue_existing(scope, automation, reports)?,
     }
     Ok(CommandOutput::Revision(scope.index))
 }
@@ -49,15 +61,17 @@ pub(super) fn apply(
 fn follow_rewrite(scope: &mut Scope<'_>, id: &AutomationId, from: u64, to: u64) {
     let state = &*scope.state;
     let inode_of = |job: u64| {
+        let of_row = state.pending_file(id, job).map(|file| file.version.inode);
         let of_event = || Some(version_in(&state.history.window.get(&job)?.details)?.inode);
-        state.delivered(id, job).rewritten_as.or_else(of_event)
+        of_row.or(state.delivered(id, job).rewritten_as).or_else(of_event)
     };
-    let job =
-        state.jobs(id, Queue::Files, Pending).rev().take(SUPERSEDED_WITHIN).find(|job| inode_of(*job) == Some(from));
-    if let Some(job) = job {
-        let value = MarkValue::Delivered(Delivered { rewritten_as: Some(to), ..state.delivered(id, job) });
-        scope.put(AutomationMark { id: id.clone(), subject: job.to_string(), value });
-    }
+    let mut newest = state.jobs(id, Queue::Files, Pending).rev().take(SUPERSEDED_WITHIN);
+    let Some(job) = newest.find(|job| inode_of(*job) == Some(from)) else { return };
+    drop(newest);
+
+    let value = MarkValue::Delivered(Delivered { rewritten_as: Some(to), ..state.delivered(id, job) });
+    scope.put(AutomationMark { id: id.clone(), subject: job.to_string(), value });
+    pending_files::rewritten(scope, id, job, to);
 }
 
 fn overtaken() -> Refusal {
@@ -73,39 +87,55 @@ fn run_step(
     match step {
         QueueStep::Release => run.runner = None,
         QueueStep::Advance(through) => run.through = run.through.max(*through),
+        QueueStep::Rewind(through) => run.through = run.through.min(*through),
         QueueStep::Problem(text) => run.problem = validate::shortened(text, 512),
-        QueueStep::Mark { subject, value, report } => {
-            if !is_news(scope.state.automation_mark(&run.id, subject), value.as_ref()) {
-                return Ok(());
-            }
-            match value.clone() {
-                Some(value) => scope.put(AutomationMark { id: run.id.clone(), subject: subject.clone(), value }),
-                None => _ = scope.remove::<AutomationMark>(&(run.id.clone(), subject.clone())),
-            }
-            report.iter().for_each(|report| record(scope, automation, run, OutcomeReport::clone(report)));
-        }
+        QueueStep::Mark { subject, value, report } => set_mark(scope, automation, run, subject, value, report),
         QueueStep::Finish { jobs, .. } if jobs.len() > MAX_JOBS => return Err(validate::invalid("jobs", "too many")),
-        QueueStep::Finish { jobs, report } => {
-            let jobs = take(scope, &run.id, run.queue, Pending, jobs);
-            let Some(&job) = jobs.first() else { return Ok(()) };
+        QueueStep::Finish { jobs, report } => finish(scope, automation, run, jobs, report),
+        QueueStep::Begin(job) => {
+            if let Some(file) = scope.state.pending_file(&run.id, *job) {
+                pending_files::put(scope, PendingFile { has_begun: true, ..PendingFile::clone(file) });
+            }
+        }
+        QueueStep::Drop(job) => {
             run.problem.clear();
-            if report.outcome.is_failure() {
-                add(scope, &run.id, run.queue, GivenUp, &jobs);
-            } else {
-                forget_progress(scope, &run.id, run.queue, &jobs);
+            drop_job(scope, &run.id, *job);
+        }
+        QueueStep::ForgetFile(job) => {
+            if scope.state.has_job(&run.id, Queue::Files, GivenUp, *job) {
+                pending_files::remove(scope, &run.id, *job);
             }
-            if report.outcome == Outcome::Mailed {
-                run.through = scope.wall.0;
-            }
-            record(
-                scope,
-                automation,
-                run,
-                OutcomeReport { job, count: jobs.len() as u64, ..OutcomeReport::clone(report) },
-            );
         }
     }
     Ok(())
+}
+
+fn set_mark(
+    scope: &mut Scope<'_>,
+    automation: &Automation,
+    run: &mut QueueState,
+    subject: &str,
+    value: &Option<MarkValue>,
+    report: &Option<Box<OutcomeReport>>,
+) {
+    if !is_news(scope.state.automation_mark(&run.id, subject), value.as_ref()) {
+        return;
+    }
+
+    // An arrival may supersede a job during its attempt, and nothing would remove its progress.
+    let is_pending = |job| scope.state.has_job(&run.id, Queue::Files, Pending, job);
+    let is_progress = matches!(value, Some(MarkValue::Delivered(_)));
+    if is_progress && scope.state.feature_level() >= ORDERED_JOBS && !subject.parse().is_ok_and(is_pending) {
+        return;
+    }
+
+    match value.clone() {
+        Some(value) => scope.put(AutomationMark { id: run.id.clone(), subject: subject.to_owned(), value }),
+        None => _ = scope.remove::<AutomationMark>(&(run.id.clone(), subject.to_owned())),
+    }
+    if let Some(report) = report {
+        record(scope, automation, run, OutcomeReport::clone(report), Vec::new());
+    }
 }
 
 /// Returns whether a mark says something new. Each due time is judged once, and can then become late.
@@ -119,97 +149,183 @@ fn is_news(old: Option<&MarkValue>, new: Option<&MarkValue>) -> bool {
     }
 }
 
+/// Ends pending jobs with one outcome.
+fn finish(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, jobs: &[u64], report: &OutcomeReport) {
+    let id = automation.id();
+    let file = match jobs {
+        [job] => scope.state.pending_file(&id, *job).cloned(),
+        _ => None,
+    };
+    if file.as_ref().is_some_and(|file| file.is_delivered) {
+        return;
+    }
+
+    let jobs = take(scope, &id, run.queue, Pending, jobs);
+    let Some(&job) = jobs.first() else { return };
+    take(scope, &id, run.queue, Stuck, &jobs);
+    run.problem.clear();
+
+    if report.outcome.is_failure() {
+        add(scope, &id, run.queue, GivenUp, &jobs);
+    } else {
+        forget_progress(scope, &id, run.queue, &jobs);
+    }
+    if report.outcome == Outcome::Mailed {
+        run.through = scope.wall.0;
+    }
+
+    if let Some(file) = file.as_deref().filter(|_| run.queue == Queue::Files) {
+        if matches!(report.outcome, Outcome::Gone | Outcome::Replaced) {
+            pending_files::remove(scope, &id, job);
+        } else if !report.outcome.is_failure() && pending_files::is_last_user_of_kept(scope.state, file) {
+            add(scope, &id, Queue::Files, Pending, &jobs);
+            pending_files::put(scope, PendingFile { is_delivered: true, ..file.clone() });
+        }
+    }
+    pending_files::release(scope, &id, &jobs);
+
+    let report = OutcomeReport { job, count: jobs.len() as u64, ..report.clone() };
+    let details = Vec::from_iter(file.map(|file| Detail::Version(file.version)));
+    record(scope, automation, run, report, details);
+}
+
+/// Ends a job in all queues, without an outcome.
+fn drop_job(scope: &mut Scope<'_>, id: &AutomationId, job: u64) {
+    for queue in Queue::WITH_JOBS {
+        for state in JobState::ALL {
+            take(scope, id, queue, state, &[job]);
+        }
+    }
+    forget_progress(scope, id, Queue::Files, &[job]);
+    pending_files::remove(scope, id, job);
+}
+
 fn forget_progress(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) {
     for job in jobs.iter().filter(|_| queue == Queue::Files) {
         scope.beside_budget(|scope| scope.remove::<AutomationMark>(&(id.clone(), job.to_string())));
     }
 }
 
+/// Reports a stuck job once. The notice of a stuck notice takes the other queue.
+fn report_stuck(scope: &mut Scope<'_>, automation: &Automation, queue: Queue, report: &OutcomeReport) {
+    let id = automation.id();
+    let job = report.job;
+
+    // An outage of a receiver or of the mail server holds up all of its jobs, and one notice says so.
+    let is_reported = match queue {
+        Queue::Files => scope.state.has_job(&id, queue, Stuck, job),
+        _ => scope.state.jobs(&id, queue, Stuck).next().is_some(),
+    };
+    if is_reported || !scope.state.has_job(&id, queue, Pending, job) {
+        return;
+    }
+    add(scope, &id, queue, Stuck, &[job]);
+
+    let details = Vec::from_iter(scope.state.pending_file(&id, job).map(|file| Detail::Version(file.version)));
+    let report = OutcomeReport { outcome: Outcome::Stuck, count: 1, ..report.clone() };
+    let queues = notice_queues(scope.state, automation, &report);
+    emit(scope, automation, report, details);
+
+    let number = scope.state.last_event_number();
+    for other in queues.into_iter().filter(|other| *other != queue) {
+        enqueue(scope, automation, other, number);
+    }
+}
+
 /// Adds an outcome to the history, and queues the notices that it needs.
-fn record(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, report: OutcomeReport) {
+fn record(
+    scope: &mut Scope<'_>,
+    automation: &Automation,
+    run: &mut QueueState,
+    report: OutcomeReport,
+    details: Vec<Detail>,
+) {
     let is_silent = report.outcome == Outcome::OnTime || matches!(run.queue, Queue::Call | Queue::Mail);
-    emit(scope, automation, report);
+    let queues = notice_queues(scope.state, automation, &report);
+    emit(scope, automation, report, details);
+
     let number = scope.state.last_event_number();
     run.recent.insert(0, number);
     run.recent.truncate(MAX_RECENT);
-    for queue in automation.spec.notice_queues().filter(|_| !is_silent) {
+
+    for queue in queues.into_iter().filter(|_| !is_silent) {
         enqueue(scope, automation, queue, number);
     }
 }
 
-fn emit(scope: &mut Scope<'_>, automation: &Automation, report: OutcomeReport) {
+/// Returns the queues in which an outcome has somebody to tell.
+fn notice_queues(state: &State, automation: &Automation, report: &OutcomeReport) -> Vec<Queue> {
+    let mails_only_user = automation.spec.mail.iter().all(|address| address == AutomationSpec::THE_USER);
+    let lacks_recipient = mails_only_user && report.is_for_operators() && state.feature_level() >= ORDERED_JOBS;
+    automation.spec.notice_queues().filter(|queue| *queue != Queue::Mail || !lacks_recipient).collect()
+}
+
+fn emit(scope: &mut Scope<'_>, automation: &Automation, report: OutcomeReport, details: Vec<Detail>) {
     let report = Box::new(OutcomeReport { reason: validate::shortened(&report.reason, 512), ..report });
     let fact = EventKind::Automation { name: automation.name.clone(), report };
-    scope.event_with(fact, automation.spec.owner.as_ref(), Vec::new());
+    scope.event_with(fact, automation.spec.owner.as_ref(), details);
 }
 
-fn enqueue(scope: &mut Scope<'_>, automation: &Automation, queue: Queue, job: u64) {
-    if !add(scope, &automation.id(), queue, Pending, &[job]) {
-        let (outcome, reason) = (Outcome::Undelivered, "too many jobs are owed".into());
-        let report = OutcomeReport { outcome, job, count: 1, reason, ..OutcomeReport::default() };
-        scope.beside_budget(|scope| emit(scope, automation, report));
+/// Adds a pending job, and returns whether there was room.
+fn enqueue(scope: &mut Scope<'_>, automation: &Automation, queue: Queue, job: u64) -> bool {
+    if add(scope, &automation.id(), queue, Pending, &[job]) {
+        return true;
     }
+
+    let reason = "too many jobs are owed".into();
+    let report = OutcomeReport { outcome: Outcome::Undelivered, job, count: 1, reason, ..OutcomeReport::default() };
+    scope.beside_budget(|scope| emit(scope, automation, report, Vec::new()));
+    false
 }
 
-/// Resends or dismisses given-up jobs.
+/// Resends or dismisses given-up jobs. Dismissing all of them also forgets the addresses that have refused mail.
 fn reopen(scope: &mut Scope<'_>, automation: &Automation, wanted: &[u64], outcome: Outcome) -> Result<(), Refusal> {
     let id = &automation.id();
     let all = Queue::WITH_JOBS.map(|queue| Vec::from_iter(scope.state.jobs(id, queue, GivenUp)));
     if let Some(job) = wanted.iter().find(|job| all.iter().all(|jobs| jobs.binary_search(job).is_err())) {
         return Err(Refusal::NameNotFound { name: format!("given-up job {job}") });
     }
+
     let mut count = 0;
     for (queue, all) in Queue::WITH_JOBS.into_iter().zip(&all) {
-        let jobs = take(scope, id, queue, GivenUp, if wanted.is_empty() { all } else { wanted });
-        count += jobs.len() as u64;
-        if outcome == Outcome::Resent {
-            add(scope, id, queue, Pending, &jobs);
-        } else {
-            forget_progress(scope, id, queue, &jobs);
+        let selected = if wanted.is_empty() { all } else { wanted };
+        count += match outcome {
+            Outcome::Resent => resend(scope, id, queue, selected),
+            _ => dismiss(scope, id, queue, selected),
+        };
+    }
+
+    if outcome == Outcome::Dismissed && wanted.is_empty() {
+        let refusals = scope.state.automation_marks(id).filter(|mark| matches!(mark.value, MarkValue::Refused(_)));
+        for key in Vec::from_iter(refusals.take(MAX_DISMISSED_ADDRESSES).map(|mark| mark.key())) {
+            scope.beside_budget(|scope| scope.remove::<AutomationMark>(&key));
         }
     }
+
     if count > 0 {
-        emit(scope, automation, OutcomeReport { outcome, count, ..OutcomeReport::default() });
+        emit(scope, automation, OutcomeReport { outcome, count, ..OutcomeReport::default() }, Vec::new());
     }
     Ok(())
 }
 
-/// Queues a job for each automation that the event `number` matches.
-pub(super) fn file_event(scope: &mut Scope<'_>, number: u64, event: &FileEvent, details: &[event::Detail]) {
-    for automation in scope.state.automations_of(event, details).iter().filter(|row| !row.spec.trigger.is_timed()) {
-        let has_files = automation.spec.destinations().next().is_some();
-        let notices = automation.spec.notice_queues().filter(|_| !has_files);
-        for queue in notices.chain(has_files.then_some(Queue::Files)) {
-            let superseded = superseded(scope.state, automation, queue, number);
-            take(scope, &automation.id(), queue, Pending, superseded.as_slice());
-            forget_progress(scope, &automation.id(), queue, superseded.as_slice());
-            enqueue(scope, automation, queue, number);
+fn resend(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) -> u64 {
+    let jobs = take(scope, id, queue, GivenUp, jobs);
+    add(scope, id, queue, Pending, &jobs);
+
+    // The operator wants the file as it is, even if its rewriting has never finished.
+    for job in &jobs {
+        if let Some(file) = scope.state.pending_file(id, *job).filter(|file| file.is_placeholder) {
+            pending_files::put(scope, PendingFile { is_placeholder: false, ..PendingFile::clone(file) });
         }
     }
+    jobs.len() as u64
 }
 
-/// Returns the waiting job whose place the event `number` takes.
-fn superseded(state: &State, automation: &Automation, queue: Queue, number: u64) -> Option<u64> {
-    let (id, spec, event) = (automation.id(), &automation.spec, |number| state.history.window.get(&number));
-    let (later, begun) =
-        (event(number)?, if queue == Queue::Files { state.queue(automation, queue).through } else { 0 });
-    let newest = state.jobs(&id, queue, Pending).rev().take(SUPERSEDED_WITHIN).map_while(event);
-    let mut waiting = newest.take_while(|earlier| earlier.number > begun && later.wall.0 < spec.due_at(earlier));
-    waiting.find(|earlier| spec.supersedes(later, earlier)).map(|earlier| earlier.number)
-}
-
-/// Queues a job for the newest event, which says that events of this session may be missing.
-pub(super) fn events_in_doubt(scope: &mut Scope<'_>, session: &Session) {
-    let is_own_job = session.protocol == AutomationSpec::PROTOCOL;
-    let Some(user) = scope.state.users.get(&session.username).filter(|_| !is_own_job) else { return };
-    // A session without a slot is a retention run, which only removes.
-    let can_fire =
-        |spec: &AutomationSpec| session.slots > 0 && !spec.trigger.is_timed() || spec.trigger == Trigger::Delete;
-    let near = scope.state.automations_near(user).filter(|row| can_fire(&row.spec) && row.spec.selects(user));
-    let number = scope.state.last_event_number();
-    for automation in Vec::from_iter(near.cloned()) {
-        enqueue(scope, &automation, Queue::Files, number);
-    }
+fn dismiss(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, jobs: &[u64]) -> u64 {
+    let jobs = take(scope, id, queue, GivenUp, jobs);
+    forget_progress(scope, id, queue, &jobs);
+    pending_files::release(scope, id, &jobs);
+    jobs.len() as u64
 }
 
 /// Opens the session in which a user's files are copied or moved.
@@ -229,31 +345,27 @@ pub(super) fn sweep(scope: &mut Scope<'_>) {
     let Some(removed) = scope.state.queue_states.first().filter(|run| run.queue == Queue::Removed).cloned() else {
         return;
     };
-    let (id, state) = (&removed.id, &*scope.state);
-    let sets = Queue::WITH_JOBS.into_iter().flat_map(|queue| [(queue, Pending), (queue, GivenUp)]);
+    let id = &removed.id;
+    let state = &*scope.state;
+
+    let sets = Queue::WITH_JOBS.into_iter().flat_map(|queue| JobState::ALL.map(|jobs| (queue, jobs)));
     let blocks = sets.flat_map(|(queue, jobs)| state.job_blocks_of(id, queue, jobs));
     let blocks = Vec::from_iter(blocks.take(SWEEP_SLICE).map(|block| block.key()));
     let marks = Vec::from_iter(state.automation_marks(id).take(SWEEP_SLICE - blocks.len()).map(|mark| mark.key()));
-    if blocks.is_empty() && marks.is_empty() {
-        Queue::ALL
-            .into_iter()
-            .chain([Queue::Removed])
-            .for_each(|queue| _ = scope.remove::<QueueState>(&(queue, id.clone())));
-    }
-    blocks.iter().for_each(|key| _ = scope.remove::<JobBlock>(key));
-    marks.iter().for_each(|key| _ = scope.remove::<AutomationMark>(key));
-}
+    let files = Vec::from_iter(state.pending_files_of(id).take(SWEEP_SLICE).map(|file| file.job));
 
-impl State {
-    /// Disables the automations of a restored cluster, and gives up their jobs. The saved cluster may have done those.
-    pub(crate) fn stop_automations(&mut self) {
-        let stopped = |row: &Automation| AutomationSpec { is_disabled: true, ..row.spec.clone() };
-        self.automations = self.automations.rewritten(|row| Some(Automation { spec: stopped(row), ..row.clone() }));
-        self.queue_states = self.queue_states.rewritten(|run| Some(QueueState { runner: None, ..run.clone() }));
-        for block in std::mem::take(&mut self.job_blocks).rows() {
-            let key = (block.key.0.clone(), block.key.1, GivenUp, block.key.3);
-            let bits = block.bits | self.job_blocks.get(&key).map_or(0, |other| other.bits);
-            table::restore(self, JobBlock { key, bits });
+    if blocks.is_empty() && marks.is_empty() && files.is_empty() {
+        for queue in Queue::ALL.into_iter().chain([Queue::Removed]) {
+            scope.remove::<QueueState>(&(queue, id.clone()));
         }
+    }
+    for key in &blocks {
+        scope.remove::<JobBlock>(key);
+    }
+    for key in &marks {
+        scope.remove::<AutomationMark>(key);
+    }
+    for job in files {
+        pending_files::remove(scope, id, job);
     }
 }

@@ -43,7 +43,13 @@ fn record(scope: &mut Scope<'_>, batch: BatchId, reports: &[FileReport]) -> Resu
         Some(last) if *last > batch => return Err(Refusal::StaleEpoch { node, epoch }),
         _ => scope.put(batch),
     }
-    for FileReport { event, details, owes_action } in reports {
+    for report in reports {
+        let FileReport { event, details, owes_action } = report;
+        if let Some(Detail::FoundFor(only)) = details.first() {
+            automations::file_found(scope, only.as_ref(), report);
+            continue;
+        }
+
         emit_event(scope, event, details.clone());
         let number = scope.state.last_event_number();
         activity::file_used(scope, event);

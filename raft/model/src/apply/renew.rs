@@ -1,7 +1,11 @@
 //! Applies one round of lease renewals. Outdated renewals and those of ended epochs are ignored (protocol rule 1.2).
+//!
+//! Renewals come every few seconds, so they also show the jumps of the leader's clock (protocol rule 25.1).
 
 use super::Scope;
 use crate::command::Renew;
+use crate::event::EventKind;
+use crate::level::CLOCK_JUMPS;
 use crate::{CommandOutput, Node, Refusal, Reply};
 
 const MAX_RENEWALS: usize = 256;
@@ -10,6 +14,11 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Renew) -> Reply {
     if command.renewals.len() > MAX_RENEWALS {
         return Err(Refusal::Invalid(format!("renewals: more than {MAX_RENEWALS}")));
     }
+
+    if scope.state.feature_level() >= CLOCK_JUMPS {
+        scope.beside_budget(follow_clock);
+    }
+
     let mut renewed = false;
     for (node, epoch, number) in &command.renewals {
         let Some(row) = scope.get::<Node>(node) else { continue };
@@ -20,4 +29,14 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &Renew) -> Reply {
         }
     }
     Ok(if renewed { CommandOutput::Revision(scope.index) } else { CommandOutput::Nothing })
+}
+
+fn follow_clock(scope: &mut Scope<'_>) {
+    let Some((mut clock, setback_ms)) = scope.state.clock_after(scope.time, scope.wall) else { return };
+
+    if let Some(by_ms) = setback_ms {
+        scope.event(EventKind::ClockSetBack { by_ms });
+        clock.last_setback = scope.state.last_event_number();
+    }
+    scope.put(clock);
 }

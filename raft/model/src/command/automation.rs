@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AutomationId, MarkValue, OutcomeReport, Queue};
+use super::FileReport;
+use crate::{AutomationId, MarkValue, OutcomeReport, Queue, SessionId};
 
 /// The maximum number of jobs in one command, and so in one mail.
 pub const MAX_JOBS: usize = 20_000;
@@ -25,6 +26,26 @@ pub enum AutomationStep {
     Resend(Vec<u64>),
     /// Forgets given-up jobs. An empty list stands for all.
     Dismiss(Vec<u64>),
+    /// Records what a session does at the name of a job's file. Apply refuses it if the job has ended.
+    File { job: u64, step: FileStep },
+    /// Reports that the report's job makes no progress. Any node may send it, because the queue may have no runner.
+    Stuck { queue: Queue, report: Box<OutcomeReport> },
+    /// Queues jobs for files that exist.
+    QueueFiles(Vec<FileReport>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FileStep {
+    BeginWrite(SessionId),
+    EndWrite {
+        session: SessionId,
+        has_failed: bool,
+    },
+    /// The version is now under its side name, as this inode.
+    Keep {
+        inode: u64,
+        birth_ns: i64,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,4 +65,12 @@ pub enum QueueStep {
         jobs: Vec<u64>,
         report: Box<OutcomeReport>,
     },
+    /// Records that an attempt at a job may have an effect.
+    Begin(u64),
+    /// Ends a job that has nothing to report.
+    Drop(u64),
+    /// Records that the file of a given-up job is gone, so that it holds no later job.
+    ForgetFile(u64),
+    /// Lowers the queue's `through`, after a clock was ahead.
+    Rewind(u64),
 }

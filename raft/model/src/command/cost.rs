@@ -86,6 +86,10 @@ impl Command {
             | Command::DeleteRole(_) => FEW + RECORD,
             Command::ResealSecrets(reseal) => FEW + SECRET * reseal.secrets.len() as u64,
             Command::Files(command) => FEW + FILE_ITEM * command.item_count() as u64,
+            Command::Automation(command) => match &command.step {
+                super::AutomationStep::QueueFiles(files) => FEW + FILE_ITEM * files.len() as u64,
+                _ => FEW,
+            },
             // This reads every node.
             Command::AdmitNode(_) => FEW + MAX_NODES as u64,
             _ => FEW,

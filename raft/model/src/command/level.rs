@@ -52,6 +52,9 @@ impl Command {
             Command::AdvanceRun(advance) if advance.step.needs_merges() => {
                 Some((crate::level::MERGES_IMPORTS, "this step of an import"))
             }
+            Command::Automation(command) if matches!(command.step, super::AutomationStep::QueueFiles(_)) => {
+                Some((crate::level::ORDERED_JOBS, "running an automation"))
+            }
             Command::PutAutomation(_) | Command::DeleteAutomation(_) | Command::Automation(_) => {
                 Some((crate::level::AUTOMATIONS, "an automation"))
             }

@@ -96,6 +96,8 @@ impl EventKind {
             | SessionClosed { .. }
             | AdminLoggedIn { .. }
             | File(_)
+            | FileFound { .. }
+            | ClockSetBack { .. }
             | Link { .. }
             | FileEventsLost { .. }
             | FileEventsInDoubt { .. }

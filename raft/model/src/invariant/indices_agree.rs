@@ -17,6 +17,7 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     state.origins.rows().for_each(|row| rebuilt.origin(None, Some(row)));
     state.folders.rows().for_each(|row| rebuilt.folder(None, Some(row)));
     state.bans.rows().for_each(|row| Row::index(&mut rebuilt, None, Some(row)));
+    state.pending_files.rows().for_each(|row| Row::index(&mut rebuilt, None, Some(row)));
     let kept = &state.indices;
     let agree = |what: &'static str, same: bool| holds("indices_agree", same, || what.to_owned());
     agree("sessions by age", kept.sessions_by_age == rebuilt.sessions_by_age)?;
@@ -34,6 +35,7 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     agree("tokens by admin", kept.tokens_by_admin == rebuilt.tokens_by_admin)?;
     agree("users by source", kept.source_users == rebuilt.source_users)?;
     agree("bans by end", kept.bans_by_end == rebuilt.bans_by_end)?;
+    agree("pending files", kept.pending_files == rebuilt.pending_files)?;
     agree("hidden users", state.user_count() == state.users_after(None).count())?;
     let orphan = state.users.rows().find(|user| state.account_by_root(&user.home).is_none_or(|a| a.id != user.account));
     holds("indices_agree", orphan.is_none(), || format!("account of {:?}", orphan.map(|user| &user.username)))

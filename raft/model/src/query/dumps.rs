@@ -45,6 +45,7 @@ impl State {
             job_blocks: _,
             queue_states: _,
             automation_marks: _,
+            pending_files: _,
             former_deliveries: _,
             // These belong to the import sources.
             origins: _,
@@ -70,6 +71,7 @@ impl State {
             // These are bookkeeping that means nothing in another cluster.
             meta: _,
             last_scans: _,
+            leader_clock: _,
             answered_requests: _,
             marked_requests: _,
             answered_numbers: _,

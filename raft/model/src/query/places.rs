@@ -152,7 +152,7 @@ fn home_of(user: &User) -> Place {
 }
 
 /// Returns the relative path of the folder that holds a destination on all days.
-pub(super) fn undated_path(to: &Destination) -> String {
+pub(crate) fn undated_path(to: &Destination) -> String {
     let names = to.path.split('/').filter(|name| !name.is_empty());
     Vec::from_iter(names.take_while(|name| !name.contains("%date%"))).join("/")
 }

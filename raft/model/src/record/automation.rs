@@ -2,11 +2,15 @@
 
 mod jobs;
 mod matching;
+mod pending_file;
+mod temporary_names;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::jobs::*;
-pub use self::matching::{FileVersion, SUPERSEDED_WITHIN, file_of, is_temporary, version_in};
+pub use self::matching::{FileVersion, SUPERSEDED_WITHIN, file_of, version_in};
+pub use self::pending_file::*;
+pub use self::temporary_names::{final_name, is_temporary};
 use super::change::JsonText;
 use crate::command::{Command, Delete, Put};
 use crate::index::{Indices, Referrer};
@@ -43,11 +47,13 @@ pub struct AutomationSpec {
     pub call: String,
     /// Those of `users` that were removed, and whose names others have taken since. They match nobody.
     pub replaced_users: Vec<Username>,
+    /// Whether a restore has disabled it, and no operator has decided since. It then queues jobs, but runs none.
+    pub is_stopped_by_restore: bool,
 }
 
 super::extensible::extensible!(
     AutomationSpec: owner is_disabled trigger users groups role path names min_size after_seconds copy_to move_to mail
-    digest_seconds [call + replaced_users]
+    digest_seconds [call + replaced_users is_stopped_by_restore]
 );
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -77,6 +83,11 @@ pub struct Deadline {
     pub within_hours: u16,
     /// The dates without a deadline, such as `2027-01-01`.
     pub skip: Vec<String>,
+}
+
+impl Deadline {
+    /// The time after a due time in which a dead node's lease ends, and its sessions are recorded as in doubt.
+    pub const JUDGE_DELAY_MS: u64 = 60_000;
 }
 
 /// The folder that a file is copied or moved to.
@@ -131,6 +142,28 @@ impl AutomationSpec {
         [(Queue::Call, self.call.is_empty()), (Queue::Mail, self.mail.is_empty())]
             .into_iter()
             .filter_map(|(queue, is_unused)| (!is_unused).then_some(queue))
+    }
+
+    /// Returns the queues that get a job for a matching event. The notices of a copy or a move follow its outcome.
+    pub fn first_queues(&self) -> Vec<Queue> {
+        if self.has_destination() { vec![Queue::Files] } else { self.notice_queues().collect() }
+    }
+
+    pub fn has_destination(&self) -> bool {
+        self.destinations().next().is_some()
+    }
+
+    pub fn queues_jobs(&self) -> bool {
+        !self.is_disabled || self.is_stopped_by_restore
+    }
+
+    /// Returns whether it also tells a user of the files that others store in the user's folders.
+    pub fn announces_files(&self) -> bool {
+        self.trigger == Trigger::Arrival && self.mails_user() && !self.has_destination()
+    }
+
+    pub fn mails_user(&self) -> bool {
+        self.mail.iter().any(|address| address == Self::THE_USER)
     }
 
     /// Returns the keys under which the index lists the automation. Each user that it selects has one of them.
@@ -205,6 +238,7 @@ impl Spec for AutomationSpec {
             ("digest_seconds", self.digest_seconds.shown()),
             ("call", self.call.shown()),
             ("replaced_users", self.replaced_users.shown()),
+            ("stopped_by_restore", self.is_stopped_by_restore.shown()),
         ];
         common.into_iter().chain(self.trigger_fields()).collect()
     }
@@ -239,6 +273,12 @@ impl Spec for AutomationSpec {
     fn index(indices: &mut Indices, before: Option<&Automation>, after: Option<&Automation>) {
         for (row, is_added) in [(before, false), (after, true)] {
             let Some(row) = row else { continue };
+            if is_added && row.spec.announces_files() {
+                indices.announcing_automations.insert(row.name.clone());
+            } else {
+                indices.announcing_automations.remove(&row.name);
+            }
+
             for selector in row.spec.selectors() {
                 let mut names = indices.automations.remove(&selector).unwrap_or_default();
                 _ = if is_added { names.insert(row.name.clone()) } else { names.remove(&row.name) };

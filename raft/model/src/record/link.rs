@@ -122,6 +122,7 @@ impl State {
         let has_lapsed = self.portal_users.get(&link.owner).is_some_and(|row| row.lapsed.contains(&link.id()));
         let history = [
             (link.spec.expires <= now, "it has expired"),
+            (self.is_misdated(link.created_at.0, now), "it was made while the server's clock was ahead"),
             (!self.is_unbroken_since(link.event), "the cluster was restored or recovered"),
         ];
         let lapse = has_lapsed.then_some("its owner's rights or folders were changed");

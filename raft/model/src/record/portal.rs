@@ -116,7 +116,10 @@ impl State {
     pub fn ticket(&self, user: &User, digest: &SecretDigest, now: WallTime) -> Option<&Ticket> {
         let (ticket, event) =
             self.portal_users.get(&user.username)?.tickets.iter().find(|it| it.0.digest == *digest)?;
-        (now < ticket.expires && self.is_unbroken_since(*event)).then_some(ticket)
+
+        // A ticket has no date of issue, so any one may stem from the clock that was ahead.
+        let is_valid = now < ticket.expires && !self.clock_was_set_back_after(*event);
+        (is_valid && self.is_unbroken_since(*event)).then_some(ticket)
     }
 
     /// Returns whether no restore or recovery has followed the event. One may have lost a revocation.

@@ -21,7 +21,7 @@ pub fn put(name: &str, spec: AutomationSpec) -> Command {
     AutomationSpec::put(Put { name: kept(name), expected: WriteCondition::Absent, spec })
 }
 
-fn add(world: &mut World, name: &str, spec: AutomationSpec) -> AutomationId {
+pub fn add(world: &mut World, name: &str, spec: AutomationSpec) -> AutomationId {
     world.run(put(name, spec)).unwrap();
     world.state.record::<AutomationSpec>(&kept(name)).unwrap().id()
 }
@@ -41,7 +41,7 @@ pub fn command(id: &AutomationId, step: AutomationStep) -> Command {
     Command::Automation(Box::new(AutomationCommand { id: id.clone(), step }))
 }
 
-fn step(world: &mut World, node: u64, id: &AutomationId, step: AutomationStep) -> Reply {
+pub fn step(world: &mut World, node: u64, id: &AutomationId, step: AutomationStep) -> Reply {
     let sender = world.id(node);
     world.run_as(sender, command(id, step))
 }
@@ -51,7 +51,7 @@ pub fn finish(job: u64, outcome: Outcome) -> AutomationStep {
     AutomationStep::Run(Queue::Files, QueueStep::Finish { jobs: vec![job], report: report.into() })
 }
 
-fn jobs(world: &World, id: &AutomationId, queue: Queue, state: JobState) -> Vec<u64> {
+pub fn jobs(world: &World, id: &AutomationId, queue: Queue, state: JobState) -> Vec<u64> {
     world.state.jobs(id, queue, state).collect()
 }
 
@@ -183,11 +183,13 @@ fn an_automation_needs_its_feature_level() {
 }
 
 #[test]
-fn a_restore_disables_automations_and_gives_their_jobs_up() {
+fn a_restore_stops_automations_and_gives_their_jobs_up() {
     let (mut world, session) = logged_in(level::AUTOMATIONS);
     let id = add(&mut world, "a", moves());
+    let disabled = add(&mut world, "b", AutomationSpec { is_disabled: true, ..moves() });
     world.record_files(vec![arrival(session, None, "/in/a", 1)]);
     let state = world.state.restored("new", &Default::default(), put_node(1), WallTime(world.wall)).unwrap();
     assert!(state.automation(&id).unwrap().spec.is_disabled);
+    assert_eq!([&id, &disabled].map(|id| state.automation(id).unwrap().spec.queues_jobs()), [true, false]);
     assert_eq!((state.job_count(&id, Pending), state.job_count(&id, GivenUp)), (0, 1));
 }

@@ -8,6 +8,7 @@ use flotilla_model::command::WriteCondition;
 use flotilla_proto::admin::v1::Automation;
 use maud::{Markup, html};
 
+use super::pickers::Pickers;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
@@ -30,8 +31,8 @@ struct Input(&'static str, &'static str, &'static str, &'static str, bool);
 
 const FILES: &str = "arrival missing download delete failure";
 const INPUTS: [Input; 19] = [
-    Input("users", "Users", "One a line. Empty means all.", "", true),
-    Input("groups", "Groups", "One a line. Empty means all.", "", true),
+    Input("users", "Users", "Empty means all.", "", true),
+    Input("groups", "Groups", "Empty means all.", "", true),
     Input("role", "Role", "", "", false),
     Input("path", "Folder", "In the user's view, with its subfolders, such as /in.", FILES, false),
     Input("names", "File names", "One pattern a line, such as *.csv.", FILES, true),
@@ -82,10 +83,15 @@ fn values_of(one: &Automation) -> Fields {
     values
 }
 
+/// Returns the items of a list, from all of its inputs.
+pub(super) fn lines(form: &Fields, field: &str) -> Vec<String> {
+    let lines = form.all(field).into_iter().flat_map(str::lines);
+    lines.map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
 fn parse(form: &Fields) -> Result<Automation, ApiError> {
     let text = |field| form.get(field).trim().to_owned();
-    let lines =
-        |field| form.get(field).lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect();
+    let lines = |field| lines(form, field);
     let number = |field| form.number(field).map(Option::unwrap_or_default);
     Ok(Automation {
         name: text("name"),
@@ -136,7 +142,7 @@ pub async fn show(cx: Arc<Context>) -> Outcome {
         ("", on) => Fields::from_iter([("on", on)]),
         (name, _) => values_of(&cx.service.automation(&cx.caller, name).await?.1),
     };
-    Ok(page(&cx, &values, None))
+    Ok(page(&cx, &values, None).await)
 }
 
 fn choose_trigger() -> Reply {
@@ -151,9 +157,12 @@ fn choose_trigger() -> Reply {
 
 pub async fn submit(cx: Arc<Context>) -> Outcome {
     if cx.went_back() {
-        return Ok(page(&cx, &cx.form, None));
+        return Ok(page(&cx, &cx.form, None).await);
     }
-    ask_or_save(&cx).await.or_else(|error| Ok(page(&cx, &cx.form, Some(&failure::for_form(error)?))))
+    match ask_or_save(&cx).await {
+        Ok(reply) => Ok(reply),
+        Err(error) => Ok(page(&cx, &cx.form, Some(&failure::for_form(error)?)).await),
+    }
 }
 
 async fn ask_or_save(cx: &Context) -> Outcome {
@@ -180,7 +189,8 @@ async fn ask_or_save(cx: &Context) -> Outcome {
     Ok(cx.changed(&changed, format!("{name} is saved.")).at(super::url(&name)))
 }
 
-fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
+async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
+    let pickers = Pickers::load(cx).await;
     let (form, on, is_new) = (Form::new(values, error), values.get("on"), !values.has("revision"));
     let title = if is_new { "New automation".to_owned() } else { format!("Edit {}", values.get("name")) };
     let hidden = ["on", "revision", "name"].into_iter().take(if is_new { 1 } else { 3 });
@@ -188,9 +198,11 @@ fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply {
         @for field in hidden { input type="hidden" name=(field) value=(values.get(field)); }
         @if is_new { (form.field("name", "Name").autocomplete("off").required().autofocus().text()) }
         div.columns { @for &Input(field, label, hint, _, is_list) in inputs_of(on) {
-            @let input = form.field(field, label).hint(hint);
-            @if is_list { (input.textarea(2)) } @else { (input.text()) }
+            @if let Some(picker) = pickers.input(&form, field, label, hint) { (picker) }
+            @else if is_list { (form.field(field, label).hint(hint).textarea(2)) }
+            @else { (form.field(field, label).hint(hint).text()) }
         } }
+        (pickers.suggestions())
         (form.checkbox("disabled", "yes", "Disabled"))
     };
     let content = html! {

@@ -12,12 +12,13 @@ use crate::ui::{self, Icon, Tone};
 
 pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
     let target = event.details.get("target");
-    let (verb, place) = file_words(&event.kind, detail(event, "protocol"));
+    let moved_to = event.details.get("moved_to");
+    let (verb, place) = file_words(&event.kind, detail(event, "protocol"), moved_to.is_some());
     let sentence = html! {
         (subject(cx, event, verb, names_user)) " "
         @if event.kind.starts_with("ssh_cmd") { (ui::code(detail(event, "command"))) " " }
         (ui::code(&event.object_name)) (place)
-        @if let Some(target) = target {
+        @if let Some(target) = target.or(moved_to) {
             @if ["upload", "download", "truncate"].iter().any(|kind| event.kind.starts_with(kind)) {
                 ", which leads"
             }
@@ -41,7 +42,7 @@ pub fn single(cx: &Context, event: &EventView, names_user: bool) -> Entry {
                 _ => {},
             }
             @if let Some(origin) = origin(event) { (origin) ". " }
-            @if is_move_to_folder(&event.kind, detail(event, "protocol")) {
+            @if moved_to.is_none() && is_move_to_folder(&event.kind, detail(event, "protocol")) {
                 a href=(outcomes_url(event)) { "Show the target" } " "
             }
             @if is_about_one_file(event) && cx.path != "/history/file" { a href=(life) { "Follow the file" } }
@@ -70,7 +71,7 @@ pub fn are_similar(one: &EventView, other: &EventView) -> bool {
 /// Describes similar events, which are newest first and not empty. With `may_go_on`, older ones may belong to them.
 pub fn folded(cx: &Context, run: &[EventView], may_go_on: bool, names_user: bool) -> Entry {
     let (newest, oldest) = (&run[0], &run[run.len() - 1]);
-    let (verb, place) = file_words(&newest.kind, detail(newest, "protocol"));
+    let (verb, place) = file_words(&newest.kind, detail(newest, "protocol"), false);
     let sentence = html! {
         (subject(cx, newest, verb, names_user)) " " @if may_go_on { "at least " }
         (ui::plural(run.len(), "file"))

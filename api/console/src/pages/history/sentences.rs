@@ -48,7 +48,7 @@ fn placeholder(cx: &Context, event: &EventView, name: &str) -> Markup {
 }
 
 pub fn mark(event: &EventView) -> Markup {
-    if ["_failed", "_given_up", "_down", "_in_doubt", "_lost"].iter().any(|end| event.kind.ends_with(end)) {
+    if ["_failed", "_given_up", "_stuck", "_down", "_in_doubt", "_lost"].iter().any(|end| event.kind.ends_with(end)) {
         return ui::mark(Tone::Warn, Icon::Warn);
     }
     let icon = match event.object_type {

@@ -1,5 +1,6 @@
 //! Puts into words what needs an operator's attention.
 
+use flotilla_api::human::automation::{details, needs_attention};
 use flotilla_api::human::size;
 use flotilla_api::service::monitor::{Certificate, MountFlaw, NodeActivity, RefusedUser, Space};
 use flotilla_api::service::user_search::{NEAR_EXPIRY, NEAR_QUOTA, UserSummary, Watched};
@@ -15,6 +16,7 @@ use crate::pages::{automations, logins};
 use crate::ui::{self, Tone};
 
 /// How long a hook call may wait before the hook counts as behind.
+const MAX_DESCRIBED_AUTOMATIONS: usize = 3;
 const HOOK_PATIENCE_MS: u64 = 30_000;
 
 /// Finds the concerns in the nodes' reports.
@@ -120,27 +122,46 @@ async fn hook(cx: &Context) -> Finding {
 }
 
 async fn automations(cx: &Context) -> Finding {
-    let concern = |one: Automation| {
-        let status = one.status?;
-        let (tone, what, detail) = match () {
-            () if status.missed > 0 => {
-                (Tone::Bad, " has missed a file", format!("Of {}", ui::plural(status.missed, "user")))
-            }
-            () if !status.removed_users.is_empty() => {
-                (Tone::Warn, " names a removed user", status.removed_users.join(", "))
-            }
-            () if status.given_up > 0 => (Tone::Warn, " has given up", ui::plural(status.given_up, "job")),
-            () if !status.problem.is_empty() && !status.runners.is_empty() => {
-                (Tone::Warn, " is behind", status.problem)
-            }
-            () => return None,
-        };
-        let title = html! { "The automation " (ui::text(&one.name)) (what) };
-        Some(Concern::new(tone, title, ui::text(detail), ("See it", automations::url(&one.name))))
-    };
-    let all = Vec::from_iter(automations::all(cx).await?.into_iter().filter_map(concern));
+    let mut automations = automations::all(cx).await?;
+    automations.sort_by_key(|one| !needs_attention(one));
+
+    // Only a single automation has the file and the reason of its oldest failure.
+    let has_failures = |one: &&mut Automation| one.status.as_ref().is_some_and(|it| it.stuck + it.given_up > 0);
+    for one in automations.iter_mut().filter(has_failures).take(MAX_DESCRIBED_AUTOMATIONS) {
+        if let Ok((_, shown)) = cx.service.automation(&cx.caller, &one.name).await {
+            *one = shown;
+        }
+    }
+
+    let all = Vec::from_iter(automations.into_iter().filter_map(of_automation));
     let count = all.len();
     Ok(fold(all.into_iter(), count, "Automations", ui::url("/automations", &[])))
+}
+
+fn of_automation(one: Automation) -> Option<Concern> {
+    let status = one.status?;
+    let oldest = status.failures.first().map(|failure| format!(": {}", details(failure))).unwrap_or_default();
+
+    let (tone, what, detail) = if status.stopped_by_restore {
+        (Tone::Bad, " was stopped by a restore", "Enable or disable it".to_owned())
+    } else if status.stuck > 0 {
+        (Tone::Bad, " is stuck", ui::plural(status.stuck, "job") + &oldest)
+    } else if status.missed > 0 {
+        (Tone::Bad, " has missed a file", format!("Of {}", ui::plural(status.missed, "user")))
+    } else if !status.removed_users.is_empty() {
+        (Tone::Warn, " names a removed user", status.removed_users.join(", "))
+    } else if status.given_up > 0 {
+        (Tone::Warn, " has given up", ui::plural(status.given_up, "job") + &oldest)
+    } else if let Some(refusal) = status.refused_addresses.first() {
+        (Tone::Warn, " could not mail an address", refusal.clone())
+    } else if !status.problem.is_empty() && !status.runners.is_empty() {
+        (Tone::Warn, " is behind", status.problem)
+    } else {
+        return None;
+    };
+
+    let title = html! { "The automation " (ui::text(&one.name)) (what) };
+    Some(Concern::new(tone, title, ui::text(detail), ("See it", automations::url(&one.name))))
 }
 
 async fn scans(cx: &Context) -> Finding {

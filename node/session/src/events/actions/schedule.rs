@@ -116,6 +116,12 @@ impl Schedule {
             .collect()
     }
 
+    /// Makes no call for a time that the receiver has asked for.
+    pub fn pause(&mut self, time: Duration) {
+        let outage = self.outage.get_or_insert_with(Backoff::new);
+        outage.until = outage.until.max(Instant::now() + time);
+    }
+
     /// Ends the work on an action. The `settled` actions are no longer pending.
     pub fn finish(&mut self, number: u64, settled: &[u64]) {
         self.running.remove(&number);

@@ -1,22 +1,25 @@
 //! Fires the triggers that no event does: deadlines, quotas and expiry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_model::command::QueueStep;
-use flotilla_model::{Automation, Deadline, MarkValue, Outcome, OutcomeReport, Trigger};
+use flotilla_model::{
+    Automation, AutomationMark, Deadline, MarkValue, Outcome, OutcomeReport, State, Status, Trigger, User, WallTime,
+};
 use tokio::time::{Instant, sleep};
 
-use super::deadline::{Evidence, due_times, window, zone};
+use super::deadline::{due_times, late_period, missed_period, window, zone};
+use super::evidence::{Evidence, period_of};
 use super::run::Run;
 use super::{digest, thresholds};
 use crate::rules::wall_time;
 
 const TICK: Duration = Duration::from_secs(2);
 const WALK_INTERVAL: Duration = Duration::from_secs(60);
-/// The time after a due time in which a dead node's lease ends, and its sessions are recorded as in doubt.
-const JUDGE_DELAY_MS: u64 = 60_000;
+/// The number of ticks after which a late file counts. Its user may take it back at once.
+const SETTLING_TICKS: usize = 2;
 const MAX_OVERDUE: usize = 31;
 /// The most users that fire or recover in one walk.
 const MAX_CHANGES: usize = 1_000;
@@ -25,10 +28,25 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 const NOBODY: &str = "";
 
 pub(super) async fn work(run: &Run) {
-    let (mut walked, mut searched_through) = (None, 0);
+    let mut walked = None;
+    let mut searched_through = 0;
+    let mut last_events = VecDeque::from([0; SETTLING_TICKS]);
+
     while let Some((automation, queue)) = run.current() {
         if let Trigger::Missing(deadline) = &automation.spec.trigger {
-            find_late(run, &automation, &mut searched_through).await;
+            if run.state().is_misdated(queue.through, wall_time()) {
+                rewind(run).await;
+                sleep(TICK).await;
+                continue;
+            }
+
+            last_events.push_back(run.state().last_event_number());
+            let settled_through = last_events.pop_front().unwrap_or(0);
+            if settled_through > searched_through {
+                find_late(run, &automation, searched_through, settled_through).await;
+                searched_through = settled_through;
+            }
+
             if judge_overdue(run, &automation, deadline, queue.through).await {
                 searched_through = 0;
             }
@@ -46,55 +64,109 @@ async fn mark(run: &Run, subject: &str, value: Option<MarkValue>, report: Option
     run.step(QueueStep::Mark { subject: subject.to_owned(), value, report: report.map(Box::new) }).await
 }
 
+/// Returns the marks of verdicts and thresholds. The others belong to the automation's mails.
+fn own_marks(run: &Run, state: &State) -> Vec<Arc<AutomationMark>> {
+    let marks = state.automation_marks(&run.id);
+    marks.filter(|mark| matches!(mark.value, MarkValue::Verdict { .. } | MarkValue::Fired(_))).cloned().collect()
+}
+
+/// Forgets the verdicts of a clock that was ahead, so that those deadlines are judged at their time.
+async fn rewind(run: &Run) {
+    let through = wall_time().0.saturating_sub(2 * Deadline::JUDGE_DELAY_MS);
+    for old in own_marks(run, &run.state()) {
+        let is_premature = matches!(old.value, MarkValue::Verdict { due, .. } if due > through);
+        if is_premature && !mark(run, &old.subject, None, None).await {
+            return;
+        }
+    }
+    run.step(QueueStep::Rewind(through)).await;
+}
+
 /// Judges the due times after `through` that have passed, and returns whether there were any.
 async fn judge_overdue(run: &Run, automation: &Automation, deadline: &Deadline, through: u64) -> bool {
     let now = wall_time().0;
-    let unknown = |due, reason| {
-        let verdict = MarkValue::Verdict { due, late_until: due, outcome: Outcome::Unknown };
-        mark(run, NOBODY, Some(verdict), Some(OutcomeReport { due, reason, ..OutcomeReport::default() }))
-    };
     if zone(&deadline.zone).is_none() {
         if run.state().automation_mark(&run.id, NOBODY).is_none() {
-            unknown(now, format!("node {} lacks the time zone {}: install tzdata", run.lease.node(), deadline.zone))
-                .await;
+            let reason = format!("node {} lacks the time zone {}: install tzdata", run.lease.node(), deadline.zone);
+            report_unjudged(run, now, reason).await;
         }
         return false;
     }
-    let overdue = Vec::from_iter(due_times(deadline, through).take_while(|due| due + JUDGE_DELAY_MS <= now));
+
+    let overdue = Vec::from_iter(due_times(deadline, through).take_while(|due| due + Deadline::JUDGE_DELAY_MS <= now));
     if overdue.is_empty() || run.core.services.cluster.barrier(BARRIER_TIMEOUT).await.is_err() {
         return false;
     }
+
     let (dropped, overdue) = overdue.split_at(overdue.len().saturating_sub(MAX_OVERDUE));
     if let Some(&last) = dropped.last() {
-        unknown(last, format!("{} due times are too long ago to be judged", dropped.len())).await;
+        report_unjudged(run, last, format!("{} due times are too long ago to be judged", dropped.len())).await;
     }
     for &due in overdue {
-        let (state, history, window) = (run.state(), run.core.services.history(), window(deadline, due));
-        let late_until =
-            due_times(deadline, due).next().map_or(due, |next| super::deadline::window(deadline, next).start);
-        let users = Vec::from_iter(state.users_selected_by(&automation.spec).filter(|user| user.created_at < due));
-        for user in &users {
-            let range = (window.clone(), 1..=state.last_event_number());
-            let evidence = Evidence::gather(&history, &state, (&automation.spec, user), range).await;
-            let report = qualified(run, automation, evidence.verdict(user, window.clone()), window.start);
-            let verdict = MarkValue::Verdict { due, late_until, outcome: report.outcome };
-            let is_current = run.current().is_some_and(|(now, _)| now.revision == automation.revision);
-            if !is_current || !mark(run, user.username.as_str(), Some(verdict), Some(report)).await {
-                return true;
-            }
+        if !judge(run, automation, deadline, due).await {
+            break;
         }
-        if users.is_empty() {
-            unknown(due, "the automation selects no user".into()).await;
-        }
-        let judged = BTreeSet::from_iter(users.iter().map(|user| user.username.as_str()));
-        for old in Vec::from_iter(state.automation_marks(&run.id).map(|old| old.subject.as_str())) {
-            if !judged.contains(old) && (old != NOBODY || !users.is_empty()) {
-                mark(run, old, None, None).await;
-            }
-        }
-        run.step(QueueStep::Advance(due)).await;
     }
     true
+}
+
+async fn report_unjudged(run: &Run, due: u64, reason: String) {
+    let verdict = MarkValue::Verdict { due, late_until: due, outcome: Outcome::Unknown };
+    mark(run, NOBODY, Some(verdict), Some(OutcomeReport { due, reason, ..OutcomeReport::default() })).await;
+}
+
+/// Judges one due time for all selected users. Returns `false` if the run or the automation has changed meanwhile.
+async fn judge(run: &Run, automation: &Automation, deadline: &Deadline, due: u64) -> bool {
+    let state = run.state();
+    let history = run.core.services.history();
+    let late_until = late_period(deadline, due).end;
+
+    let existed = |user: &&Arc<User>| user.created_at < due || state.is_misdated(user.created_at, wall_time());
+    let users = Vec::from_iter(state.users_selected_by(&automation.spec).filter(existed));
+    for user in &users {
+        let last = state.automation_mark(&run.id, user.username.as_str());
+        let missed = missed_period(last).filter(|missed| missed.start < due);
+        let period = period_of(deadline, due, missed.as_ref());
+        let evidence =
+            Evidence::gather(&history, &state, &automation.spec, user, period, 1..=state.last_event_number()).await;
+
+        let report = evidence.verdict(deadline, due, missed.as_ref()).await;
+        let report = qualified(run, automation, report, window(deadline, due).start);
+        let report = unless_repeated(user, last, report);
+        let outcome = report.as_ref().map_or(Outcome::Dismissed, |report| report.outcome);
+        let verdict = MarkValue::Verdict { due, late_until, outcome };
+
+        let is_current = run.current().is_some_and(|(now, _)| now.revision == automation.revision);
+        if !is_current || !mark(run, user.username.as_str(), Some(verdict), report).await {
+            return false;
+        }
+    }
+    if users.is_empty() {
+        report_unjudged(run, due, "the automation selects no user".into()).await;
+    }
+
+    let judged = BTreeSet::from_iter(users.iter().map(|user| user.username.as_str()));
+    for old in own_marks(run, &state) {
+        if !judged.contains(old.subject.as_str()) && (old.subject != NOBODY || !users.is_empty()) {
+            mark(run, &old.subject, None, None).await;
+        }
+    }
+    run.step(QueueStep::Advance(due)).await
+}
+
+/// A user who cannot log in is reported at its first missed deadline only.
+fn unless_repeated(user: &User, last: Option<&MarkValue>, mut report: OutcomeReport) -> Option<OutcomeReport> {
+    let is_shut_out = user.status != Status::Enabled || user.expired(WallTime(report.due));
+    if report.outcome != Outcome::Missing || !is_shut_out {
+        return Some(report);
+    }
+    if matches!(last, Some(MarkValue::Verdict { outcome: Outcome::Missing | Outcome::Dismissed, .. })) {
+        return None;
+    }
+
+    let separator = if report.reason.is_empty() { "" } else { "; " };
+    report.reason += &format!("{separator}the user is disabled or expired, and is not reported again meanwhile");
+    Some(report)
 }
 
 /// Adds what only the runner knows to a verdict on the window that begins at `start`.
@@ -111,36 +183,47 @@ fn qualified(run: &Run, automation: &Automation, mut report: OutcomeReport, star
     report
 }
 
-/// Reports the files that have come after their deadline. Earlier calls have searched the events up to `through`.
-async fn find_late(run: &Run, automation: &Automation, through: &mut u64) {
-    let (state, history) = (run.state(), run.core.services.history());
-    let numbers = std::mem::replace(through, state.last_event_number()) + 1..=*through;
-    for old in Vec::from_iter(state.automation_marks(&run.id).filter(|_| !numbers.is_empty())) {
+/// Reports the files that have come after their deadline, among the events after `searched` and through `settled`.
+async fn find_late(run: &Run, automation: &Automation, searched: u64, settled: u64) {
+    let state = run.state();
+    let history = run.core.services.history();
+
+    for old in own_marks(run, &state) {
         let MarkValue::Verdict { due, late_until, outcome: Outcome::Missing | Outcome::Unknown } = old.value else {
             continue;
         };
         let Some(user) = flotilla_auth::name::username(&old.subject).ok().and_then(|name| state.user(&name)) else {
             continue;
         };
-        let range = (due..late_until, numbers.clone());
-        let found =
-            Evidence::gather(&history, &state, (&automation.spec, user), range).await.verdict(user, due..late_until);
-        if found.outcome == Outcome::OnTime {
-            let (outcome, subject) = (Outcome::Late, &old.subject);
-            let came = history.get(&state, found.job).await.map(|event| digest::time(automation, event.wall.0));
-            let reason = came.map(|time| format!("it came at {time}")).unwrap_or_default();
-            let report = OutcomeReport { outcome, due, reason, ..found };
-            mark(run, subject, Some(MarkValue::Verdict { due, late_until, outcome }), Some(report)).await;
-        }
+
+        let numbers = searched + 1..=state.last_event_number();
+        let evidence = Evidence::gather(&history, &state, &automation.spec, user, due..late_until, numbers).await;
+        let Some(late) = evidence.first_new_file(&(due..late_until), None).await.filter(|it| it.number <= settled)
+        else {
+            continue;
+        };
+
+        let report = OutcomeReport {
+            outcome: Outcome::Late,
+            username: Some(user.username.clone()),
+            job: late.number,
+            due,
+            path: late.path.clone(),
+            reason: format!("it came at {}", digest::time(automation, late.at_ms)),
+            ..OutcomeReport::default()
+        };
+        let verdict = MarkValue::Verdict { due, late_until, outcome: Outcome::Late };
+        mark(run, &old.subject, Some(verdict), Some(report)).await;
     }
 }
 
 /// Fires for the users and folders that have reached a threshold, and forgets those that have recovered.
 async fn walk(run: &Run, automation: Arc<Automation>) {
     let state = run.state();
+    let marks = own_marks(run, &state);
     let changes = tokio::task::spawn_blocking(move || {
         let id = automation.id();
-        let mut recovered = BTreeSet::from_iter(state.automation_marks(&id).map(|mark| mark.subject.clone()));
+        let mut recovered = BTreeSet::from_iter(marks.iter().map(|mark| mark.subject.clone()));
         let mut fired = Vec::new();
         for found in thresholds::findings(&state, &automation.spec, wall_time().0) {
             recovered.remove(&found.subject);

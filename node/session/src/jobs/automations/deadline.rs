@@ -1,11 +1,9 @@
-//! Finds the due times of a deadline, and judges them from the history (protocol rule 23.6).
+//! Finds the due times of a deadline, and their windows (protocol rule 23.6).
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use flotilla_archive::{ChainedEvent, EventFilter, Gap, History, Numbers, Search};
-use flotilla_model::event::EventKind;
-use flotilla_model::{AutomationSpec, Deadline, Outcome, OutcomeReport, State, User, file_of};
+use flotilla_archive::Gap;
+use flotilla_model::{Deadline, MarkValue, Outcome};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -51,80 +49,26 @@ pub fn due_times(deadline: &Deadline, after: u64) -> impl Iterator<Item = u64> +
     std::iter::successors(next(after), move |due| next(*due))
 }
 
-/// Returns the times at which an arrival counts for `due`.
+/// Returns the times at which an arrival counts for `due`. A change of the clocks does not let two windows overlap.
 pub fn window(deadline: &Deadline, due: u64) -> Range<u64> {
-    due.saturating_sub(u64::from(deadline.within_hours) * 60 * MINUTE_MS)..due
+    let start = due.saturating_sub(u64::from(deadline.within_hours) * 60 * MINUTE_MS);
+    due_times(deadline, start).take_while(|earlier| *earlier < due).last().unwrap_or(start)..due
 }
 
-/// What the history knows of one user's arrivals in a period.
-#[derive(Default)]
-pub struct Evidence {
-    /// The first matching event of each minute. Windows begin and end at whole minutes.
-    arrivals: Vec<ChainedEvent>,
-    /// The periods whose events may be missing, each with the cause.
-    doubts: Vec<(Range<u64>, String)>,
+/// Returns the times at which the first new file is late for `due`, if that was missed.
+///
+/// They end when the next window begins. Where that is at once, as with a window of a whole day, they last for a sixth
+/// of the time until the next deadline.
+pub fn late_period(deadline: &Deadline, due: u64) -> Range<u64> {
+    let Some(next) = due_times(deadline, due).next() else { return due..due };
+    due..window(deadline, next).start.max(due + (next - due) / 6)
 }
 
-impl Evidence {
-    /// Searches the events in `numbers` whose times are in `period`.
-    pub async fn gather(
-        history: &History,
-        state: &Arc<State>,
-        (spec, user): (&AutomationSpec, &User),
-        (period, numbers): (Range<u64>, Numbers),
-    ) -> Evidence {
-        let of = |kinds: &[&str], until_time| EventFilter {
-            username: user.username.to_string(),
-            kinds: kinds.iter().map(ToString::to_string).collect(),
-            from_time: period.start,
-            until_time,
-            ..EventFilter::default()
-        };
-        let (mut found, filter) = (Evidence::default(), of(&["upload", "rename"], period.end));
-        let mut gaps = Gap::lost_periods(state, &filter);
-        // A doubt is recorded when the lease ends, which may be after the period.
-        for filter in [filter, of(&["file_events_in_doubt"], 0)] {
-            let mut search = Search { filter, limit: 1_000, ..Search::of(numbers.clone()) };
-            while !search.numbers.is_empty() {
-                let page = history.search(state, search.clone()).await;
-                page.events.into_iter().for_each(|event| found.add(spec, user, event));
-                gaps.extend(page.missing);
-                search.numbers = page.rest;
-            }
-        }
-        let doubt = |gap: &Gap| (gap.from_time..gap.until_time.saturating_add(1), describe(gap));
-        found.doubts.extend(gaps.iter().map(doubt));
-        found
-    }
-
-    fn add(&mut self, spec: &AutomationSpec, user: &User, event: ChainedEvent) {
-        let is_new_minute = self.arrivals.last().is_none_or(|last| last.wall.0 / MINUTE_MS != event.wall.0 / MINUTE_MS);
-        match &event.fact {
-            _ if event.index < user.incarnation => {}
-            EventKind::File(file) if is_new_minute && spec.mismatch(file, &event.details, Some(user)).is_none() => {
-                self.arrivals.push(event);
-            }
-            EventKind::FileEventsInDoubt { session, since, .. } => {
-                let cause =
-                    format!("node {} stopped during a session of the user (event {})", session.node, event.number);
-                self.doubts.push((since.0..event.wall.0 + 1, cause));
-            }
-            _ => {}
-        }
-    }
-
-    /// Judges a window: `on_time` for a proven arrival, and else `unknown` or `missing`.
-    pub fn verdict(&self, user: &User, window: Range<u64>) -> OutcomeReport {
-        let report =
-            OutcomeReport { username: Some(user.username.clone()), due: window.end, ..OutcomeReport::default() };
-        if let Some(event) = self.arrivals.iter().find(|event| window.contains(&event.wall.0)) {
-            let path = event.file().map(file_of).unwrap_or_default().to_vec();
-            return OutcomeReport { outcome: Outcome::OnTime, job: event.number, path, ..report };
-        }
-        match self.doubts.iter().find(|(period, _)| period.start < window.end && window.start < period.end) {
-            Some((_, cause)) => OutcomeReport { outcome: Outcome::Unknown, reason: cause.clone(), ..report },
-            None => OutcomeReport { outcome: Outcome::Missing, ..report },
-        }
+/// Returns the times at which a file is late for the deadline of a verdict, unless the verdict was `on_time`.
+pub fn missed_period(verdict: Option<&MarkValue>) -> Option<Range<u64>> {
+    match verdict? {
+        MarkValue::Verdict { due, late_until, outcome } if *outcome != Outcome::OnTime => Some(*due..*late_until),
+        _ => None,
     }
 }
 
@@ -163,6 +107,18 @@ mod tests {
         assert_eq!(spring, ["2027-03-27T01:30:00Z", "2027-03-28T01:30:00Z", "2027-03-29T00:30:00Z"]);
         let autumn = times(&[6, 0, 1], 150, &[], "2027-10-30T00:00:00Z");
         assert_eq!(autumn, ["2027-10-30T00:30:00Z", "2027-10-31T00:30:00Z", "2027-11-01T01:30:00Z"]);
+    }
+
+    #[test]
+    fn windows_of_a_whole_day_do_not_overlap_when_the_clocks_change() {
+        let due = (0..7).map(|day_of_week| AccessTime { day_of_week, from_minute: 360, to_minute: 360 }).collect();
+        let deadline = Deadline { due, zone: "Europe/Berlin".into(), within_hours: 24, skip: Vec::new() };
+        let ms = |text: &str| text.parse::<Timestamp>().unwrap().as_millisecond().unsigned_abs();
+        let saturday = ms("2027-03-27T05:00:00Z");
+        let sunday = ms("2027-03-28T04:00:00Z");
+
+        assert_eq!(window(&deadline, sunday), saturday..sunday);
+        assert_eq!(late_period(&deadline, sunday), sunday..ms("2027-03-28T08:00:00Z"));
     }
 
     #[test]

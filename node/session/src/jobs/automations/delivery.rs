@@ -2,14 +2,18 @@
 //!
 //! Any step may be the last before a crash. So a source is removed only after its copy is stored and logged.
 
+mod names;
 mod rights;
 mod source;
 mod target;
 
+use std::sync::Arc;
+
 use flotilla_model::command::QueueStep;
-use flotilla_model::{Automation, Delivered, Destination, Event, FileVerb, MarkValue, Outcome};
+use flotilla_model::{Automation, Delivered, Destination, Event, FileVerb, MarkValue, Outcome, PendingFile};
 use flotilla_vfs::{GuardRef, VfsError};
 
+pub(super) use self::names::NumberedNames;
 use self::source::Source;
 use self::target::Target;
 use super::run::Run;
@@ -24,6 +28,8 @@ const NO_LINKS: &str = "an automation follows no symlink";
 pub(super) enum Stop {
     /// The cause may pass, and the job is retried.
     Passing(String),
+    /// A client or another program writes the file, and the job is retried.
+    BeingWritten(String),
     Final(Outcome, String),
 }
 
@@ -51,17 +57,10 @@ impl From<FileError> for Stop {
             NotFound | Exists | QuotaExceeded(_) | Unavailable(_) | SessionOver(_) | UploadFailed(_) => {
                 Stop::Passing(error.to_string())
             }
-            Storage(
-                BeingWritten
-                | NoSpace
-                | Stale
-                | Io(_)
-                | StorageRefused(_)
-                | Stopped(_)
-                | Fenced
-                | Made(_)
-                | Taken { .. },
-            ) => Stop::Passing(error.to_string()),
+            Storage(BeingWritten) => Stop::BeingWritten("the file is being written".into()),
+            Storage(NoSpace | Stale | Io(_) | StorageRefused(_) | Stopped(_) | Fenced | Made(_) | Taken { .. }) => {
+                Stop::Passing(error.to_string())
+            }
             _ => Stop::failed(error.to_string()),
         }
     }
@@ -72,24 +71,33 @@ pub(super) struct Delivery<'a> {
     pub automation: &'a Automation,
     pub event: &'a Event,
     pub session: &'a Session,
+    pub numbered: &'a NumberedNames,
+    /// The job's row, if it has one.
+    pub file: Option<Arc<PendingFile>>,
     /// Whether an earlier attempt may have had an effect.
     pub is_retry: bool,
     pub done: Delivered,
 }
 
 impl Delivery<'_> {
-    pub async fn run(&mut self) -> Result<Outcome, Stop> {
-        let (spec, source) = (&self.automation.spec, Source::of(self).await?);
-        if spec.destinations().next().is_none() {
+    /// Returns `None` if the outcome is recorded already, and only a kept version was left to remove.
+    pub async fn run(&mut self) -> Result<Option<Outcome>, Stop> {
+        let spec = &self.automation.spec;
+        let source = Source::of(self).await?;
+        if self.file.as_ref().is_some_and(|file| file.is_delivered) {
+            source.remove_kept().await.map_err(|error| Stop::Passing(error.to_string()))?;
+            return Ok(None);
+        }
+        if !spec.has_destination() {
             return Err(Stop::failed("the automation no longer copies or moves"));
         }
+
         if let Some(to) = spec.copy_to.as_ref().filter(|_| self.done.copy.is_none()) {
             self.copy_to(&source, to).await.map_err(|stop| stop.on_the_way(to))?;
         }
-        match &spec.move_to {
-            Some(to) => self.move_to(&source, to).await.map(|()| Outcome::Moved).map_err(|stop| stop.on_the_way(to)),
-            None => Ok(Outcome::Copied),
-        }
+        let Some(to) = &spec.move_to else { return Ok(Some(Outcome::Copied)) };
+        self.move_to(&source, to).await.map_err(|stop| stop.on_the_way(to))?;
+        Ok(Some(Outcome::Moved))
     }
 
     async fn target(&self, source: &Source, to: &Destination) -> Result<Target, Stop> {
@@ -109,31 +117,31 @@ impl Delivery<'_> {
     async fn move_to(&mut self, source: &Source, to: &Destination) -> Result<(), Stop> {
         let target = self.target(source, to).await?;
         let renames = target.is_in_view() && target.mount.at == source.mount.at && !source.mount.root.has_objects();
+
         if self.done.moved.is_none() {
             source.check_removable().await?;
-            if !renames && source.find().await.is_ok() {
-                source.mount.call_pre_hook(FileVerb::Delete, &source.path, &[], OpenFlags::default()).await?;
+            if renames {
+                let (from, name) = target.rename_from(self, source).await?;
+                self.done.moved = Some(target.shown(&name));
+                return Ok(source.mount.report_rename_to(&from, &target.mount, &name).await?);
             }
-        }
-        if renames && self.done.moved.is_none() {
-            let name = target.rename_from(self, source).await?;
-            self.done.moved = Some(target.shown(&name));
-            return Ok(source.mount.report_rename_to(&source.path, &target.mount, &name).await?);
-        }
-        if self.done.moved.is_none() {
+
+            if let Ok(found) = source.find().await {
+                source.mount.call_pre_hook(FileVerb::Delete, &found.name, &[], OpenFlags::default()).await?;
+            }
             let (name, file) = target.copy_of(self, source).await?;
-            (self.done.moved, self.done.source_mtime) = (Some(target.shown(&name)), file.mtime);
+            self.done.moved = Some(target.shown(&name));
+            self.done.source_mtime = file.mtime;
             self.log_progress().await?;
         }
-        let Some(size) = source.remove(self.done.source_mtime).await? else { return Ok(()) };
-        let reported = match self.done.moved.as_deref().filter(|_| target.is_in_view()) {
-            Some(moved) => {
-                let (mount, name) = self.session.resolve(moved).await?;
-                source.mount.report_rename_to(&source.path, &mount, &name).await
-            }
-            None => source.mount.report_removal(&source.path, size).await,
-        };
-        Ok(reported?)
+
+        let Some(removed) = source.remove(self.done.source_mtime).await? else { return Ok(()) };
+        let moved = self.done.moved.as_deref().unwrap_or_default();
+        if target.is_in_view() {
+            let (mount, name) = self.session.resolve(moved).await?;
+            return Ok(source.mount.report_rename_to(&removed.name, &mount, &name).await?);
+        }
+        Ok(source.mount.report_move(&removed.name, removed.file.size, moved).await?)
     }
 
     async fn log_progress(&self) -> Result<(), Stop> {

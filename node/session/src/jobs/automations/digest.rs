@@ -2,20 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use flotilla_model::{Automation, Trigger};
+use flotilla_model::{Automation, Trigger, is_hidden};
 
 use crate::events::notices::Notice;
 
 const MAX_LINES: usize = 100;
 
-/// Returns the subject and the body. A mail `for_user` names nothing outside the user's view.
+/// Returns the subject and the body. Failures come first in both. A mail `for_user` names nothing outside the user's
+/// view.
 pub fn compose(automation: &Automation, notices: &[&Notice], for_user: bool) -> (String, String) {
+    let mut notices = notices.to_vec();
+    notices.sort_by_key(|notice| !notice.needs_attention());
+
     let mut counts = BTreeMap::<_, usize>::new();
-    notices.iter().for_each(|notice| *counts.entry(notice.outcome.replace('_', " ")).or_default() += 1);
-    let summary = Vec::from_iter(counts.iter().map(|(outcome, count)| format!("{count} {outcome}"))).join(", ");
+    for notice in &notices {
+        *counts.entry((!notice.needs_attention(), notice.outcome.replace('_', " "))).or_default() += 1;
+    }
+    let summary = Vec::from_iter(counts.iter().map(|((_, outcome), count)| format!("{count} {outcome}"))).join(", ");
+
     let hides_targets = for_user && automation.spec.destinations().any(|to| to.folder.is_some());
     let mut body = format!("The automation {} reports: {summary}.\n\n", automation.name);
-    body.extend(notices.iter().take(MAX_LINES).map(|notice| line(automation, notice, hides_targets)));
+    for notice in notices.iter().take(MAX_LINES) {
+        body += &line(automation, notice, hides_targets);
+    }
     if let more @ 1.. = notices.len().saturating_sub(MAX_LINES) {
         body += &format!("\nAnd {more} more.\n");
     }
@@ -54,5 +63,13 @@ pub(super) fn time(automation: &Automation, ms: u64) -> String {
 
 /// Escapes quotes, line breaks and invisible characters, so that a name cannot pass for a line of its own.
 fn escaped(text: &str) -> String {
-    text.chars().map(|c| if matches!(c, '\\' | '\'') { c.to_string() } else { c.escape_debug().to_string() }).collect()
+    let mut shown = String::new();
+    for letter in text.chars() {
+        if letter == '"' || is_hidden(letter) {
+            shown.extend(letter.escape_default());
+        } else {
+            shown.push(letter);
+        }
+    }
+    shown
 }

@@ -4,46 +4,87 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flotilla_archive::text;
 use flotilla_model::command::QueueStep;
-use flotilla_model::{Automation, AutomationSpec, Event, Outcome, OutcomeReport, User, Username};
+use flotilla_model::event::EventKind;
+use flotilla_model::{
+    Automation, AutomationSpec, Event, Outcome, OutcomeReport, Trigger, User, Username, file_of, version_in,
+};
+use flotilla_vfs::{NoGuard, VfsError, VfsResult};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use super::delivery::{Delivery, Stop};
-use super::queue::{Worker, about};
-use super::run::Run;
-use crate::Session;
+use super::delivery::{Delivery, NumberedNames, Stop};
+use super::existing::{ExistingFile, Standing};
+use super::order::{Cause, Delay};
+use super::queue::Worker;
+use super::run::{Run, about};
+use super::user_folder::UserFolder;
+use crate::events::notices::reason_in;
 use crate::jobs::slotless::Slotless;
+use crate::{Session, VPath};
 
 /// How long a session stays open after its last job began.
 const SESSION_IDLE_TIME: Duration = Duration::from_secs(1);
+/// The time after which a look at a user's files counts as failed.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
+const DOUBT: &str = "a node stopped during a session of the user";
 
 type SharedSession = Arc<OnceCell<(Slotless, Arc<Session>)>>;
 
 pub(super) struct Files {
-    /// The newest job that an earlier runner may have begun.
+    /// The newest job without a row that an earlier runner may have begun.
     begun_before: u64,
-    /// The jobs that this runner has begun and not completed.
+    /// The jobs without a row that this runner has begun and not completed.
     begun: Mutex<BTreeSet<u64>>,
     sessions: Mutex<HashMap<Username, (SharedSession, Instant)>>,
+    numbered: NumberedNames,
 }
 
 impl Files {
     pub fn new(run: &Run) -> Files {
         let begun_before = run.current().map_or(u64::MAX, |(_, queue)| queue.through);
-        Files { begun_before, begun: Mutex::default(), sessions: Mutex::default() }
+        Files { begun_before, begun: Mutex::default(), sessions: Mutex::default(), numbered: NumberedNames::default() }
     }
 
-    fn session_of(&self, user: &User) -> SharedSession {
-        let mut all = self.sessions.lock();
+    async fn session_of(&self, run: &Run, user: &User) -> Result<(SharedSession, Arc<Session>), String> {
         let is_usable =
             |(_, session): &(_, Arc<Session>)| session.check().is_ok() && session.incarnation == user.incarnation;
-        let known =
-            all.remove(&user.username).map(|(shared, _)| shared).filter(|shared| shared.get().is_none_or(is_usable));
-        let shared = known.unwrap_or_default();
-        all.insert(user.username.clone(), (Arc::clone(&shared), Instant::now()));
-        shared
+        let shared = {
+            let mut all = self.sessions.lock();
+            let known = all.remove(&user.username).map(|(shared, _)| shared);
+            let shared = known.filter(|shared| shared.get().is_none_or(is_usable)).unwrap_or_default();
+            all.insert(user.username.clone(), (Arc::clone(&shared), Instant::now()));
+            shared
+        };
+
+        let open = async || {
+            let words = [AutomationSpec::PROTOCOL, "automation", "the automation's jobs are done"];
+            let slotless = Slotless::open(Arc::clone(&run.core), Arc::clone(&run.lease), user, words).await?;
+            slotless.enter(user).await.map(|session| (slotless, session))
+        };
+        let session = Arc::clone(&shared.get_or_try_init(open).await?.1);
+        Ok((shared, session))
+    }
+
+    /// Logs that the job may have an effect from now on, and returns whether an earlier attempt may have had one.
+    async fn begin(&self, run: &Run, job: u64) -> Result<bool, Delay> {
+        let (is_retry, step) = match run.state().pending_file(&run.id, job) {
+            Some(file) => (file.has_begun, (!file.has_begun).then_some(QueueStep::Begin(job))),
+            None => {
+                let is_logged = run.current().is_some_and(|(_, queue)| queue.through >= job);
+                let is_retry = !self.begun.lock().insert(job) || job <= self.begun_before;
+                (is_retry, (!is_logged).then_some(QueueStep::Advance(job)))
+            }
+        };
+
+        if let Some(step) = step
+            && !run.step(step).await
+        {
+            return Err(Delay::failure("another node runs the automation"));
+        }
+        Ok(is_retry)
     }
 
     async fn deliver(
@@ -52,38 +93,98 @@ impl Files {
         automation: &Automation,
         event: &Event,
         user: &User,
-    ) -> Result<OutcomeReport, String> {
+        has_vanished: bool,
+    ) -> Result<Option<OutcomeReport>, Delay> {
         let job = event.number;
-        // From here on no arrival supersedes the job, and every later attempt knows that it is a retry.
-        let is_begun =
-            run.current().is_some_and(|(_, queue)| queue.through >= job) || run.step(QueueStep::Advance(job)).await;
-        if !is_begun {
-            return Err("another node runs the automation".into());
-        }
+        let (_shared, session) = self.session_of(run, user).await.map_err(Delay::failure)?;
+        let has_begun = self.begin(run, job).await?;
+
+        let state = run.state();
         if !run.is_pending(job) {
             // An arrival has superseded the job, so apply ignores the report.
-            return Ok(about(event));
+            return Ok(Some(about(event)));
         }
-        let shared = self.session_of(user);
-        let open = async || {
-            let words = [AutomationSpec::PROTOCOL, "automation", "the automation's jobs are done"];
-            let slotless = Slotless::open(Arc::clone(&run.core), Arc::clone(&run.lease), user, words).await?;
-            slotless.enter(user).await.map(|session| (slotless, session))
+        if let Some(delay) = run.obstacle(&state, job) {
+            return Err(delay);
+        }
+
+        // The history may lack an earlier delivery of a file that `automation run` has found.
+        let was_found = matches!(event.fact, EventKind::FileFound { automation: Some(_), .. });
+        let mut delivery = Delivery {
+            run,
+            automation,
+            event,
+            session: &session,
+            numbered: &self.numbered,
+            file: state.pending_file(&run.id, job).cloned(),
+            is_retry: has_begun || was_found,
+            done: state.delivered(&run.id, job),
         };
-        let (_, session) = shared.get_or_try_init(open).await?;
-        let is_retry = !self.begun.lock().insert(job) || job <= self.begun_before;
-        let mut delivery =
-            Delivery { run, automation, event, session, is_retry, done: run.state().delivered(&run.id, job) };
+        drop(state);
+
         let (outcome, reason) = match Box::pin(delivery.run()).await {
-            Ok(outcome) => {
+            Ok(None) => return Ok(None),
+            Ok(Some(outcome)) => {
                 self.begun.lock().remove(&job);
                 (outcome, String::new())
             }
-            Err(Stop::Passing(reason)) => return Err(reason),
+            Err(Stop::Passing(reason)) => return Err(Delay::failure(reason)),
+            Err(Stop::BeingWritten(reason)) => return Err(Delay { cause: Cause::BeingWritten, reason }),
+            Err(Stop::Final(Outcome::Gone | Outcome::Replaced, reason)) if !has_vanished => {
+                return Err(Delay { cause: Cause::Vanished, reason });
+            }
             Err(Stop::Final(outcome, reason)) => (outcome, reason),
         };
-        let [copied_to, moved_to] = [delivery.done.copy, delivery.done.moved].map(Option::unwrap_or_default);
-        Ok(OutcomeReport { outcome, copied_to, moved_to, reason, ..about(event) })
+
+        let copied_to = delivery.done.copy.unwrap_or_default();
+        let moved_to = delivery.done.moved.unwrap_or_default();
+        Ok(Some(OutcomeReport { outcome, copied_to, moved_to, reason, ..about(event) }))
+    }
+}
+
+impl Worker for Files {
+    const GIVEN_UP: Outcome = Outcome::Failed;
+
+    async fn attempt(
+        &self,
+        run: &Run,
+        automation: &Automation,
+        event: &Event,
+        has_vanished: bool,
+    ) -> Result<Option<OutcomeReport>, Delay> {
+        let is_delivered = run.state().pending_file(&run.id, event.number).is_some_and(|file| file.is_delivered);
+        let failed = |report| Ok((!is_delivered).then_some(OutcomeReport { outcome: Outcome::Failed, ..report }));
+
+        // These reports name no file, because the user's name may now be somebody else's.
+        recheck_user(run, automation, event).await.map_err(Delay::failure)?;
+        if let Err(reason) = run.check_user(automation, event) {
+            return failed(OutcomeReport { reason, ..OutcomeReport::default() });
+        }
+        let user = event.fact.username().and_then(|name| run.state().user(name).cloned());
+        if event.job_file().is_none() {
+            let reason = resolve_doubt(run, automation, user.as_deref()).await;
+            return Ok(reason.map(|reason| OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) }));
+        }
+        let Some(user) = user else {
+            return failed(OutcomeReport { reason: "the user was removed".into(), ..OutcomeReport::default() });
+        };
+
+        if matches!(event.fact, EventKind::FileFound { .. }) && version_in(&event.details).is_none() {
+            let reason = format!("{}; `automation run` queues the other files", reason_in(event));
+            return Ok(Some(OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) }));
+        }
+
+        // Apply lets a job's session into a folder only for a selected user.
+        let needs_folder = automation.spec.destinations().any(|to| to.folder.is_some());
+        if needs_folder && !is_delivered && !automation.spec.selects(&user) {
+            return failed(OutcomeReport { reason: "the user no longer meets the filter".into(), ..about(event) });
+        }
+        self.deliver(run, automation, event, &user, has_vanished).await
+    }
+
+    fn tidy(&self) {
+        let mut sessions = self.sessions.lock();
+        sessions.retain(|_, (shared, used)| Arc::strong_count(shared) > 1 || used.elapsed() < SESSION_IDLE_TIME);
     }
 }
 
@@ -99,29 +200,55 @@ async fn recheck_user(run: &Run, automation: &Automation, event: &Event) -> Resu
     confirmed.map_err(|_| format!("directory {} has not confirmed the user", user.rules.checked_by))
 }
 
-impl Worker for Files {
-    const GIVEN_UP: Outcome = Outcome::Failed;
+/// Looks for the files that a node's death has left without a job. Returns what to report, unless there is none.
+async fn resolve_doubt(run: &Run, automation: &Automation, user: Option<&User>) -> Option<String> {
+    let unresolved = Some(format!("{DOUBT}, so a file may have no job"));
+    let Some(user) = user.filter(|_| automation.spec.trigger == Trigger::Arrival && run.has_ordered_jobs()) else {
+        return unresolved;
+    };
+    let Ok(Ok(found)) = timeout(SEARCH_TIMEOUT, run.core.existing_files(automation, user)).await else {
+        return unresolved;
+    };
 
-    async fn attempt(&self, run: &Run, automation: &Automation, event: &Event) -> Result<OutcomeReport, String> {
-        // Such a report names no file, because the user's name may now be somebody else's.
-        let failed = |reason| OutcomeReport { outcome: Outcome::Failed, reason, ..OutcomeReport::default() };
-        recheck_user(run, automation, event).await?;
-        if let Err(reason) = run.check_user(automation, event) {
-            return Ok(failed(reason));
-        }
-        match event.fact.username().and_then(|name| run.state().user(name).cloned()) {
-            _ if event.file().is_none() => {
-                let reason = "a node stopped during a session of the user, so a file may have no job".into();
-                Ok(OutcomeReport { outcome: Outcome::Unknown, reason, ..about(event) })
-            }
-            Some(user) => self.deliver(run, automation, event, &user).await,
-            None => Ok(failed("the user was removed".into())),
-        }
+    // Only a move takes its files away. Any other automation has had a job for each file with an event.
+    let lacks_job = |file: &&ExistingFile| match file.standing {
+        Standing::Undelivered | Standing::Shared => !file.is_recorded || automation.spec.move_to.is_some(),
+        Standing::SetAside => true,
+        Standing::GivenUp | Standing::Delivered | Standing::Unfinished => false,
+    };
+    let left = Vec::from_iter(found.files.iter().filter(lacks_job));
+    let Some(newest) = left.last() else { return unresolved.filter(|_| found.is_cut_short) };
+
+    // The file may be another user's, or one whose upload the node has not finished.
+    let named = match newest.standing {
+        Standing::Shared => String::new(),
+        _ => format!(", such as {}", text::path(&newest.report.event.path)),
+    };
+    Some(format!("{DOUBT}, and files have no job: {}{named}; see `automation run --dry-run`", left.len()))
+}
+
+/// Returns whether the file of a failed job may still be there.
+pub(super) async fn still_stands(run: &Run, job: u64) -> bool {
+    let state = run.state();
+    let Some((automation, file)) = state.automation(&run.id).zip(state.pending_file(&run.id, job)) else {
+        return false;
+    };
+    let Some(user) = state.user(&file.username) else { return false };
+    let Some(event) = run.event(job).await else { return true };
+    if run.check_user(automation, &event).is_err() {
+        return false;
     }
+    let Some(path) = event.job_file().map(file_of).filter(|_| file.kept_as.is_none()) else { return true };
 
-    fn tidy(&self) {
-        self.sessions
-            .lock()
-            .retain(|_, (shared, used)| Arc::strong_count(shared) > 1 || used.elapsed() < SESSION_IDLE_TIME);
+    let look = async {
+        let (mount, within) = user.rules.mount_of(path).unzip();
+        let folder = UserFolder::open(&run.core.services, user, mount).await?.ok_or(VfsError::NotFound)?;
+        let within = VPath::parse(within.unwrap_or(path)).map_err(|_| VfsError::NotFound)?;
+        VfsResult::Ok(folder.root.stat(within.as_bytes(), false, &NoGuard::shared()).await?.size)
+    };
+    match timeout(SEARCH_TIMEOUT, look).await {
+        Ok(Ok(size)) => size == file.version.size,
+        Ok(Err(VfsError::NotFound | VfsError::NotDirectory)) => false,
+        Ok(Err(_)) | Err(_) => true,
     }
 }

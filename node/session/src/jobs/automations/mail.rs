@@ -1,180 +1,277 @@
 //! Sends an automation's notices as digests. Each recipient has its own mail and its own pauses.
 //!
-//! A job ends when all of its recipients have their mail or have refused it. Another runner may repeat a mail.
+//! A job ends when all of its recipients have their mail or have refused it. It is given up only if none has it.
+//! Another runner may repeat a mail.
+
+mod letter;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flotilla_archive::{ChainedEvent, Search};
-use flotilla_model::command::MAX_JOBS;
-use flotilla_model::{Automation, AutomationSpec, JobState, LogIndex, Outcome, OutcomeReport};
-use tokio::time::{Instant, sleep};
+use flotilla_model::command::{MAX_JOBS, QueueStep};
+use flotilla_model::{Automation, JobState, LogIndex, MarkValue, Outcome, OutcomeReport, RefusedAddress};
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use sha2::{Digest, Sha256};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 
+use self::letter::{Letter, Recipient};
 use super::digest::compose;
-use super::queue::NO_EVENT;
-use super::run::{IDLE_TIME, Run};
+use super::run::{IDLE_TIME, NO_EVENT, Run};
 use crate::events::actions::HookError;
-use crate::events::notices::Notice;
-use crate::rules::wall_time;
+use crate::events::notices::Mail;
 
 const TICK: Duration = Duration::from_millis(500);
-const MAX_PAUSE_SECONDS: u64 = 300;
+const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// How long an event may be missing from all archives before its job is given up.
 const MISSING_TIME: Duration = Duration::from_secs(60);
+/// The most mails that are under way at once. A server may take ten minutes for one.
+const MAX_SENDING: usize = 4;
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Recipient {
-    address: String,
-    is_user: bool,
+/// A mail that the server has answered, or has failed to.
+struct Sent {
+    to: Recipient,
+    jobs: Vec<u64>,
+    result: Result<(), HookError>,
 }
 
-/// A job whose mails are not all sent.
-struct Pending {
-    event: ChainedEvent,
-    notice: Notice,
-    due_at: u64,
-    loaded: Instant,
-    /// The recipients who have yet to get it.
-    waiting: BTreeSet<Recipient>,
-    /// The recipients who have got it or have refused it.
-    served: BTreeSet<Recipient>,
-    /// Why a recipient cannot be mailed at present.
-    obstacle: Option<String>,
-    refusal: Option<String>,
+/// The time for which a recipient gets no further mail.
+struct Pause {
+    until: Instant,
+    failures: u32,
+    /// The jobs of a mail that may have arrived. It is repeated as it was, so that it keeps its Message-ID.
+    unconfirmed: Vec<u64>,
 }
 
-#[derive(Default)]
-struct Outbox {
+struct Outbox<'a> {
+    run: &'a Run,
     revision: LogIndex,
-    jobs: BTreeMap<u64, Pending>,
-    /// When a recipient may get its next mail, and how often the last has failed.
-    pauses: BTreeMap<Recipient, (u64, u32)>,
+    letters: BTreeMap<u64, Letter>,
+    pauses: BTreeMap<Recipient, Pause>,
+    /// The recipients whose mail is under way, each with its first job and its start.
+    sending: BTreeMap<Recipient, (u64, Instant)>,
     missing_since: Option<Instant>,
 }
 
 pub(super) async fn work(run: &Run) {
-    let Some((_, queue)) = run.current() else { return };
-    let (mut outbox, mut busy_at) = (Outbox::default(), Instant::now());
+    let mut outbox = Outbox {
+        run,
+        revision: 0,
+        letters: BTreeMap::new(),
+        pauses: BTreeMap::new(),
+        sending: BTreeMap::new(),
+        missing_since: None,
+    };
+    let mut mails = FuturesUnordered::new();
+    let mut ticks = interval(TICK);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut busy_at = Instant::now();
+
+    // The runner stays while a recipient has a pause, because only the runner knows of it.
     while let Some((automation, _)) = run.current().filter(|_| busy_at.elapsed() < IDLE_TIME) {
-        let digest_ms = u64::from(automation.spec.digest_seconds) * 1_000;
-        // It is unknown whom an earlier runner has mailed, so all wait.
-        if wall_time().0 >= queue.through + digest_ms {
-            outbox.load(run, &automation).await;
-            outbox.send(run, &automation, digest_ms).await;
-            outbox.settle(run).await;
+        tokio::select! {
+            Some(sent) = mails.next() => outbox.record(&automation, sent).await,
+            _ = ticks.tick() => outbox.load(&automation).await,
         }
-        busy_at = if super::has_jobs(&run.state(), &run.id, run.queue) { Instant::now() } else { busy_at };
-        sleep(TICK).await;
+
+        outbox.settle().await;
+        mails.extend(outbox.start_mails(&automation));
+        outbox.report_stuck().await;
+
+        outbox.pauses.retain(|_, pause| pause.until + MAX_PAUSE * pause.failures.min(1) > Instant::now());
+        if !outbox.pauses.is_empty() || super::has_jobs(&run.state(), &run.id, run.queue) {
+            busy_at = Instant::now();
+        }
     }
 }
 
-impl Outbox {
-    async fn load(&mut self, run: &Run, automation: &Automation) {
-        let (state, history) = (run.state(), run.core.services.history());
-        let mut new = BTreeSet::from_iter(state.jobs(&run.id, run.queue, JobState::Pending).take(MAX_JOBS));
-        let is_unchanged = std::mem::replace(&mut self.revision, automation.revision) == automation.revision;
-        self.jobs.retain(|job, _| is_unchanged && new.remove(job));
-        let mut missing = Vec::new();
-        while let Some((&first, &last)) = new.first().zip(new.last()) {
-            let page = history.search(&state, Search { limit: 256, ..Search::of(first..=last) }).await;
-            for event in page.events.iter().filter(|event| new.remove(&event.number)) {
-                self.jobs.insert(event.number, Pending::new(run, automation, event.clone()));
+impl<'a> Outbox<'a> {
+    async fn load(&mut self, automation: &Automation) {
+        let run = self.run;
+        let mut new = BTreeSet::from_iter(run.state().jobs(&run.id, run.queue, JobState::Pending).take(MAX_JOBS));
+        self.letters.retain(|job, _| new.remove(job));
+
+        if std::mem::replace(&mut self.revision, automation.revision) != automation.revision {
+            for letter in self.letters.values_mut() {
+                letter.follow_automation(run, automation);
             }
-            let rest = new.split_off(&if page.rest.is_empty() { u64::MAX } else { *page.rest.start() });
-            missing.extend(std::mem::replace(&mut new, rest));
         }
+
+        let (events, missing) = run.load_events(new).await;
+        for event in events {
+            self.letters.insert(event.number, Letter::new(run, automation, event));
+        }
+
         if missing.is_empty() {
             self.missing_since = None;
         } else if self.missing_since.get_or_insert_with(Instant::now).elapsed() >= MISSING_TIME {
-            run.finish(missing, outcome_of(Some(NO_EVENT.into()))).await;
+            let report = OutcomeReport { outcome: Outcome::Undelivered, reason: NO_EVENT.into(), ..Default::default() };
+            run.finish(missing, report).await;
         }
     }
 
-    async fn send(&mut self, run: &Run, automation: &Automation, digest_ms: u64) {
-        let (now, mut digests) = (wall_time().0, BTreeMap::<_, Vec<u64>>::new());
-        self.pauses.retain(|_, (until, failures)| *until + u64::from(*failures > 0) * digest_ms > now);
-        for (job, pending) in self.jobs.iter().filter(|(_, pending)| pending.due_at <= now) {
-            for to in pending.waiting.iter().filter(|to| self.pauses.get(to).is_none_or(|pause| pause.0 <= now)) {
-                digests.entry(to.clone()).or_default().push(*job);
+    fn start_mails(&mut self, automation: &Automation) -> Vec<BoxFuture<'a, Sent>> {
+        let run = self.run;
+        let mut mails = Vec::new();
+
+        for (to, mut jobs) in self.due_digests() {
+            if self.sending.len() == MAX_SENDING {
+                break;
             }
+
+            // The user's role and address may have changed while the mail waited (protocol rule 23.3).
+            jobs.retain(|job| {
+                self.letters.get_mut(job).is_some_and(|letter| letter.is_still_for(&to, run, automation))
+            });
+            let Some(&first) = jobs.first() else { continue };
+
+            let notices = Vec::from_iter(jobs.iter().map(|job| &self.letters[job].notice));
+            let (subject, body) = compose(automation, &notices, to.user.is_some());
+            let mail = Mail { to: to.address.clone(), id: self.message_id(&to, &jobs), subject, body };
+            self.sending.insert(to.clone(), (first, Instant::now()));
+
+            let sending = async move {
+                let result = async { run.notifier().map_err(HookError::Failed)?.mail(mail).await };
+                Sent { to, jobs, result: result.await }
+            };
+            mails.push(sending.boxed());
         }
-        for (to, mut jobs) in digests.into_iter().take_while(|_| run.current().is_some()) {
-            jobs.retain(|job| self.jobs.get_mut(job).is_some_and(|pending| pending.is_still_for(&to, run, automation)));
-            if jobs.is_empty() {
-                continue;
-            }
-            let notices = Vec::from_iter(jobs.iter().map(|job| &self.jobs[job].notice));
-            let (subject, body) = compose(automation, &notices, to.is_user);
-            let sent =
-                async { run.notifier().map_err(HookError::Failed)?.mail(&to.address, &subject, body).await }.await;
-            let is_passing = matches!(sent, Err(HookError::Unreachable(_) | HookError::TimedOut(_)));
-            let refusal = sent.err().map(|error| format!("{error} (to {})", to.address));
-            let pause = self.pauses.entry(to.clone()).or_default();
-            let pause_ms =
-                if is_passing { 2_u64.saturating_pow(pause.1).min(MAX_PAUSE_SECONDS) * 1_000 } else { digest_ms };
-            let pause_ms = if is_passing || refusal.is_none() { pause_ms } else { 0 };
-            *pause = (wall_time().0 + pause_ms, if is_passing { pause.1 + 1 } else { 0 });
-            for job in jobs {
-                let Some(pending) = self.jobs.get_mut(&job) else { continue };
-                if !is_passing || pending.loaded.elapsed() >= run.retry_time.unwrap_or_default() {
-                    pending.served.extend(pending.waiting.take(&to));
-                    pending.refusal = pending.refusal.take().or_else(|| refusal.clone());
+        mails
+    }
+
+    /// Returns the jobs of each recipient who may get a mail now.
+    fn due_digests(&self) -> BTreeMap<Recipient, Vec<u64>> {
+        let state = self.run.state();
+        let now = Instant::now();
+        let is_free = |to: &&Recipient| {
+            !self.sending.contains_key(*to) && self.pauses.get(*to).is_none_or(|pause| pause.until <= now)
+        };
+
+        let mut digests = BTreeMap::<_, Vec<u64>>::new();
+        for (job, letter) in &self.letters {
+            if letter.due <= now && self.run.obstacle(&state, *job).is_none() {
+                for to in letter.waiting.iter().filter(is_free) {
+                    digests.entry(to.clone()).or_default().push(*job);
                 }
             }
-            if let Some(error) = refusal.filter(|_| is_passing) {
-                run.note_problem(error).await;
+        }
+
+        for (to, jobs) in &mut digests {
+            let unconfirmed = self.pauses.get(to).map(|pause| &pause.unconfirmed);
+            if let Some(same) = unconfirmed.filter(|same| same.first().is_some_and(|job| jobs.contains(job))) {
+                jobs.retain(|job| same.binary_search(job).is_ok());
             }
         }
+        digests
     }
 
-    async fn settle(&mut self, run: &Run) {
-        let mut by_refusal = BTreeMap::<_, Vec<u64>>::new();
-        for (job, pending) in self.jobs.extract_if(.., |_, pending| pending.waiting.is_empty()) {
-            by_refusal.entry(pending.refusal.or(pending.obstacle)).or_default().push(job);
+    /// Returns an id that is the same for each repetition of a mail, on any node.
+    fn message_id(&self, to: &Recipient, jobs: &[u64]) -> String {
+        let mut hasher = Sha256::new();
+        hasher.update(format!("{} {} {} {}", self.run.id.0, self.run.id.1, to.address, to.user.is_some()));
+        for job in jobs {
+            hasher.update(self.letters[job].event.hash);
         }
-        for (refusal, jobs) in by_refusal {
-            run.finish(jobs, outcome_of(refusal)).await;
-        }
-    }
-}
-
-fn outcome_of(refusal: Option<String>) -> OutcomeReport {
-    let outcome = if refusal.is_some() { Outcome::Undelivered } else { Outcome::Mailed };
-    OutcomeReport { outcome, reason: refusal.unwrap_or_default(), ..OutcomeReport::default() }
-}
-
-impl Pending {
-    fn new(run: &Run, automation: &Automation, event: ChainedEvent) -> Pending {
-        let notice = Notice { cause: None, ..Notice::of(&automation.spec, &event).unwrap_or_default() };
-        let (due_at, loaded) = (automation.spec.due_at(&event), Instant::now());
-        let (waiting, served) = (BTreeSet::new(), BTreeSet::new());
-        let mut pending = Pending { event, notice, due_at, loaded, waiting, served, obstacle: None, refusal: None };
-        pending.find_recipients(run, automation);
-        pending
+        format!("{:032x}", u128::from_be_bytes(*hasher.finalize().first_chunk().expect("a digest has 32 bytes")))
     }
 
-    /// The user's role and address may have changed while the mail waited (protocol rule 23.3).
-    fn is_still_for(&mut self, to: &Recipient, run: &Run, automation: &Automation) -> bool {
-        self.find_recipients(run, automation);
-        self.waiting.contains(to)
-    }
+    async fn record(&mut self, automation: &Automation, Sent { to, jobs, result }: Sent) {
+        self.sending.remove(&to);
+        let failures = self.pauses.remove(&to).map_or(0, |pause| pause.failures);
 
-    fn find_recipients(&mut self, run: &Run, automation: &Automation) {
-        let (state, addresses) = (run.state(), &automation.spec.mail);
-        let user = self.notice.report.username.as_ref().and_then(|name| state.user(name));
-        self.waiting.clear();
-        self.obstacle = match addresses.is_empty() {
-            true => Some("the automation has no recipient any more".into()),
-            false => run.check_user(automation, &self.event).err(),
+        let error = match result {
+            Ok(()) => {
+                let until = Instant::now() + Duration::from_secs(automation.spec.digest_seconds.into());
+                self.pauses.insert(to.clone(), Pause { until, failures: 0, unconfirmed: Vec::new() });
+                self.end_for(&to, &jobs, None);
+                return self.mark_address(&to, None).await;
+            }
+            Err(error) => error,
         };
-        for address in if self.obstacle.is_some() { &[][..] } else { addresses } {
-            let is_user = address == AutomationSpec::THE_USER;
-            let address = if is_user { user.map(|user| &user.email) } else { Some(address) };
-            match address.filter(|address| !address.is_empty()).cloned() {
-                Some(address) => _ = self.waiting.insert(Recipient { address, is_user }),
-                None => self.obstacle = Some("the user has no e-mail address".into()),
+
+        let reason = format!("{error} (to {})", to.address);
+        let backoff = MAX_PAUSE.min(Duration::from_secs(2_u64.saturating_pow(failures)));
+        let (pause, unconfirmed) = match error {
+            HookError::Failed(_) => {
+                self.end_for(&to, &jobs, Some(&reason));
+                return self.mark_address(&to, Some(error.to_string())).await;
+            }
+            HookError::Busy { pause, .. } => (pause.max(backoff), Vec::new()),
+            HookError::Unreachable(_) => (backoff, Vec::new()),
+            HookError::TimedOut(_) | HookError::Unconfirmed(_) => (backoff, jobs.clone()),
+        };
+        self.pauses.insert(to.clone(), Pause { until: Instant::now() + pause, failures: failures + 1, unconfirmed });
+
+        let mut expired = Vec::new();
+        for job in jobs {
+            let Some(letter) = self.letters.get_mut(&job) else { continue };
+            let (since, _) = letter.failing.take().unwrap_or((Instant::now(), String::new()));
+            letter.failing = Some((since, reason.clone()));
+            if since.elapsed() >= self.run.retry_time.unwrap_or_default() {
+                expired.push(job);
             }
         }
-        self.waiting.retain(|to| !self.served.contains(to));
+        if !expired.is_empty() {
+            self.end_for(&to, &expired, Some(&reason));
+            self.mark_address(&to, Some(error.to_string())).await;
+        }
+        self.run.note_problem(reason).await;
+    }
+
+    fn end_for(&mut self, to: &Recipient, jobs: &[u64], refusal: Option<&str>) {
+        for job in jobs {
+            if let Some(letter) = self.letters.get_mut(job) {
+                letter.end_for(to, refusal);
+            }
+        }
+    }
+
+    /// Records whether an address has refused its last mail.
+    async fn mark_address(&self, to: &Recipient, refusal: Option<String>) {
+        let subject = match &to.user {
+            Some(username) => format!("/mail/user/{username}"),
+            None => format!("/mail/{}", to.address),
+        };
+        let refused = |reason: String| {
+            let reason = reason[..reason.floor_char_boundary(512)].to_owned();
+            MarkValue::Refused(RefusedAddress { address: to.address.clone(), username: to.user.clone(), reason })
+        };
+        let value = refusal.map(refused);
+
+        if self.run.has_ordered_jobs() && self.run.state().automation_mark(&self.run.id, &subject) != value.as_ref() {
+            self.run.step(QueueStep::Mark { subject, value, report: None }).await;
+        }
+    }
+
+    /// Ends the jobs for which no recipient waits.
+    async fn settle(&mut self) {
+        let mut by_result = BTreeMap::<_, Vec<u64>>::new();
+        for (job, letter) in self.letters.extract_if(.., |_, letter| letter.waiting.is_empty()) {
+            by_result.entry(letter.result()).or_default().push(job);
+        }
+
+        for ((has_reached_anybody, reason), jobs) in by_result {
+            let outcome = if has_reached_anybody { Outcome::Mailed } else { Outcome::Undelivered };
+            self.run.finish(jobs, OutcomeReport { outcome, reason, ..OutcomeReport::default() }).await;
+        }
+    }
+
+    async fn report_stuck(&self) {
+        let run = self.run;
+        let state = run.state();
+        let is_long = |since: &Instant| since.elapsed() >= run.stuck_time();
+
+        let stuck = self.letters.iter().find_map(|(job, letter)| {
+            let failure = letter.failing.as_ref().filter(|(since, _)| is_long(since)).map(|(_, reason)| reason.clone());
+            let obstacle = || run.obstacle(&state, *job).filter(|_| is_long(&letter.due)).map(|delay| delay.reason);
+            Some((*job, failure.or_else(obstacle)?))
+        });
+        let slow = self.sending.values().find(|(_, since)| is_long(since));
+        let slow = slow.map(|(job, _)| (*job, "the mail server has not answered yet".to_owned()));
+
+        if let Some((job, reason)) = stuck.or(slow).filter(|(job, _)| run.may_report_stuck(&state, *job)) {
+            run.report_stuck(job, reason, None).await;
+        }
     }
 }

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use flotilla_archive::History;
 use flotilla_cluster::report::HookFailure;
 use flotilla_cluster::{Clock, Cluster, SystemClock};
-use flotilla_model::PendingAction;
 use flotilla_model::command::{FilesCommand, MAX_BATCH};
 use flotilla_model::level::FULL_HISTORY;
+use flotilla_model::{AutomationSpec, FileVerb, PendingAction};
 use tokio::time::{sleep, timeout};
 
-use crate::events::actions::{ActionId, Actions, HookCall, HookError, record};
+use crate::events::actions::{ActionId, Actions, HookCall, HookError, move_target, record};
 use crate::events::journal::submit;
-use crate::files::OpenFlags;
 
 /// The least time between two looks at the pending actions. Each pending action adds [`PAUSE_PER_ACTION`].
 const PAUSE: Duration = Duration::from_millis(20);
@@ -23,11 +23,12 @@ const TICK: Duration = Duration::from_millis(500);
 const MAX_ERROR_CHARS: usize = 1_000;
 
 impl Actions {
-    pub(super) async fn run_calls(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
+    pub(super) async fn run_calls(self: &Arc<Self>, history: &History) {
+        let cluster = &history.cluster;
         let mut applied = cluster.applied();
         loop {
             let count = self.follow_state(&**cluster);
-            self.start_due(cluster);
+            self.start_due(history);
             sleep(PAUSE + PAUSE_PER_ACTION * count as u32).await;
             let _ = timeout(TICK, applied.changed()).await;
         }
@@ -45,21 +46,29 @@ impl Actions {
         state.pending_actions().len()
     }
 
-    fn start_due(self: &Arc<Self>, cluster: &Arc<dyn Cluster>) {
+    fn start_due(self: &Arc<Self>, history: &History) {
+        let cluster = &history.cluster;
         let mut schedule = self.schedule.lock();
         let (Some(runner), state) = (self.runner(&**cluster), cluster.state()) else { return };
         while let Some(number) = schedule.start() {
             match state.pending_action(number).filter(|pending| pending.runner == runner) {
-                Some(pending) => _ = tokio::spawn(Arc::clone(self).attempt(Arc::clone(cluster), Arc::clone(pending))),
+                Some(pending) => _ = tokio::spawn(Arc::clone(self).attempt(history.clone(), Arc::clone(pending))),
                 None => schedule.finish(number, &[number]),
             }
         }
     }
 
-    async fn attempt(self: Arc<Self>, cluster: Arc<dyn Cluster>, pending: Arc<PendingAction>) {
+    async fn attempt(self: Arc<Self>, history: History, pending: Arc<PendingAction>) {
+        let cluster = Arc::clone(&history.cluster);
         let (number, event, action) = (pending.number, &pending.event, pending.event.verb.name());
         let id = ActionId { hook_id: cluster.state().hook_id(number), event_number: number };
-        let call = HookCall { action, event, id: Some(id), flags: OpenFlags::default(), staged: None };
+
+        // Only the history has the target of an automation's move.
+        let is_move = event.verb == FileVerb::Delete && event.protocol().name == AutomationSpec::PROTOCOL;
+        let recorded = if is_move { history.get(&cluster.state(), number).await } else { None };
+        let moved_to = recorded.as_ref().map_or(&[][..], |recorded| move_target(&recorded.details));
+
+        let call = HookCall { id: Some(id), moved_to, ..HookCall::new(action, event) };
         let outcome = self.hook.run(&call).await;
         let settled = match &outcome {
             Ok(()) | Err(HookError::Failed(_)) => {
@@ -69,7 +78,13 @@ impl Actions {
             Err(error) => {
                 metrics::counter!("flotilla_action_retries_total").increment(1);
                 tracing::warn!(sender = "action", action, id = id.hook_id, %error, "the hook did not take a call");
-                self.schedule.lock().failed(number)
+
+                let mut schedule = self.schedule.lock();
+                let given_up = schedule.failed(number);
+                if let HookError::Busy { pause, .. } = error {
+                    schedule.pause(*pause);
+                }
+                given_up
             }
         };
         let outcome = outcome.map_err(|error| error.to_string());
@@ -81,7 +96,7 @@ impl Actions {
             settle(&*cluster, numbers, &outcome).await;
         }
         self.schedule.lock().finish(number, &settled);
-        self.start_due(&cluster);
+        self.start_due(&history);
     }
 }
 

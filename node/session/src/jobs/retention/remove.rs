@@ -85,7 +85,9 @@ async fn mount_of(session: &Session, tree: &Tree<'_>, path: &VPath) -> Result<Mo
     // A changed rule or a new home ends no session, so a lagging node would not notice it.
     let barrier = session.services.cluster.barrier(BARRIER_TIMEOUT).await;
     barrier.map_err(|why| FileError::Unavailable(why.to_string()))?;
-    let is_covered = is_current(session, tree.user) && !tree.is_in_other_account(&session.state(), path);
+    let is_covered = is_current(session, tree.user)
+        && !tree.is_in_other_account(&session.state(), path)
+        && !tree.has_job(&session.state(), path);
     if is_covered { Ok(mount) } else { Err(FileError::NotFound) }
 }
 

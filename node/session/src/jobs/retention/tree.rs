@@ -8,7 +8,7 @@ use flotilla_vfs::{GuardRef, VfsError, VfsResult};
 use crate::jobs::no_links::NoLinkGuard;
 use crate::rules::patterns::path_below;
 use crate::rules::shared_retention::SharedRules;
-use crate::session::mount::{open_folder_root, open_home_root};
+use crate::session::mount::{open_folder_root, open_home_root, pending_files_at};
 use crate::session::services::Services;
 use crate::{FileStat, VPath};
 
@@ -83,6 +83,11 @@ impl<'a> Tree<'a> {
     /// Returns whether the last change is known and too long ago. It ignores `mtime`, which clients set.
     pub fn is_old(&self, stat: &FileStat) -> bool {
         (1..self.cutoff).contains(&stat.ctime.0)
+    }
+
+    /// Returns whether an automation's job waits for the file, which then stays.
+    pub fn has_job(&self, state: &State, path: &VPath) -> bool {
+        !pending_files_at(state, &self.account_root, &self.subpath.join(path.as_bytes())).is_empty()
     }
 
     fn is_same(&self, one: &[u8], other: &[u8]) -> bool {

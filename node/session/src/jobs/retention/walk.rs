@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use flotilla_model::command::{RetentionReport, RulesStep};
-use flotilla_model::{Retention, RetentionCounts, RetentionStage, User, WallTime};
+use flotilla_model::{MAX_PENDING_FILES, Retention, RetentionCounts, RetentionStage, User, WallTime};
 use flotilla_vfs::{NoGuard, VfsError};
 use futures::future::join_all;
 
@@ -23,6 +23,7 @@ const FILES_PER_REPORT: u64 = 64;
 const MAX_DEPTH: usize = 48;
 const MAX_LISTED_FILES: usize = 1_000;
 const MAX_LISTED_SKIPS: usize = 100;
+const MIN_SHOWN_JUMP_MINUTES: u64 = 10;
 
 #[derive(Clone, Copy)]
 pub(super) enum Mode<'a> {
@@ -61,6 +62,17 @@ impl<'a> Walk<'a> {
             self.found.problem = Some(pause);
             return self.proceed();
         }
+
+        let state = self.services.cluster.state();
+        if state.pending_file_count() >= MAX_PENDING_FILES {
+            self.found.problem = Some("too many files wait for automations to know which must stay".into());
+            return self.proceed();
+        }
+        if let minutes @ MIN_SHOWN_JUMP_MINUTES.. = state.clock_jump_ms(self.distrust_ms()) / 60_000 {
+            self.skip("/", &format!("the clock has jumped {minutes} minutes ahead, which ages no file yet"));
+        }
+        drop(state);
+
         for rule in &user.rules.retention {
             if rule.hours > 0 && user.has_retention() {
                 self.rule(rule).await?;
@@ -94,13 +106,19 @@ impl<'a> Walk<'a> {
         Continue(())
     }
 
-    /// Returns the time at which ages are measured. In a run a file must also be old by the leader's clock.
+    /// Returns the time at which ages are measured. It leaves out the clock's recent jumps (protocol rule 25.2). In a run
+    /// a file must also be old by the leader's clock.
     fn now(&self) -> WallTime {
         let state = self.services.cluster.state();
+        let now = state.steady_time(wall_time(), self.distrust_ms());
         match (&self.mode, state.retention_run(RetentionStage::Open, &self.user.username)) {
-            (Mode::Remove(_), Some(run)) => WallTime(wall_time().0.min(run.started_at.0)),
-            _ => wall_time(),
+            (Mode::Remove(_), Some(run)) => now.min(run.started_at),
+            _ => now,
         }
+    }
+
+    fn distrust_ms(&self) -> u64 {
+        self.services.config.clock_jump_time.as_millis() as u64
     }
 
     /// Walks a folder. The result is `None` if it could not be listed.
@@ -143,8 +161,11 @@ impl<'a> Walk<'a> {
                 FileKind::Directory => {
                     removed += usize::from(Box::pin(self.subfolder(tree, &path, &stat, depth + 1)).await?)
                 }
-                _ if remove::is_expired(tree, &path, &stat) => files.push((path, stat)),
-                _ => {}
+                _ if !remove::is_expired(tree, &path, &stat) => {}
+                _ if tree.has_job(&self.services.cluster.state(), &path) => {
+                    self.skip(&tree.client_path(&path).to_log_string(), "an automation has a job for it");
+                }
+                _ => files.push((path, stat)),
             }
         }
         for some in files.chunks(MAX_CONCURRENT_FILES) {

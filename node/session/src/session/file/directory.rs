@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use flotilla_macros::async_impl;
-use flotilla_vfs::{Dir, DirEntry};
+use flotilla_vfs::{Dir, DirEntry, split_side_name};
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::files::path::VPath;
@@ -25,6 +25,12 @@ pub(crate) struct OpenDirectory {
     pub _handle: OwnedSemaphorePermit,
 }
 
+impl OpenDirectory {
+    fn is_kept(&self, name: &[u8]) -> bool {
+        split_side_name(name).is_some() && self.mount.is_kept_name(&self.path.join(name))
+    }
+}
+
 #[async_impl]
 impl OpenDir for OpenDirectory {
     async fn next(&mut self, max: usize) -> Result<Vec<DirEntry>, FileError> {
@@ -37,6 +43,7 @@ impl OpenDir for OpenDirectory {
             let mut entries = dir.next(max, &work.guard).await.map_err(|error| self.mount.failure(error))?;
             let is_end = entries.is_empty();
             entries.retain(|entry| !self.hidden.contains(&entry.name));
+            entries.retain(|entry| !self.is_kept(&entry.name));
             let user = self.mount.user()?;
             for folder in self.resolved.iter().filter(|it| **it != self.path).chain([&self.path]) {
                 entries.retain(|entry| user.check_name(folder, &entry.name, NameAccess::Look).is_ok());

@@ -37,6 +37,7 @@ pub(crate) struct Transfer {
     size: Option<u64>,
     /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
     fetches_empty_file: bool,
+    is_read_only: bool,
     /// Whether the handle has created the file, or has tried to change its content.
     has_changed: AtomicBool,
     /// The offset after the last byte that was sent.
@@ -66,6 +67,7 @@ impl Transfer {
             started: Instant::now(),
             size: None,
             fetches_empty_file: false,
+            is_read_only: false,
             has_changed: AtomicBool::new(false),
             read_through: AtomicU64::new(0),
             read: AtomicU64::new(0),
@@ -109,7 +111,7 @@ impl Transfer {
 
     /// Like [`Self::of_size`], for a handle that cannot write.
     pub fn fetching(self, size: u64) -> Self {
-        Transfer { fetches_empty_file: size == 0, ..self.of_size(size) }
+        Transfer { fetches_empty_file: size == 0, is_read_only: true, ..self.of_size(size) }
     }
 
     /// Records that the OPEN has created the file.
@@ -220,6 +222,10 @@ impl Transfer {
         if let Some((file, path)) = written {
             reported = self.report_upload(mount, file, path, status, failure).await.and(reported);
         }
+
+        if written.is_some() || !self.is_read_only {
+            mount.end_rewrite(&self.path, failure.is_some() || reported.is_err()).await;
+        }
         outcome.and(reported)
     }
 
@@ -250,6 +256,7 @@ impl Transfer {
             && let Some(found) = self.stored_stat(file).await
         {
             event.size = found.size;
+            *mount.last_uploaded.lock() = Some(path.clone());
             details.extend(mount.version_of(&found, !self.is_edit() && self.size.is_none_or(|size| size == 0)));
             let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
             details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));

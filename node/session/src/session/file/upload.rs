@@ -63,6 +63,8 @@ pub(crate) struct Upload {
     pub guards_name: AtomicBool,
     /// Whether the upload is synced whatever the configured durability, as for `fsync` or before its source is removed.
     pub is_durable: AtomicBool,
+    /// Whether the upload copies a version for a job, so that the user's rules do not apply to its name.
+    pub is_kept_version: AtomicBool,
     naming: Mutex<name::Naming>,
     /// Whether the upload began as an overlay, so that its note counts as failed.
     pub(super) is_overlay: AtomicBool,
@@ -122,6 +124,7 @@ impl Upload {
             note: AsyncMutex::new(note),
             guards_name: AtomicBool::new(false),
             is_durable: AtomicBool::new(false),
+            is_kept_version: AtomicBool::new(false),
             naming: Mutex::default(),
             is_overlay: AtomicBool::new(false),
             under: Mutex::default(),

@@ -36,20 +36,33 @@ pub(crate) struct UploadQuota {
 pub(crate) enum PublishTarget<'a> {
     Path(&'a VPath),
     Staged(&'a ReadOnly<dyn StagedUpload>),
+    /// The upload is the copy with which a store renames the file at this path.
+    Source(&'a VPath),
     /// The upload replaces no file.
     Nothing,
 }
 
 impl PublishTarget<'_> {
     /// Returns the inode and size of the file that the upload would replace. Returns `None` unless that is a regular
-    /// file with one link, because replacing anything else frees no quota.
+    /// file with one link that no job needs, because replacing anything else frees no quota.
     async fn replaced(self, mount: &Mount, work: &Work) -> Option<(CreditedInode, u64)> {
         let found: FileStat = match self {
-            PublishTarget::Path(path) => mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?,
+            PublishTarget::Path(path) | PublishTarget::Source(path) => {
+                mount.root.stat(path.as_bytes(), true, &work.guard).await.ok()?
+            }
             PublishTarget::Staged(staged) => staged.in_the_way(&work.guard).await.ok()??,
             PublishTarget::Nothing => return None,
         };
-        (found.kind == FileKind::File && found.links == 1).then_some((credited_inode(found.inode), found.size))
+
+        let is_needed = match self {
+            PublishTarget::Path(path) => !mount.jobs_that_need(path, &found).is_empty(),
+            PublishTarget::Staged(staged) => {
+                !mount.jobs_that_need(&VPath::from_storage(staged.target().1), &found).is_empty()
+            }
+            PublishTarget::Source(_) | PublishTarget::Nothing => false,
+        };
+        (found.kind == FileKind::File && found.links == 1 && !is_needed)
+            .then_some((credited_inode(found.inode), found.size))
     }
 }
 

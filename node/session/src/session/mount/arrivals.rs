@@ -1,36 +1,40 @@
 //! Tells automations which version of a file has arrived (protocol rule 23.4).
 
+use std::sync::Arc;
+
 use flotilla_model::command::{AutomationCommand, AutomationStep};
 use flotilla_model::event::Detail;
-use flotilla_model::{Command, FileVersion, JobState, Queue};
+use flotilla_model::{Command, JobState, Queue, User};
 use flotilla_vfs::{FileKind, FileStat, InodeName};
 
-use super::Mount;
+use super::{Mount, file_search};
 use crate::files::FileError;
 use crate::files::path::VPath;
+use crate::session::announcements;
 
 impl Mount {
     fn has_automations(&self) -> bool {
-        let (state, user) = (self.session.state(), self.session.user_record());
-        !self.session.is_automation && user.is_ok_and(|user| state.automations_near(&user).next().is_some())
+        let state = self.session.state();
+        let is_selected = self.session.user_record().is_ok_and(|user| state.automations_near(&user).next().is_some());
+        !self.session.is_automation && (is_selected || announcements::are_in_use(&state))
     }
 
-    /// Describes a file for its event, if an automation may concern the user. `is_new` says that the user has sent all
-    /// of its bytes.
+    /// Returns whether an automation may copy or move the user's files.
+    pub(crate) fn delivers_files(&self) -> bool {
+        let state = self.session.state();
+        let delivers = |user: Arc<User>| state.automations_near(&user).any(|row| row.spec.has_destination());
+        self.session.user_record().is_ok_and(delivers)
+    }
+
+    /// Describes a file for its event, if an automation may concern it. `is_new` says that the user has sent all of its
+    /// bytes.
     pub(crate) fn version_of(&self, file: &FileStat, is_new: bool) -> Option<Detail> {
-        let (InodeName { inode, birth_ns }, is_file) = (file.inode, file.kind == FileKind::File);
-        self.has_automations().then_some(Detail::Version(FileVersion {
-            inode,
-            birth_ns,
-            size: file.size,
-            is_file,
-            is_new,
-        }))
+        self.has_automations().then(|| Detail::Version(file_search::version_of(file, is_new)))
     }
 
-    /// Like [`Self::version_of`], for what a rename has just put at `path`. An upload that is still open there arrives
-    /// only with its own event.
-    pub(super) async fn version_at(&self, path: &VPath) -> Option<Detail> {
+    /// Returns what a rename has just put at `path`, if an automation may concern it. An upload that is still open there
+    /// arrives only with its own event.
+    pub(super) async fn renamed_entry(&self, path: &VPath) -> Option<FileStat> {
         let guard = self.has_automations().then(|| self.session.lease_guard())?;
         let file = self.root.stat(path.as_bytes(), false, &guard).await.ok()?;
 
@@ -38,9 +42,9 @@ impl Mount {
             !self.session.is_http() && self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes());
         if has_draft || self.open_stored.is_unreported(file.inode) {
             // Apply starts no job for what is no file.
-            return self.version_of(&FileStat { kind: FileKind::Other, ..file }, false);
+            return Some(FileStat { kind: FileKind::Other, ..file });
         }
-        self.version_of(&file, false)
+        Some(file)
     }
 
     /// Lets the waiting jobs of a file follow it, after a store has rewritten it for new attributes.

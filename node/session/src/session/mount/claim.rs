@@ -68,6 +68,11 @@ impl<'a> Claim<'a> {
         Claim { mount, change, seen, original, path: side_path(original, mark) }
     }
 
+    /// Claims a file whose name no client can use, so that it need not be renamed.
+    pub fn in_place(mount: &'a Mount, change: &'a Change<'a>, path: &'a VPath, seen: &'a FileStat) -> Self {
+        Claim { mount, change, seen, original: path, path: path.clone() }
+    }
+
     /// Gives the file a free name in its mount, and so ends the claim. The storage must be a file system.
     pub async fn rename_to(&self, to: &VPath, guard: GuardRef) -> Result<(), FileError> {
         self.rename(&self.path, to, guard).await.map_err(|error| self.mount.failure(error))

@@ -2,9 +2,10 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use flotilla_model::level::TRUNCATIONS;
+use flotilla_model::event::Detail;
+use flotilla_model::level::{ORDERED_JOBS, TRUNCATIONS};
 use flotilla_model::{FileEvent, FileStatus, FileVerb, Permission};
-use flotilla_vfs::InodeName;
+use flotilla_vfs::{FileKind, InodeName};
 
 use super::Mount;
 use super::command_log::Line;
@@ -56,7 +57,7 @@ impl Mount {
         }
         let size = self.stored_size(&work, path).await;
         let event = &FileEvent { size: size.unwrap_or(0), ..self.event(verb, RequestSource::current(), Some(path)) };
-        let call = HookCall { action, event, id: None, flags, staged: None };
+        let call = HookCall { flags, ..HookCall::new(action, event) };
         tokio::select! {
             agrees = actions.call(call) => agrees.then_some(size).ok_or(FileError::RefusedByHook),
             reason = self.session.connection.gate().closed() => Err(FileError::SessionOver(reason.to_string())),
@@ -95,17 +96,23 @@ impl Mount {
     }
 
     pub(crate) async fn report_removal(&self, path: &VPath, size: u64) -> Result<(), FileError> {
-        self.log_command(
-            &self.session.sender(FileVerb::Delete),
-            RequestSource::current(),
-            Line { path: Some(path), ..Line::default() },
-        );
-        self.session
-            .report(
-                FileEvent { size, ..self.event(FileVerb::Delete, RequestSource::current(), Some(path)) },
-                Vec::new(),
-            )
-            .await
+        self.report_delete(path, size, Vec::new()).await
+    }
+
+    /// Reports a file that an automation has moved out of the user's view. Its event is a `delete` with the target.
+    pub(crate) async fn report_move(&self, path: &VPath, size: u64, target: &[u8]) -> Result<(), FileError> {
+        // A tenant reads its users' events, and must not learn the operators' folders.
+        let has_role = self.session.user_record().is_ok_and(|user| user.role.is_some());
+        let names_target = !has_role && self.session.state().feature_level() >= ORDERED_JOBS;
+        self.report_delete(path, size, Vec::from_iter(names_target.then(|| Detail::MovedTo(target.to_vec())))).await
+    }
+
+    async fn report_delete(&self, path: &VPath, size: u64, details: Vec<Detail>) -> Result<(), FileError> {
+        let via = RequestSource::current();
+        self.log_command(&self.session.sender(FileVerb::Delete), via, Line { path: Some(path), ..Line::default() });
+
+        let event = FileEvent { size, ..self.event(FileVerb::Delete, via, Some(path)) };
+        self.session.report(event, details).await
     }
 
     /// Removes an upload that the hook has refused, regardless of the user's permissions. Does nothing if another file
@@ -153,11 +160,19 @@ impl Mount {
             RequestSource::current(),
             Line { path: Some(path), target, ..Line::default() },
         );
-        let version = match target.filter(|_| verb == FileVerb::Rename) {
-            Some((mount, target)) => mount.version_at(target).await,
-            None => None,
+
+        let Some((mount, target)) = target.filter(|_| verb == FileVerb::Rename) else {
+            return self.session.report(event, Vec::new()).await;
         };
-        self.session.report(event, Vec::from_iter(version)).await
+        let entry = mount.renamed_entry(target).await;
+        let version = entry.as_ref().and_then(|entry| mount.version_of(entry, false));
+        let folder_rename = entry.filter(|entry| entry.kind == FileKind::Directory).map(|_| event.clone());
+
+        self.session.report(event, Vec::from_iter(version)).await?;
+        match folder_rename {
+            Some(rename) => Box::pin(mount.report_files_in(&rename, target)).await,
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn file_path(&self, path: &VPath) -> String {

@@ -65,6 +65,9 @@ impl Session {
         }
         let (mount, path) = self.resolve(path).await?;
         mount.user()?.check_path(&path, access)?;
+        if mount.is_kept_name(&path) {
+            return Err(FileError::Denied);
+        }
         Ok((mount, path))
     }
 

@@ -97,7 +97,7 @@ impl ObjectRename<'_> {
         guard: &GuardRef,
     ) -> Result<(), FileError> {
         let ObjectRename { mount, change, replaces, .. } = *self;
-        room.raise_to(mount, change, of.size, PublishTarget::Path(from)).await?;
+        room.raise_to(mount, change, of.size, PublishTarget::Source(from)).await?;
         let begin = UploadStart::Move { from: from.as_bytes(), of, replaces };
         let copy = change.root().stage_as(to.as_bytes(), begin, mount.session.epoch(), guard).await;
         let copy = copy.map_err(|error| self.failure(error))?;

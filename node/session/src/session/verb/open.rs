@@ -74,7 +74,15 @@ async fn open(
 ) -> Result<Arc<dyn OpenFile>, FileError> {
     let work = mount.begin().await?;
     if flags.write || flags.append {
-        return open_write::run(mount, &work, path, OpenFlags { write: true, ..flags }, attributes).await;
+        if flags.truncate && !flags.exclusive {
+            mount.keep_before_upload(&work, &path).await?;
+        }
+        let opened =
+            open_write::run(mount, &work, path.clone(), OpenFlags { write: true, ..flags }, attributes).await?;
+
+        // An error means that the session is over, which abandons the handle.
+        mount.begin_rewrite(&path).await?;
+        return Ok(opened);
     }
     if flags.truncate {
         return Err(FileError::Invalid("truncate needs write".into()));

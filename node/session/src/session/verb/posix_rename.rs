@@ -52,6 +52,9 @@ async fn rename_stored(
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
     mount.fail_overtaken_parts(work, from).await?;
+    if from != to {
+        mount.keep_before_rename(work, to).await?;
+    }
     if let Err(failure) = replace(mount, &change, rights, [from, to], replaced).await {
         return Err(mount.explain(work, from, failure).await);
     }

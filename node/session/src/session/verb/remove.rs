@@ -22,6 +22,7 @@ pub(super) async fn run(session: &Session, path: &[u8]) -> Result<(), FileError>
 
     let change = mount.begin_change(&work).await?;
     mount.fail_overtaken_parts(&work, &path).await?;
+    mount.keep_before_removal(&work, &path).await?;
     let durability = mount.config().durability;
     let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.on.contains("delete"));
     let found = if is_hooked { mount.root.stat(path.as_bytes(), false, &rights.guard()).await.ok() } else { None };

@@ -43,6 +43,9 @@ pub(super) async fn run(from: (Mount, VPath), to: (Mount, VPath), replaces: bool
     }
 
     source.mount.fail_overtaken_parts(&work, source.path).await?;
+    if target.found.is_some() {
+        target.mount.keep_before_rename(&work, target.path).await?;
+    }
     match direct::run(&source, file, &target, replaces).await {
         Err(FileError::Storage(VfsError::CrossDevice)) => copy(&source, file, &target, replaces).await?,
         renamed => renamed?,

@@ -3,6 +3,7 @@
 use flotilla_model::Permission;
 use flotilla_vfs::{OpenHow, SetStat};
 
+use super::keep_version::Loss;
 use super::{attributes, version};
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -35,6 +36,9 @@ async fn change(mount: &Mount, path: &VPath, wanted: SetStat) -> Result<(), File
         mount.check_resizable(&work, path).await?;
     }
     let old_size = if wanted.size.is_some() { mount.stored_size(&work, path).await } else { None };
+    if wanted.size.zip(old_size).is_some_and(|(size, old_size)| size < old_size) {
+        mount.keep_for_jobs(&work, path, Loss::Content).await?;
+    }
     if mount.root.has_objects() {
         version::set_stat(mount, &work, &rights, path, wanted).await?;
     } else if let Some(size) = wanted.size {

@@ -23,7 +23,10 @@ pub(super) fn add(scope: &mut Scope<'_>, id: &AutomationId, queue: Queue, state:
         }
         if state == JobState::GivenUp {
             let oldest = scope.state.job_blocks_of(id, queue, state).rev().skip(MAX_GIVEN_UP_BLOCKS);
-            Vec::from_iter(oldest.cloned()).iter().for_each(|block| _ = scope.remove::<JobBlock>(&block.key));
+            for block in Vec::from_iter(oldest.cloned()) {
+                scope.remove::<JobBlock>(&block.key);
+                super::pending_files::release(scope, id, &Vec::from_iter(block.members()));
+            }
         }
     });
     true

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::{RecordRules, display_name};
 use crate::apply::validate::{self, invalid};
 use crate::apply::{Scope, reused_names};
+use crate::level::ORDERED_JOBS;
 use crate::{AutomationSpec, Deadline, Destination, FolderSpec, GroupSpec, Name, NodeId, Queue, QueueState};
 use crate::{RecordKind, Refusal, RoleSpec, Selector, State, Trigger, rights};
 
@@ -81,7 +82,16 @@ impl RecordRules for AutomationSpec {
             None => scope.put(scope.state.queue(&row, Queue::Removed)),
             // A deadline counts only if it was in force at its time.
             Some(after) if before.is_disabled || before.trigger != after.trigger => {
-                scope.put(QueueState { through: scope.wall.0, ..scope.state.queue(&row, Queue::Clock) });
+                let clock = scope.state.queue(&row, Queue::Clock);
+                let through = if before.is_stopped_by_restore {
+                    clock.through
+                } else if before.is_disabled || scope.state.feature_level() < ORDERED_JOBS {
+                    scope.wall.0
+                } else {
+                    // The verdict on a due time that has just passed is still to come.
+                    clock.through.max(scope.wall.0.saturating_sub(2 * Deadline::JUDGE_DELAY_MS))
+                };
+                scope.put(QueueState { through, ..clock });
             }
             Some(_) => {}
         }

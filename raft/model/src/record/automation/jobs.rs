@@ -7,12 +7,19 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::Automation;
+use super::{Automation, AutomationSpec};
 use crate::{Epoch, LogIndex, Name, NodeId, State, Username};
 
 /// Names an automation, and tells it from an earlier one of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct AutomationId(pub Name, pub LogIndex);
+
+impl AutomationId {
+    /// Returns an id that sorts before all others.
+    pub(crate) fn lowest() -> AutomationId {
+        AutomationId(Name::lowest(), 0)
+    }
+}
 
 /// A part of an automation's work. Each has a runner of its own, so a dead receiver holds up no move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -40,6 +47,12 @@ impl Queue {
 pub enum JobState {
     Pending,
     GivenUp,
+    /// A pending job that was reported as stuck. It is in both sets.
+    Stuck,
+}
+
+impl JobState {
+    pub(crate) const ALL: [JobState; 3] = [JobState::Pending, JobState::GivenUp, JobState::Stuck];
 }
 
 /// The jobs of one queue and state among 128 consecutive event numbers. A block without jobs is not stored.
@@ -72,7 +85,7 @@ pub struct QueueState {
     pub id: AutomationId,
     pub queue: Queue,
     pub runner: Option<(NodeId, Epoch)>,
-    /// For files, the newest job that may have begun. For mail, the time of the last one. For the clock, the last due
+    /// For files, the newest job without a row that may have begun. For mail, the time of the last one. For the clock, the last due
     /// time that was judged.
     pub through: u64,
     /// Why the last attempt failed, until a job ends.
@@ -100,6 +113,16 @@ pub enum MarkValue {
     },
     /// The trigger has fired. For an expiry, the value is its date.
     Fired(u64),
+    Refused(RefusedAddress),
+}
+
+/// An address that did not get its last mail.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedAddress {
+    pub address: String,
+    /// The user whose own address it is. Without one, the automation names the address.
+    pub username: Option<Username>,
+    pub reason: String,
 }
 
 /// The steps of a job that are done, so that a retry repeats none.
@@ -134,13 +157,31 @@ pub enum Outcome {
     Undelivered,
     Resent,
     Dismissed,
+    /// A job is still pending, and makes no progress.
+    Stuck,
 }
 
 impl Outcome {
     pub fn word(self) -> &'static str {
-        const WORDS: &str = "copied moved replaced gone failed unknown on_time missing late near_quota near_expiry \
-                             called mailed undelivered resent dismissed";
-        WORDS.split(' ').nth(self as usize).unwrap_or_default()
+        match self {
+            Outcome::Copied => "copied",
+            Outcome::Moved => "moved",
+            Outcome::Replaced => "replaced",
+            Outcome::Gone => "gone",
+            Outcome::Failed => "failed",
+            Outcome::Unknown => "unknown",
+            Outcome::OnTime => "on_time",
+            Outcome::Missing => "missing",
+            Outcome::Late => "late",
+            Outcome::NearQuota => "near_quota",
+            Outcome::NearExpiry => "near_expiry",
+            Outcome::Called => "called",
+            Outcome::Mailed => "mailed",
+            Outcome::Undelivered => "undelivered",
+            Outcome::Resent => "resent",
+            Outcome::Dismissed => "dismissed",
+            Outcome::Stuck => "stuck",
+        }
     }
 
     /// Returns whether a job with this outcome is given up.
@@ -166,6 +207,13 @@ pub struct OutcomeReport {
     pub reason: String,
 }
 
+impl OutcomeReport {
+    /// Returns whether it concerns only the operators, so that no mail to the user has it.
+    pub fn is_for_operators(&self) -> bool {
+        self.outcome == Outcome::Stuck || self.outcome == Outcome::Unknown && self.job > 0
+    }
+}
+
 impl Automation {
     pub fn id(&self) -> AutomationId {
         AutomationId(self.name.clone(), self.incarnation)
@@ -185,6 +233,33 @@ impl State {
     pub fn job_count(&self, id: &AutomationId, state: JobState) -> u64 {
         let blocks = Queue::WITH_JOBS.into_iter().flat_map(|queue| self.job_blocks_of(id, queue, state));
         blocks.map(|block| u64::from(block.bits.count_ones())).sum()
+    }
+
+    pub fn has_job(&self, id: &AutomationId, queue: Queue, state: JobState, job: u64) -> bool {
+        let wanted = JobBlock::of(id, queue, state, job);
+        self.job_blocks.get(&wanted.key).is_some_and(|block| block.bits & wanted.bits != 0)
+    }
+
+    /// Returns the addresses that did not get their last mail, and that the automation still uses.
+    pub fn refused_addresses(&self, automation: &Automation) -> Vec<RefusedAddress> {
+        let is_named = |address: &str| automation.spec.mail.iter().any(|named| named == address);
+        let id = automation.id();
+
+        let mut found = Vec::new();
+        for mark in self.automation_marks(&id) {
+            let MarkValue::Refused(refused) = &mark.value else { continue };
+            let is_in_use = match &refused.username {
+                Some(username) => {
+                    let is_own = self.user(username).is_some_and(|user| user.email == refused.address);
+                    is_own && is_named(AutomationSpec::THE_USER)
+                }
+                None => is_named(&refused.address),
+            };
+            if is_in_use {
+                found.push(refused.clone());
+            }
+        }
+        found
     }
 
     pub(crate) fn job_blocks_of<'a>(

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Automation, AutomationSpec, Selector, Trigger};
+use super::{Automation, AutomationSpec, Selector, Trigger, final_name, is_temporary};
 use crate::event::Detail;
+use crate::level::ORDERED_JOBS;
 use crate::{
     AccountId, Event, FileEvent, FileStatus, FileVerb, Limits, Name, RecordKind, Referrer, State, User, rights,
 };
 
-const TEMPORARY: [&str; 5] = ["*.filepart", "*.part", "*.partial", "*.tmp", ".*"];
 /// The number of an automation's newest jobs that a later arrival can supersede.
 pub const SUPERSEDED_WITHIN: usize = 256;
 
@@ -27,11 +27,6 @@ pub struct FileVersion {
     pub is_new: bool,
 }
 
-/// Returns whether clients upload under such a name before they rename.
-pub fn is_temporary(name: &str) -> bool {
-    TEMPORARY.into_iter().any(|pattern| rights::fits(pattern, name.to_lowercase().as_bytes()))
-}
-
 pub fn version_in(details: &[Detail]) -> Option<FileVersion> {
     details.iter().find_map(|detail| if let Detail::Version(version) = detail { Some(*version) } else { None })
 }
@@ -42,28 +37,80 @@ pub fn file_of(event: &FileEvent) -> &[u8] {
 }
 
 impl AutomationSpec {
-    /// Returns why the event does not match, or `None` if it does. `user` is the event's user as it is now.
-    pub fn mismatch(&self, event: &FileEvent, details: &[Detail], user: Option<&User>) -> Option<&'static str> {
-        let path = file_of(event);
-        let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-        let name = String::from_utf8_lossy(name).to_lowercase();
-        let fits = |pattern: &str| rights::fits(&pattern.to_lowercase(), name.as_bytes());
-        let mut wanted = self.names.iter().filter(|pattern| !pattern.starts_with('!')).peekable();
+    fn mismatch(&self, event: &FileEvent, details: &[Detail], user: Option<&User>, level: u32) -> Option<&'static str> {
+        if event.protocol().name == Self::PROTOCOL {
+            return Some("on: an automation has caused the event");
+        }
+        if let Some(why) = self.trigger.mismatch(event, details) {
+            return Some(why);
+        }
+
+        if self.owner.iter().chain(&self.role).any(|role| event.role.as_ref() != Some(role)) {
+            return Some("role: the user had another role");
+        }
+        if !self.means(&event.username) {
+            return Some("users: it is another user");
+        }
+        if !self.has_group_of(user) {
+            return Some("groups: the user is in none of them");
+        }
+
+        if let Some(why) = self.path_mismatch(file_of(event), level) {
+            return Some(why);
+        }
         let size = version_in(details).map_or(event.size, |version| version.size);
-        Some(match () {
-            () if event.protocol().name == Self::PROTOCOL => "on: an automation has caused the event",
-            () if let Some(why) = self.trigger.mismatch(event, details) => why,
-            () if self.owner.iter().chain(&self.role).any(|role| event.role.as_ref() != Some(role)) => {
-                "role: the user had another role"
-            }
-            () if !self.means(&event.username) => "users: it is another user",
-            () if !self.has_group_of(user) => "groups: the user is in none of them",
-            () if self.below(path).is_none() => "path: the file is in another folder",
-            () if self.waits_for_arrivals() && is_temporary(&name) => "on: a temporary name never arrives",
-            () if wanted.peek().is_some() && !wanted.any(|pattern| fits(pattern)) => "names: the name fits none",
-            () if self.names.iter().filter_map(|it| it.strip_prefix('!')).any(fits) => "names: the name is excluded",
-            () if size < self.min_size => "min_size: the file is smaller, or its size is unknown",
-            () => return None,
+        (size < self.min_size).then_some("min_size: the file is smaller, or its size is unknown")
+    }
+
+    /// Returns why a file at this path of the user's view does not match, at a feature level.
+    pub fn path_mismatch(&self, path: &[u8], level: u32) -> Option<&'static str> {
+        let Some(below) = self.below(path) else { return Some("path: the file is in another folder") };
+        let below = String::from_utf8_lossy(below).to_lowercase();
+        let (folders, name) = below.rsplit_once('/').unwrap_or(("", &below));
+
+        if self.waits_for_arrivals() && is_temporary(name) {
+            return Some("on: a temporary name never arrives");
+        }
+        if self.waits_for_arrivals() && level >= ORDERED_JOBS && folders.split('/').any(is_temporary) {
+            return Some("on: a file in a temporary folder arrives when the folder is renamed");
+        }
+
+        let meant = if level >= ORDERED_JOBS { final_name(name) } else { name.to_owned() };
+        let fits = |pattern: &str| {
+            let pattern = pattern.to_lowercase();
+            rights::fits(&pattern, name.as_bytes()) || meant != name && rights::fits(&pattern, meant.as_bytes())
+        };
+        let mut wanted = self.names.iter().filter(|pattern| !pattern.starts_with('!')).peekable();
+        if wanted.peek().is_some() && !wanted.any(|pattern| fits(pattern)) {
+            return Some("names: the name fits none");
+        }
+
+        let mut excluded = self.names.iter().filter_map(|pattern| pattern.strip_prefix('!'));
+        excluded.any(fits).then_some("names: the name is excluded")
+    }
+
+    /// Returns whether a rename brings no new file, because the file has arrived under its old name.
+    ///
+    /// A file that a move has left behind still needs its move when a client renames it. `with_folder` says that the
+    /// client has renamed only a folder above it.
+    pub fn has_seen_source_of(&self, rename: &FileEvent, with_folder: bool) -> bool {
+        if rename.verb != FileVerb::Rename {
+            return false;
+        }
+
+        let had_matched = self.path_mismatch(&rename.path, ORDERED_JOBS).is_none();
+        let is_delivered = self.is_in_own_target(&rename.username, &rename.path);
+        is_delivered || had_matched && (with_folder || self.move_to.is_none())
+    }
+
+    /// Returns whether a path of the user's view lies in a folder to which the automation delivers. A target around
+    /// the filter's folder does not count.
+    pub fn is_in_own_target(&self, username: &crate::Username, path: &[u8]) -> bool {
+        let own_folder = format!("{}/", self.path.trim_end_matches('/'));
+        self.destinations().filter(|to| to.folder.is_none()).any(|to| {
+            let undated = crate::query::undated_path(to).replace("%username%", username.as_str());
+            let target = format!("/{undated}/");
+            !undated.is_empty() && !own_folder.starts_with(&target) && path.starts_with(target.as_bytes())
         })
     }
 
@@ -91,21 +138,30 @@ impl AutomationSpec {
             && self.has_group_of(Some(user))
     }
 
-    /// Returns whether a matching event takes the place of an earlier one whose job still waits. It does if it renames
-    /// that file, or writes to it again.
-    pub fn supersedes(&self, later: &Event, earlier: &Event) -> bool {
-        let Some((new, old)) = later.file().zip(earlier.file()) else { return false };
-        let [is, was] = [later, earlier].map(|event| version_in(&event.details).map(|it| (it.inode, it.birth_ns)));
-        let is_same_file = match new.verb {
-            FileVerb::Rename => new.path == file_of(old),
-            _ => file_of(new) == file_of(old) && is.is_some() && is == was,
+    /// Returns whether a matching event takes the place of an earlier one within the wait. It does if it renames that
+    /// file or edits it. From `ORDERED_JOBS` on, it also does if that file was empty.
+    pub fn supersedes(&self, later: &Event, earlier: &Event, level: u32) -> bool {
+        let Some((new, old)) = later.job_file().zip(earlier.job_file()) else { return false };
+        if new.username != old.username || later.wall.0 >= self.due_at(earlier) {
+            return false;
+        }
+        if new.verb == FileVerb::Rename && new.path == file_of(old) {
+            return true;
+        }
+
+        let Some((is, was)) = version_in(&later.details).zip(version_in(&earlier.details)) else { return false };
+        let is_upload = new.verb != FileVerb::Rename;
+        let replaces = if level >= ORDERED_JOBS {
+            was.size == 0 || is_upload && !is.is_new
+        } else {
+            is_upload && (is.inode, is.birth_ns) == (was.inode, was.birth_ns)
         };
-        is_same_file && new.username == old.username && later.wall.0 < self.due_at(earlier)
+        replaces && file_of(new) == file_of(old)
     }
 
     /// Returns the time at which the job of an event may begin.
     pub fn due_at(&self, event: &Event) -> u64 {
-        let waits = self.trigger == Trigger::Arrival && event.file().is_some();
+        let waits = self.trigger == Trigger::Arrival && event.job_file().is_some();
         event.wall.0 + if waits { u64::from(self.after_seconds) * 1_000 } else { 0 }
     }
 }
@@ -133,9 +189,9 @@ impl Trigger {
 }
 
 impl State {
-    /// Returns the enabled automations that may concern a user. It reads only the index.
+    /// Returns the automations that queue jobs and may concern a user. It reads only the index.
     pub fn automations_near<'a>(&'a self, user: &User) -> impl Iterator<Item = &'a Arc<Automation>> + use<'a> {
-        self.all_automations_near(user).filter(|row| !row.spec.is_disabled)
+        self.all_automations_near(user).filter(|row| row.spec.queues_jobs())
     }
 
     /// Like [`Self::automations_near`], with the disabled ones.
@@ -155,8 +211,19 @@ impl State {
     /// Returns the enabled automations that an event matches.
     pub fn automations_of(&self, event: &FileEvent, details: &[Detail]) -> Vec<Arc<Automation>> {
         let Some(user) = self.users.get(&event.username) else { return Vec::new() };
-        let matches = |row: &&Arc<Automation>| row.spec.mismatch(event, details, Some(user)).is_none();
+        let matches = |row: &&Arc<Automation>| self.mismatch(&row.spec, event, details).is_none();
         self.automations_near(user).filter(matches).cloned().collect()
+    }
+
+    /// Returns why the event does not match, or `None` if it does. Its user counts as it is now.
+    pub fn mismatch(&self, spec: &AutomationSpec, event: &FileEvent, details: &[Detail]) -> Option<&'static str> {
+        spec.mismatch(event, details, self.user(&event.username).map(Arc::as_ref), self.feature_level())
+    }
+
+    /// Returns the automations that tell a user of the files that others store for it.
+    pub fn announcing_automations(&self) -> impl Iterator<Item = &Arc<Automation>> {
+        let all = self.indices.announcing_automations.iter().filter_map(|name| self.automations.get(name));
+        all.filter(|row| row.spec.queues_jobs())
     }
 
     /// Returns the users that an automation selects.

@@ -1,11 +1,11 @@
 //! Decides which of the user's permissions a job needs. Most jobs need none.
 
-use flotilla_archive::{EventFilter, Search};
-use flotilla_model::{FileStatus, FileVerb, Permission, Place, file_of, version_in};
+use flotilla_model::{FileVerb, Permission, Place, file_of, version_in};
 
 use super::source::Source;
 use super::target::Target;
 use super::{Delivery, Stop};
+use crate::events::file_trail::trace_back;
 use crate::rules::patterns::{NameAccess, path_below};
 use crate::rules::rights;
 use crate::session::mount::Mount;
@@ -44,7 +44,7 @@ impl Delivery<'_> {
         if source.version.is_new || may_read() || self.exposes_nothing(source, target)? {
             return Ok(());
         }
-        if self.renames_own_upload(source).await {
+        if self.is_own_upload(source).await {
             return Ok(());
         }
         Err(Stop::failed("the user has not sent all of the file and may not download it, so it may be another's"))
@@ -65,23 +65,24 @@ impl Delivery<'_> {
         Ok(source.mount.is_home() && is_alone && !target.is_in_view() && !is_in_reach)
     }
 
-    /// Returns whether the event renames a file that the user has uploaded under a temporary name.
-    async fn renames_own_upload(&self, source: &Source) -> bool {
-        let Some(rename) = self.event.file().filter(|file| file.verb == FileVerb::Rename) else { return false };
-        let (username, path) = (rename.username.to_string(), flotilla_archive::text::path(&rename.path));
-        let filter = EventFilter { username, path, ..EventFilter::default() };
-        let search = Search { filter, numbers: 1..=self.event.number - 1, newest_first: true, limit: 1 };
-        let page = self.run.core.services.history().collect(&self.run.state(), search).await;
-        let Some(last) = page.events.first().filter(|last| last.index >= self.session.incarnation) else {
+    /// Returns whether the history shows that the user has uploaded all of the file, perhaps under another name.
+    async fn is_own_upload(&self, source: &Source) -> bool {
+        let Some(file) = self.event.job_file() else { return false };
+        let Ok(user) = self.session.user_record() else { return false };
+        let is_edit = file.verb == FileVerb::Upload && self.event.file().is_some();
+        if is_edit {
             return false;
-        };
-        let is_upload = last.file().is_some_and(|file| {
-            (file.verb, file.status, file_of(file)) == (FileVerb::Upload, FileStatus::Ok, &rename.path)
-        });
+        }
+
+        let path = if file.verb == FileVerb::Rename { &file.path } else { file_of(file) };
+        let history = self.run.core.services.history();
+        let trail = trace_back(&history, &self.run.state(), &user, path, self.event.number).await;
+        let upload = trail.last().filter(|first| first.file().is_some_and(|file| file.verb == FileVerb::Upload));
+        let Some(sent) = upload.and_then(|upload| version_in(&upload.details)) else { return false };
+
         // A rename in a store gives the file a new inode.
-        let is_same = |inode| inode == source.version.inode || source.mount.root.has_objects();
-        is_upload
-            && version_in(&last.details)
-                .is_some_and(|sent| sent.is_new && sent.size == source.version.size && is_same(sent.inode))
+        let was_renamed = file.verb == FileVerb::Rename || trail.len() > 1;
+        let is_same = sent.inode == source.version.inode || was_renamed && source.mount.root.has_objects();
+        sent.is_new && sent.size == source.version.size && is_same
     }
 }

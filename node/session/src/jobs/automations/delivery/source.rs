@@ -1,7 +1,7 @@
 //! Finds the version of a file that a job is for, and removes it.
 
 use flotilla_model::{FileVersion, Outcome, file_of, version_in};
-use flotilla_vfs::{InodeName, VfsError};
+use flotilla_vfs::{InodeName, VfsError, Writers};
 use sha2::{Digest, Sha256};
 
 use super::{Delivery, Stop, look_up};
@@ -14,11 +14,18 @@ pub(super) struct Source {
     pub version: FileVersion,
     /// The number in its side name, which only this job uses.
     mark: u64,
+    /// The path at which a session keeps the version, if a client replaces it.
+    kept_path: Option<VPath>,
+    kept_inode: Option<InodeName>,
+    /// Whether the home or the folder has moved since the arrival, which gives each file a new inode.
+    has_moved: bool,
 }
 
-/// The version at its name, or under the side name where an earlier attempt has left it.
+/// The version at its name, under the side name where an earlier attempt has left it, or where it is kept.
 pub(super) struct Found {
     pub at: VPath,
+    /// The path for events and hooks. A kept version has its own, because a newer file has the name.
+    pub name: VPath,
     pub file: FileStat,
 }
 
@@ -28,20 +35,33 @@ fn gone() -> Stop {
 
 impl Source {
     pub async fn of(job: &Delivery<'_>) -> Result<Source, Stop> {
-        let (file, mut version) = job.event.file().zip(version_in(&job.event.details)).ok_or_else(gone)?;
+        let (event, mut version) = job.event.job_file().zip(version_in(&job.event.details)).ok_or_else(gone)?;
         version.inode = job.done.rewritten_as.unwrap_or(version.inode);
-        let (mount, path) = job.session.resolve_source(file_of(file)).await?;
+        if let Some(file) = &job.file {
+            version = file.version;
+        }
+
+        let (mount, path) = job.session.resolve_source(file_of(event)).await?;
+        let has_moved = mount.location() != event.locate(file_of(event)).0;
+        version.is_new &= !has_moved;
+
         let digest = Sha256::digest(format!("{} {} {}", job.run.id.0, job.run.id.1, job.event.number));
-        Ok(Source {
-            mount,
-            path,
-            version,
-            mark: u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes")),
-        })
+        let mark = u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes"));
+        let kept_path = job.file.as_ref().map(|file| side_path(&path, file.side_mark()));
+        let kept_as = job.file.as_ref().and_then(|file| file.kept_as);
+        let kept_inode = kept_as.map(|(inode, birth_ns)| InodeName { inode, birth_ns });
+        Ok(Source { mount, path, version, mark, kept_path, kept_inode, has_moved })
     }
 
-    pub fn inode(&self) -> InodeName {
-        InodeName { inode: self.version.inode, birth_ns: self.version.birth_ns }
+    /// Returns whether an inode is the version's, or that of its kept copy.
+    pub fn has_inode(&self, inode: InodeName) -> bool {
+        let own = InodeName { inode: self.version.inode, birth_ns: self.version.birth_ns };
+        inode == own || Some(inode) == self.kept_inode
+    }
+
+    fn is_version(&self, file: &FileStat) -> bool {
+        let is_same_file = self.has_moved || self.has_inode(file.inode);
+        is_same_file && file.kind == FileKind::File && file.size == self.version.size
     }
 
     pub async fn find(&self) -> Result<Found, Stop> {
@@ -63,20 +83,46 @@ impl Source {
 
     async fn look(&self) -> Result<Found, Stop> {
         let named = look_up(&self.mount, &self.path).await?;
-        let is_version =
-            |file: &FileStat| (file.kind, file.inode, file.size) == (FileKind::File, self.inode(), self.version.size);
-        if let Some(file) = named.clone().filter(is_version) {
-            return Ok(Found { at: self.path.clone(), file });
+        let is_replaced = self.has_moved && self.kept_inode.is_some();
+        if let Some(file) = named.clone().filter(|file| self.is_version(file) && !is_replaced) {
+            return Ok(Found { at: self.path.clone(), name: self.path.clone(), file });
         }
+
         let at = side_path(&self.path, self.mark);
         match look_up(&self.mount, &at).await? {
-            Some(file) if is_version(&file) => Ok(Found { at, file }),
-            Some(_) => Err(self.left_aside("the file has changed")),
-            None if named.is_some() => {
-                Err(Stop::Final(Outcome::Replaced, "the file was replaced or changed before its job".into()))
-            }
-            None => Err(gone()),
+            Some(file) if self.is_version(&file) => return Ok(Found { at, name: self.path.clone(), file }),
+            Some(_) => return Err(self.left_aside("the file has changed")),
+            None => {}
         }
+
+        if let Some(at) = &self.kept_path
+            && let Some(file) = look_up(&self.mount, at).await?.filter(|file| self.is_version(file))
+        {
+            return Ok(Found { at: at.clone(), name: at.clone(), file });
+        }
+
+        let Some(named) = named else { return Err(gone()) };
+        if self.has_inode(named.inode) && self.has_writer().await? {
+            return Err(FileError::from(VfsError::BeingWritten).into());
+        }
+        Err(Stop::Final(Outcome::Replaced, "the file was replaced or changed before its job".into()))
+    }
+
+    async fn has_writer(&self) -> Result<bool, FileError> {
+        let work = self.mount.begin().await?;
+        let found = self.mount.root.has_writer(self.path.as_bytes(), Writers::All, &work.guard).await;
+        found.map_err(|error| self.mount.failure(error))
+    }
+
+    /// Removes what is kept of the version, after its last job.
+    pub async fn remove_kept(&self) -> Result<(), FileError> {
+        let Some(at) = &self.kept_path else { return Ok(()) };
+        if look_up(&self.mount, at).await?.is_none() {
+            return Ok(());
+        }
+
+        let work = self.mount.begin().await?;
+        self.mount.remove_kept(&self.mount.begin_change(&work).await?, at).await
     }
 
     fn left_aside(&self, why: &str) -> Stop {
@@ -88,6 +134,8 @@ impl Source {
     pub async fn claim<'a>(&'a self, change: &'a Change<'a>, found: &'a Found) -> Result<Claim<'a>, FileError> {
         if found.at == self.path {
             Claim::take_marked(&self.mount, change, &self.path, &found.file, self.mark).await
+        } else if found.at == found.name {
+            Ok(Claim::in_place(&self.mount, change, &found.at, &found.file))
         } else {
             Ok(Claim::resume(&self.mount, change, &self.path, &found.file, self.mark))
         }
@@ -96,7 +144,7 @@ impl Source {
     /// Names the side name in a final failure, if the file could not get its own name back.
     pub async fn explain(&self, failure: FileError) -> Stop {
         match failure.into() {
-            Stop::Final(_, why) if matches!(self.find().await, Ok(found) if found.at != self.path) => {
+            Stop::Final(_, why) if matches!(self.find().await, Ok(found) if found.at != found.name) => {
                 self.left_aside(&why)
             }
             stop => stop,
@@ -114,15 +162,15 @@ impl Source {
         Err(Stop::failed("the store has no conditional DELETE, so a move could remove a newer upload: use a copy"))
     }
 
-    /// Removes the version, whose copy is stored, and returns its size. `None` means that it was gone already.
-    pub async fn remove(&self, copied_mtime: (i64, u32)) -> Result<Option<u64>, Stop> {
+    /// Removes the version, whose copy is stored, and returns it. `None` means that it was gone already.
+    pub async fn remove(&self, copied_mtime: (i64, u32)) -> Result<Option<Found>, Stop> {
         let found = match self.find().await {
             Err(Stop::Final(Outcome::Gone | Outcome::Replaced, _)) => return Ok(None),
             found => found?,
         };
         if found.file.mtime != copied_mtime {
             let why = "the file has changed since its copy";
-            return Err(if found.at == self.path {
+            return Err(if found.at == found.name {
                 Stop::Final(Outcome::Replaced, format!("{why}, and stays"))
             } else {
                 self.left_aside(why)
@@ -134,10 +182,10 @@ impl Source {
             let is_removed = self.claim(&change, &found).await?.remove().await?;
             self.mount.before_answer(&work).await?;
             // A store may have rewritten the file, and the next attempt finds out.
-            if is_removed { Ok(Some(found.file.size)) } else { Err(FileError::from(VfsError::BeingWritten)) }
+            if is_removed { Ok(()) } else { Err(FileError::from(VfsError::BeingWritten)) }
         };
         match removed.await {
-            Ok(size) => Ok(size),
+            Ok(()) => Ok(Some(found)),
             Err(failure) => Err(self.explain(failure).await),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use flotilla_model::{Destination, FileEvent, FileVerb, Outcome, file_of};
 use flotilla_vfs::{File, VfsError, Writers};
 
+use super::names::numbered;
 use super::source::{Found, Source};
 use super::{Delivery, NO_LINKS, Stop, look_up, no_links};
 use crate::jobs::automations::deadline::moment;
@@ -16,12 +17,14 @@ use crate::session::verb::stage::stage_copy;
 use crate::{FileError, FileKind, FileStat, OpenFlags, RequestSource, VPath};
 
 const COMPARED_BYTES: usize = 1 << 20;
-const MAX_NAME_BYTES: usize = 255;
 
 pub(super) struct Target {
     pub mount: Mount,
-    /// The file's path, and the one with the event's number that it gets if that is taken.
+    /// The path that the file gets if that is free, and the one with the event's number that it gets otherwise.
     pub names: [VPath; 2],
+    /// The file's own name, and its user and folder. Its companions are found by these.
+    own_name: Vec<u8>,
+    folder_key: Vec<u8>,
     /// The name of a folder that is outside the user's view.
     outside: Option<String>,
 }
@@ -30,8 +33,11 @@ impl Target {
     pub async fn of(job: &Delivery<'_>, source: &Source, to: &Destination) -> Result<Target, Stop> {
         let date = moment(job.event.wall.0).strftime("%F").to_string();
         let folder = to.path.replace("%date%", &date).replace("%username%", job.session.username.as_str());
-        let below =
-            job.event.file().and_then(|file| job.automation.spec.below(file_of(file))).unwrap_or(source.path.name());
+        let below = job
+            .event
+            .job_file()
+            .and_then(|file| job.automation.spec.below(file_of(file)))
+            .unwrap_or(source.path.name());
         let path = VPath::parse(&[folder.as_bytes(), b"/", below].concat())?;
         let (mount, path) = match &to.folder {
             None => job.session.resolve_target(&path.absolute()).await?,
@@ -48,8 +54,14 @@ impl Target {
                 (job.session.open_mount(&*job.session.user_record()?, Some(&mounted)).await?, path)
             }
         };
-        let numbered = path.parent().join(&numbered(path.name(), job.event.number));
-        Ok(Target { mount, names: [path, numbered], outside: to.folder.as_ref().map(|name| format!("folder:{name}")) })
+
+        let own_name = path.name().to_vec();
+        let folder_key = [format!("{} {to} ", job.session.username).as_bytes(), path.parent().as_bytes()].concat();
+        let first = job.numbered.first_choice(&folder_key, &own_name, job.event.number);
+        let names = [first, numbered(&own_name, job.event.number)].map(|name| path.parent().join(&name));
+
+        let outside = to.folder.as_ref().map(|name| format!("folder:{name}"));
+        Ok(Target { mount, names, own_name, folder_key, outside })
     }
 
     pub fn is_in_view(&self) -> bool {
@@ -91,6 +103,12 @@ impl Target {
         }
         let taken = || Stop::failed(format!("{} is taken", flotilla_archive::text::path(&self.shown(&self.names[1]))));
         free.map(|name| (name.clone(), false)).ok_or_else(taken)
+    }
+
+    fn remember_number(&self, job: &Delivery<'_>, name: &VPath) {
+        if *name == self.names[1] {
+            job.numbered.remember(&self.folder_key, &self.own_name, job.event.number);
+        }
     }
 
     async fn is_copy(&self, name: &VPath, there: &FileStat, source: &Source, found: &Found) -> Result<bool, FileError> {
@@ -154,10 +172,11 @@ impl Target {
             self.make_folders(job).await?;
             self.copy(&name, source, &found).await?;
         }
+        self.remember_number(job, &name);
         Ok((name, found.file))
     }
 
-    async fn copy(&self, name: &VPath, source: &Source, Found { at, file }: &Found) -> Result<(), FileError> {
+    async fn copy(&self, name: &VPath, source: &Source, Found { at, file, .. }: &Found) -> Result<(), FileError> {
         let (mount, opened) = (&self.mount, open(&source.mount, at, file).await?);
         let work = &mount.begin().await?;
         let (change, rights) = (mount.begin_change(work).await?, RightsGuard::new(&work.guard, mount.user()?, &[]));
@@ -185,14 +204,14 @@ impl Target {
         if self.is_in_view() { self.mount.session.report(event, Vec::new()).await } else { Ok(()) }
     }
 
-    /// Moves a file within its mount on a file system, and returns its new name.
-    pub async fn rename_from(&self, job: &Delivery<'_>, source: &Source) -> Result<VPath, Stop> {
+    /// Moves a file within its mount on a file system, and returns its old and its new name.
+    pub async fn rename_from(&self, job: &Delivery<'_>, source: &Source) -> Result<(VPath, VPath), Stop> {
         let (mount, found) = (&self.mount, source.find().await);
         if job.is_retry && matches!(found, Err(Stop::Final(Outcome::Gone | Outcome::Replaced, _))) {
             for name in &self.names {
-                if look_up(mount, name).await?.is_some_and(|there| there.inode == source.inode()) {
+                if look_up(mount, name).await?.is_some_and(|there| source.has_inode(there.inode)) {
                     self.sync_name(name).await?;
-                    return Ok(name.clone());
+                    return Ok((source.path.clone(), name.clone()));
                 }
             }
         }
@@ -211,7 +230,10 @@ impl Target {
             mount.before_answer(&work).await
         };
         match renamed.await {
-            Ok(()) => Ok(name),
+            Ok(()) => {
+                self.remember_number(job, &name);
+                Ok((found.name, name))
+            }
             Err(failure) => Err(source.explain(failure).await),
         }
     }
@@ -225,26 +247,4 @@ async fn open(mount: &Mount, path: &VPath, seen: &FileStat) -> Result<Arc<dyn Fi
         .await
         .map_err(|error| mount.failure(error))?;
     if file.inode() == seen.inode { Ok(file) } else { Err(FileError::NotFound) }
-}
-
-/// Puts a number before the extension. A name that gets too long loses the end of its stem.
-fn numbered(name: &[u8], number: u64) -> Vec<u8> {
-    let dot = name.iter().rposition(|byte| *byte == b'.').filter(|dot| *dot > 0 && name.len() - dot <= 32);
-    let (stem, extension) = name.split_at(dot.unwrap_or(name.len()));
-    let end = [format!(".{number}").as_bytes(), extension].concat();
-    let kept = stem.len().min(MAX_NAME_BYTES - end.len());
-    [&stem[..str::from_utf8(stem).map_or(kept, |text| text.floor_char_boundary(kept))], &end].concat()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_taken_name_gets_the_number_and_still_fits() {
-        assert_eq!(numbered(b"a.b.csv", 4711), b"a.b.4711.csv");
-        assert_eq!(numbered(b"\xff", 7), b"\xff.7");
-        let long = String::from_utf8(numbered(("é".repeat(125) + ".csv").as_bytes(), 4711)).unwrap();
-        assert_eq!(long, "é".repeat(123) + ".4711.csv");
-    }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use flotilla_model::Permission;
 use flotilla_model::command::NoteStep;
 use flotilla_vfs::{Durability, GuardRef, VfsError};
 
@@ -13,10 +14,11 @@ use super::{IfTaken, Phase, Upload};
 use crate::files::FileError;
 use crate::files::path::VPath;
 use crate::ledger::open_inodes::InodeHandle;
-use crate::rules::rights::RightsGuard;
+use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::file::stored::StoredFile;
 use crate::session::mount::{Change, Mount};
+use crate::session::verb::keep_version::Loss;
 
 /// The maximum number of attempts to publish an append while others create and remove files at its name.
 const MAX_ATTEMPTS: usize = 8;
@@ -62,6 +64,7 @@ impl Upload {
             self.note_outcome(mount, self.staged.flush(self.durability(mount), &change.guard)).await?;
         }
         self.check_whole()?;
+        self.keep_replaced_file(mount, change).await?;
         if self.needs_guard_until_published() {
             self.give_up_part(mount).await?;
         } else {
@@ -131,6 +134,20 @@ impl Upload {
         self.end_outdated_notes(mount).await.map(|()| true)
     }
 
+    /// Keeps the file at the name for its jobs, if this upload has none of its bytes.
+    async fn keep_replaced_file(&self, mount: &Mount, change: &Change<'_>) -> Result<(), FileError> {
+        let path = VPath::from_storage(self.target().1);
+        if mount.pending_files(&path).is_empty() || self.is_kept_version.load(Ordering::Acquire) {
+            return Ok(());
+        }
+
+        let replaces = self.if_taken() == IfTaken::Replace && !self.has_old_bytes();
+        if replaces && allows(&mount.user()?, &path.parent(), Permission::Overwrite) {
+            mount.keep_for_jobs(change, &path, Loss::Name).await?;
+        }
+        Ok(())
+    }
+
     /// Returns whether another file may stay at the name. A new file that nothing can refuse saves a commit.
     fn needs_guard_until_published(&self) -> bool {
         self.old_version().is_some() || self.if_taken() != IfTaken::Replace || self.review.get().is_some()
@@ -158,7 +175,7 @@ impl Upload {
 
     fn publish_guard(&self, mount: &Mount, change: &Change<'_>) -> Result<GuardRef, FileError> {
         // Replacing a file that has appeared at the name since OPEN needs the `overwrite` permission.
-        let rights = if self.has_base() {
+        let rights = if self.has_base() || self.is_kept_version.load(Ordering::Acquire) {
             Arc::clone(&change.guard)
         } else {
             RightsGuard::new(&change.guard, mount.user()?, &[]).guard()

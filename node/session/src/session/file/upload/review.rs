@@ -12,7 +12,7 @@ use crate::events::actions::HookCall;
 use crate::session::RequestSource;
 use crate::session::mount::Change;
 use crate::session::mount::Mount;
-use crate::{FileError, OpenFlags, VPath};
+use crate::{FileError, VPath};
 
 pub(super) struct Review {
     via: RequestSource,
@@ -79,13 +79,7 @@ impl Upload {
         (event.size, event.elapsed_ms) =
             (self.size.load(Ordering::Acquire), review.started.elapsed().as_millis() as u64);
         review.is_called.store(true, Ordering::Release);
-        let call = HookCall {
-            action: event.verb.name(),
-            event: &event,
-            id: None,
-            flags: OpenFlags::default(),
-            staged: Some(&place),
-        };
+        let call = HookCall { staged: Some(&place), ..HookCall::new(event.verb.name(), &event) };
         let is_accepted = actions.call(call).await;
 
         // The end of the review publishes a file that the hook has rewritten, so the base is locked before.

@@ -1,0 +1,115 @@
+//! Numbers a file whose name is taken at the target. Its companions, such as a marker, get the same number.
+
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
+
+const MAX_NAME_BYTES: usize = 255;
+const MAX_EXTENSION_BYTES: usize = 32;
+/// The most numbered files that a runner remembers.
+const MAX_REMEMBERED: usize = 10_000;
+/// The most files that share one number.
+const MAX_COMPANIONS: usize = 16;
+
+/// The files that a runner has numbered, by their user, their folder at the target and their name without its extension.
+#[derive(Default)]
+pub(in crate::jobs::automations) struct NumberedNames(Mutex<HashMap<(Vec<u8>, Vec<u8>), Numbered>>);
+
+struct Numbered {
+    number: u64,
+    /// The own names of the files that have the number, each with its job. The first was taken.
+    members: Vec<(Vec<u8>, u64)>,
+}
+
+impl NumberedNames {
+    /// Returns the name that the file gets if that is free. A companion of a numbered file gets that file's number:
+    /// `a.done` and `a.csv.done` follow `a.csv`.
+    pub(super) fn first_choice(&self, folder: &[u8], name: &[u8], job: u64) -> Vec<u8> {
+        let mut all = self.0.lock();
+        let outer = stem(name);
+
+        for shared in [outer, stem(outer)] {
+            let key = (folder.to_vec(), shared.to_vec());
+            let Some(known) = all.get_mut(&key) else { continue };
+            if shared != outer && known.members[0].0 != outer {
+                continue;
+            }
+
+            match known.members.iter().position(|(member, _)| member == name) {
+                Some(0) if known.members[0].1 == job => return name.to_vec(),
+                Some(at) if known.members[at].1 == job => {}
+                None if known.members.len() < MAX_COMPANIONS => known.members.push((name.to_vec(), job)),
+                // A name that comes again begins the next batch.
+                _ => {
+                    all.remove(&key);
+                    break;
+                }
+            }
+            return with_number(shared, known.number, &name[shared.len()..]);
+        }
+        name.to_vec()
+    }
+
+    /// Remembers that the file has got the number of its job.
+    pub(super) fn remember(&self, folder: &[u8], name: &[u8], job: u64) {
+        let mut all = self.0.lock();
+        if all.len() == MAX_REMEMBERED {
+            all.clear();
+        }
+
+        let numbered = Numbered { number: job, members: vec![(name.to_vec(), job)] };
+        all.insert((folder.to_vec(), stem(name).to_vec()), numbered);
+    }
+}
+
+/// Puts a number before the extension.
+pub(super) fn numbered(name: &[u8], number: u64) -> Vec<u8> {
+    let stem = stem(name);
+    with_number(stem, number, &name[stem.len()..])
+}
+
+/// Returns a name without its extension. `.tar.gz` and its like count as one.
+fn stem(name: &[u8]) -> &[u8] {
+    let dot = name.iter().rposition(|byte| *byte == b'.');
+    let Some(dot) = dot.filter(|dot| *dot > 0 && name.len() - dot <= MAX_EXTENSION_BYTES) else { return name };
+
+    let stem = &name[..dot];
+    match stem.len().checked_sub(".tar".len()) {
+        Some(end @ 1..) if stem[end..].eq_ignore_ascii_case(b".tar") => &stem[..end],
+        _ => stem,
+    }
+}
+
+/// A name that gets too long loses the end of its stem.
+fn with_number(stem: &[u8], number: u64, extension: &[u8]) -> Vec<u8> {
+    let end = [format!(".{number}").as_bytes(), extension].concat();
+    let kept = stem.len().min(MAX_NAME_BYTES - end.len());
+    let kept = str::from_utf8(stem).map_or(kept, |text| text.floor_char_boundary(kept));
+    [&stem[..kept], &end].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_taken_name_gets_the_number_and_still_fits() {
+        assert_eq!(numbered(b"a.b.csv", 4711), b"a.b.4711.csv");
+        assert_eq!(numbered(b"b.tar.gz", 7), b"b.7.tar.gz");
+        assert_eq!(numbered(b"\xff", 7), b"\xff.7");
+
+        let long = String::from_utf8(numbered(("é".repeat(125) + ".csv").as_bytes(), 4711)).unwrap();
+        assert_eq!(long, "é".repeat(123) + ".4711.csv");
+    }
+
+    #[test]
+    fn companions_share_a_number_until_the_next_batch() {
+        let names = NumberedNames::default();
+        names.remember(b"in", b"a.csv", 7);
+
+        let choices = [("a.done", 8), ("a.csv.done", 9), ("a.done", 8), ("a.1.csv", 10), ("a.csv", 11), ("a.done", 12)]
+            .map(|(name, job)| String::from_utf8(names.first_choice(b"in", name.as_bytes(), job)).unwrap());
+
+        assert_eq!(choices, ["a.7.done", "a.7.csv.done", "a.7.done", "a.1.csv", "a.csv", "a.done"]);
+    }
+}

@@ -1,0 +1,195 @@
+//! Finds a user's files that match an automation and have no job, for `automation run` and after a node's death.
+
+use std::sync::Arc;
+
+use flotilla_model::command::FileReport;
+use flotilla_model::event::Detail;
+use flotilla_model::level::ORDERED_JOBS;
+use flotilla_model::{
+    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, JobState, Mount, Queue, Root, SessionId, State, User,
+};
+use flotilla_vfs::{FileStat, NoGuard, VfsResult, split_side_name};
+
+use super::user_folder::UserFolder;
+use crate::events::file_trail::FolderTrail;
+use crate::rules::patterns::path_below;
+use crate::rules::wall_time;
+use crate::session::announcements::can_list;
+use crate::session::mount::file_search::{find_files, version_of};
+use crate::session::mount::pending_files_at;
+use crate::{Core, VPath};
+
+/// The most users near a folder that are looked at. With more, all of its files count as shared.
+const MAX_NEIGHBOURS: usize = 1_000;
+
+pub struct ExistingFile {
+    /// What queues its job.
+    pub report: FileReport,
+    pub standing: Standing,
+    /// Whether an event has recorded this very file.
+    pub is_recorded: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Standing {
+    /// The history shows no delivery of it.
+    Undelivered,
+    /// Its copy or move was given up.
+    GivenUp,
+    Delivered,
+    /// Its last upload has failed, and has left it as it is.
+    Unfinished,
+    /// Other selected users see it too, and the history does not show that this user has sent it.
+    Shared,
+    /// It is an earlier version under its side name, and its job is lost.
+    SetAside,
+}
+
+#[derive(Default)]
+pub struct ExistingFiles {
+    /// The files in the order of their arrival.
+    pub files: Vec<ExistingFile>,
+    /// Whether a folder has more files than one search returns.
+    pub is_cut_short: bool,
+}
+
+impl Core {
+    /// Lists the user's files that match an automation, apart from those whose job is pending.
+    pub async fn existing_files(&self, automation: &Automation, user: &User) -> VfsResult<ExistingFiles> {
+        let state = self.services.cluster.state();
+        let spec = &automation.spec;
+
+        let mut found = Vec::new();
+        let mut is_cut_short = false;
+        for (mount, top) in folders_below(user, &spec.path) {
+            let Some(folder) = UserFolder::open(&self.services, user, mount).await? else { continue };
+            let is_wanted = |path: &VPath| {
+                let shown = folder.client_path(path);
+                let is_covered = user.rules.mount_of(&shown).map(|(covering, _)| covering) != mount;
+                let former = former_path(path).filter(|_| pending_files_at(&state, &folder.location, path).is_empty());
+                let meant = former.map_or_else(|| shown.clone(), |former| folder.client_path(&former));
+                let matches = spec.path_mismatch(&meant, ORDERED_JOBS).is_none();
+                let is_delivered = spec.is_in_own_target(&user.username, &shown);
+                let job = job_at(&state, automation, &folder, path);
+                matches && !is_covered && !is_delivered && job != Some(JobState::Pending)
+            };
+
+            let searched = find_files(&folder.root, &top, &NoGuard::shared(), &is_wanted).await?;
+            is_cut_short |= searched.is_cut_short;
+            found.push((folder, searched.files));
+        }
+        if found.iter().all(|(_, files)| files.is_empty()) {
+            return Ok(ExistingFiles { files: Vec::new(), is_cut_short });
+        }
+
+        let trail = FolderTrail::read(&self.services.history(), &state, user, spec.path.as_bytes()).await;
+        let mut ranked = Vec::new();
+        for (folder, files) in &found {
+            let shared = shared_roots(&state, automation, user, &folder.location);
+            for (path, file) in files.iter().filter(|(_, file)| file.size >= spec.min_size) {
+                let shown = folder.client_path(path);
+                let arrival = trail.arrival_at(&shown);
+                let is_recorded = trail.has_recorded(&shown, file);
+
+                // A tenant, and a mail to the user, must not learn the names in a drop box.
+                let needs_listing = spec.owner.is_some() && folder.mount.is_some() || spec.mails_user();
+                if needs_listing && !is_recorded && !can_list(&state, user, &shown) {
+                    continue;
+                }
+
+                let standing = if job_at(&state, automation, folder, path).is_some() {
+                    Standing::GivenUp
+                } else if !is_recorded && shared.iter().any(|root| holds(root, &folder.location, path)) {
+                    Standing::Shared
+                } else if former_path(path).is_some() {
+                    Standing::SetAside
+                } else if trail.is_unfinished(&shown, file) {
+                    Standing::Unfinished
+                } else if spec.move_to.is_none() && trail.was_delivered(&automation.name, file) {
+                    Standing::Delivered
+                } else {
+                    Standing::Undelivered
+                };
+
+                // A file without an event has come after the backup of a restored cluster, or from another program.
+                let rank = (arrival.filter(|_| is_recorded).unwrap_or(u64::MAX), file.ctime, shown.clone());
+                let report = self.report_of(user, folder, shown, file);
+                ranked.push((rank, ExistingFile { report, standing, is_recorded }));
+            }
+        }
+
+        ranked.sort_by(|(one, _), (other, _)| one.cmp(other));
+        Ok(ExistingFiles { files: ranked.into_iter().map(|(_, file)| file).collect(), is_cut_short })
+    }
+
+    fn report_of(&self, user: &User, folder: &UserFolder, path: Vec<u8>, file: &FileStat) -> FileReport {
+        let event = FileEvent {
+            verb: FileVerb::Upload,
+            status: FileStatus::Ok,
+            session: SessionId { node: self.services.cluster.node(), epoch: Epoch(0), number: 0 },
+            username: user.username.clone(),
+            role: user.role.clone(),
+            address: String::new(),
+            protocol: String::new(),
+            home: user.home.clone(),
+            mounts: Vec::from_iter(folder.mount.clone()),
+            path,
+            target: Vec::new(),
+            command: String::new(),
+            size: file.size,
+            elapsed_ms: 0,
+            at_ms: wall_time().0,
+        };
+        FileReport { event, details: vec![Detail::Version(version_of(file, false))], owes_action: false }
+    }
+}
+
+/// Returns the home and the mounts that hold files below a folder of the user's view, each with the path to search.
+fn folders_below<'a>(user: &'a User, folder: &str) -> Vec<(Option<&'a Mount>, VPath)> {
+    let (holding, within) = user.rules.mount_of(folder.as_bytes()).unzip();
+    let within = within.unwrap_or(folder.trim_matches('/').as_bytes());
+    let mut folders = vec![(holding, VPath::from_storage(within.to_vec()))];
+
+    for mount in user.rules.mounts.iter().filter(|mount| Some(*mount) != holding) {
+        if path_below(folder.as_bytes(), mount.virtual_path.as_bytes(), false).is_some() {
+            folders.push((Some(mount), VPath::root()));
+        }
+    }
+    folders
+}
+
+fn former_path(side: &VPath) -> Option<VPath> {
+    split_side_name(side.name()).map(|(_, name)| side.parent().join(name))
+}
+
+/// Returns the state of the job that the file at a path has.
+fn job_at(state: &Arc<State>, automation: &Automation, folder: &UserFolder, path: &VPath) -> Option<JobState> {
+    let file = state.pending_file_at(&automation.id(), FilePlace::new(&folder.location, path.as_bytes()))?;
+    let is_given_up = state.has_job(&file.id, Queue::Files, JobState::GivenUp, file.job);
+    Some(if is_given_up { JobState::GivenUp } else { JobState::Pending })
+}
+
+/// Returns the folders at, around or inside `location` that other selected users can fill.
+fn shared_roots(state: &State, automation: &Automation, user: &User, location: &Root) -> Vec<Root> {
+    let mut roots = Vec::new();
+    for (seen, other) in state.users_near(location).enumerate() {
+        if seen == MAX_NEIGHBOURS {
+            return vec![location.clone()];
+        }
+        if other.username == user.username || !automation.spec.selects(other) {
+            continue;
+        }
+
+        let places = state.places_of(other).into_iter();
+        let filled =
+            places.filter(|place| place.has_own_files && place.filled_by.is_none() && place.overlaps(location));
+        roots.extend(filled.map(|place| place.root));
+    }
+    roots
+}
+
+/// Returns whether `root` holds the file at `path` in `location`.
+fn holds(root: &Root, location: &Root, path: &VPath) -> bool {
+    let place = VPath::from_storage(location.path().into()).join(path.as_bytes());
+    path_below(root.path().as_bytes(), place.as_bytes(), false).is_some()
+}

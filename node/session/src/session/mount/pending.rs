@@ -1,0 +1,87 @@
+//! Finds the files that jobs wait for, and tells those jobs of a client that writes to the name (protocol rule 23.8).
+
+use std::sync::Arc;
+
+use flotilla_model::command::{AutomationCommand, AutomationStep, FileStep};
+use flotilla_model::{Command, FilePlace, PendingFile, Rewrite, Root, State};
+use flotilla_vfs::{FileStat, InodeName, split_side_name};
+use futures::future::join_all;
+
+use super::Mount;
+use crate::{FileError, VPath};
+
+/// Returns the files that have or had the name at `path`. A side name stands for the name that its file had.
+pub(crate) fn pending_files_at(state: &State, root: &Root, path: &VPath) -> Vec<Arc<PendingFile>> {
+    if state.pending_file_count() == 0 {
+        return Vec::new();
+    }
+
+    let name = split_side_name(path.name()).map_or(path.name(), |(_, former)| former);
+    let place = FilePlace::new(root, path.parent().join(name).as_bytes());
+    state.pending_files_near(place).cloned().collect()
+}
+
+impl Mount {
+    pub(crate) fn pending_files(&self, path: &VPath) -> Vec<Arc<PendingFile>> {
+        pending_files_at(&self.session.state(), &self.location, path)
+    }
+
+    /// Returns whether `path` is the side name of a version that is kept for a job. No client sees or changes it.
+    pub(crate) fn is_kept_name(&self, path: &VPath) -> bool {
+        let Some((mark, _)) = split_side_name(path.name()) else { return false };
+        !self.session.is_automation && self.pending_files(path).iter().any(|file| file.side_mark() == mark)
+    }
+
+    /// Returns the jobs that would lose their file if the one at `path` were replaced now.
+    pub(crate) fn jobs_that_need(&self, path: &VPath, stored: &FileStat) -> Vec<Arc<PendingFile>> {
+        let state = self.session.state();
+        let mut files = self.pending_files(path);
+        files.retain(|file| {
+            let inode = InodeName { inode: file.version.inode, birth_ns: file.version.birth_ns };
+            let is_stored = (inode, file.version.size) == (stored.inode, stored.size);
+            is_stored && file.kept_as.is_none() && state.is_to_be_delivered(file) && !state.is_placeholder(file)
+        });
+        files
+    }
+
+    /// Makes the jobs of the file at `path` wait until [`Self::end_rewrite`].
+    pub(crate) async fn begin_rewrite(&self, path: &VPath) -> Result<(), FileError> {
+        let mut files = self.pending_files(path);
+        files.retain(|file| file.kept_as.is_none() && self.is_same_place(file, path));
+        self.log_file_step(&files, FileStep::BeginWrite(self.session.id)).await.map(drop)
+    }
+
+    /// Call this after the upload's event is logged, because that event supersedes a placeholder.
+    pub(crate) async fn end_rewrite(&self, path: &VPath, has_failed: bool) {
+        let session = self.session.id;
+        let mut files = self.pending_files(path);
+        files.retain(|file| file.rewrite == Rewrite::Running(session));
+
+        // Another handle of this session goes on writing.
+        if files.is_empty() || self.all_uploads().iter().any(|upload| upload.target().1 == path.as_bytes()) {
+            return;
+        }
+
+        // An error means that the session is over, which ends the wait too.
+        let _ = self.log_file_step(&files, FileStep::EndWrite { session, has_failed }).await;
+    }
+
+    fn is_same_place(&self, file: &PendingFile, path: &VPath) -> bool {
+        self.folds_case() || file.place == FilePlace::new(&self.location, path.as_bytes())
+    }
+
+    /// Logs a step for each file, and returns whether any of their jobs was still there.
+    pub(crate) async fn log_file_step(&self, files: &[Arc<PendingFile>], step: FileStep) -> Result<bool, FileError> {
+        let mut submissions = Vec::new();
+        for file in files {
+            let command = AutomationCommand { id: file.id.clone(), step: AutomationStep::File { job: file.job, step } };
+            submissions.push(self.session.submit(Command::Automation(Box::new(command))));
+        }
+
+        let mut is_accepted = false;
+        for submitted in join_all(submissions).await {
+            is_accepted |= submitted?.reply.is_ok();
+        }
+        Ok(is_accepted)
+    }
+}

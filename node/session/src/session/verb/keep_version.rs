@@ -1,0 +1,168 @@
+//! Keeps a file for its job before a client replaces it (protocol rule 23.9).
+//!
+//! The version gets a second, hidden name in its folder. The file never loses its own name before the replacement takes
+//! it, so nothing must be undone after a failure. The job removes the second name.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use flotilla_model::command::FileStep;
+use flotilla_model::{Permission, final_name};
+use flotilla_vfs::{Durability, FileStat, InodeName, VfsError};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+
+use super::rename_guard::RenameGuard;
+use super::stage::stage_copy;
+use crate::rules::rights::{RightsGuard, allows};
+use crate::session::Work;
+use crate::session::mount::{Change, Mount, side_path};
+use crate::{FileError, VPath};
+
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What is about to happen to a stored file.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Loss {
+    /// Another file takes its name.
+    Name,
+    /// Its bytes are changed in place.
+    Content,
+}
+
+impl Mount {
+    /// Keeps the file at `path` if a job needs it. Fails if it cannot be kept, for example without room in the quota.
+    ///
+    /// The future is boxed, because a copy is an upload, whose publishing calls this.
+    pub(crate) fn keep_for_jobs<'a>(
+        &'a self,
+        work: &'a Work,
+        path: &'a VPath,
+        loss: Loss,
+    ) -> BoxFuture<'a, Result<(), FileError>> {
+        async move {
+            if self.session.is_automation || self.pending_files(path).is_empty() {
+                return Ok(());
+            }
+            let Some(stored) = self.stored_at(work, path, false).await? else { return Ok(()) };
+            let jobs = self.jobs_that_need(path, &stored);
+            let Some(first) = jobs.first() else { return Ok(()) };
+
+            let change = self.begin_change(work).await?;
+            let side = side_path(path, first.side_mark());
+            let InodeName { inode, birth_ns } = match self.add_name(&change, path, &side, &stored, loss).await {
+                // A job has just taken the file.
+                Err(FileError::NotFound) => return Ok(()),
+                added => added?,
+            };
+
+            if self.log_file_step(&jobs, FileStep::Keep { inode, birth_ns }).await? {
+                return Ok(());
+            }
+            self.remove_kept(&change, &side).await
+        }
+        .boxed()
+    }
+
+    /// Like [`Self::keep_for_jobs`], before a rename onto `path`.
+    pub(super) async fn keep_before_rename(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        // A rename logs nothing before it acts, so a node that lags would miss the job.
+        if self.delivers_files() {
+            let caught_up = self.session.services.cluster.barrier(BARRIER_TIMEOUT).await;
+            caught_up.map_err(|why| FileError::Unavailable(why.to_string()))?;
+        }
+        self.keep_for_jobs(work, path, Loss::Name).await
+    }
+
+    /// Like [`Self::keep_for_jobs`], before an upload begins that replaces the file. A copy needs no room for a third
+    /// version then.
+    pub(super) async fn keep_before_upload(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        if self.can_link() || !allows(&self.user()?, &path.parent(), Permission::Overwrite) {
+            return Ok(());
+        }
+        self.keep_for_jobs(work, path, Loss::Name).await
+    }
+
+    /// Like [`Self::keep_for_jobs`], if the removal makes way for the session's last upload. WinSCP and lftp remove the
+    /// old file before they rename the new one.
+    pub(super) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
+        let name = String::from_utf8_lossy(path.name()).to_lowercase();
+        let is_successor = |last: &VPath| {
+            last != path && last.parent() == path.parent() && final_name(&String::from_utf8_lossy(last.name())) == name
+        };
+
+        if !self.last_uploaded.lock().as_ref().is_some_and(is_successor) {
+            return Ok(());
+        }
+        self.keep_for_jobs(work, path, Loss::Name).await
+    }
+
+    /// Removes a kept version, and frees its quota.
+    pub(crate) async fn remove_kept(&self, change: &Change<'_>, side: &VPath) -> Result<(), FileError> {
+        let measuring = change.account.begin_capture();
+        let durability = self.config().durability;
+        let removed = change.root().remove(side.as_bytes(), self.session.epoch(), durability, &change.guard).await;
+
+        match self.credit_taken(change.account.clone(), measuring, removed.map(Some)).await {
+            Err(FileError::NotFound) => Ok(()),
+            removed => removed,
+        }
+    }
+
+    fn can_link(&self) -> bool {
+        !self.root.has_versions() && self.has_hard_links()
+    }
+
+    /// Gives the file's content the name `side`, and returns the inode there.
+    async fn add_name(
+        &self,
+        change: &Change<'_>,
+        path: &VPath,
+        side: &VPath,
+        file: &FileStat,
+        loss: Loss,
+    ) -> Result<InodeName, FileError> {
+        if self.stored_at(change, side, false).await?.is_none() {
+            let is_linked = loss == Loss::Name && self.can_link() && self.link(change, path, side).await;
+            if !is_linked {
+                self.copy(change, path, side, file).await?;
+            }
+        }
+
+        let kept = self.stored_at(change, side, false).await?.ok_or(FileError::NotFound)?;
+        if kept.size == file.size {
+            return Ok(kept.inode);
+        }
+        self.remove_kept(change, side).await?;
+        Err(VfsError::BeingWritten.into())
+    }
+
+    /// The link needs no charge, because the replacement frees no quota while the old file has another name.
+    async fn link(&self, change: &Change<'_>, path: &VPath, side: &VPath) -> bool {
+        let guard = RenameGuard::guard(self, change, change.guard.clone());
+        let linked = change.root().hard_link(path.as_bytes(), side.as_bytes(), Durability::Close, &guard).await;
+
+        // The first name may be removed and credited at the same moment (protocol rule 6.4).
+        change.account.mark();
+        linked.is_ok()
+    }
+
+    async fn copy(&self, change: &Change<'_>, path: &VPath, side: &VPath, file: &FileStat) -> Result<(), FileError> {
+        let opened = self.root.open(path.as_bytes(), &change.guard).await.map_err(|error| self.failure(error))?;
+        if opened.inode() != file.inode {
+            return Err(FileError::NotFound);
+        }
+
+        let rights = RightsGuard::new(&change.guard, self.user()?.unrestricted(), &[]);
+        let upload = stage_copy(self, change, &rights, side, file, false).await?;
+        upload.is_kept_version.store(true, Ordering::Release);
+
+        let copied = async {
+            upload.copy_with_times(self, change, &*opened, file).await?;
+            upload.close(self, change).await
+        };
+        let copied = upload.end_on_error(self, copied.await).await;
+        upload.remove_handle(self).await;
+        copied
+    }
+}

@@ -1,0 +1,245 @@
+//! Queues the jobs for file events (protocol rules 23.1, 23.4 and 23.7).
+
+use std::sync::Arc;
+
+use super::job_sets::take;
+use super::{drop_job, enqueue, forget_progress, pending_files, resend};
+use crate::JobState::{GivenUp, Pending};
+use crate::apply::{Scope, validate};
+use crate::command::{FileReport, MAX_BATCH};
+use crate::event::{Detail, EventKind};
+use crate::level::ORDERED_JOBS;
+use crate::*;
+
+/// Queues a job for each automation that the event `number` matches.
+pub(in crate::apply) fn file_event(scope: &mut Scope<'_>, number: u64, event: &FileEvent, details: &[Detail]) {
+    if event.verb == FileVerb::Truncate && event.status == FileStatus::Ok {
+        pending_files::truncated(scope, event);
+    }
+
+    for automation in scope.state.automations_of(event, details) {
+        queue_event(scope, &automation, Arrival { number, event, details, is_found: false });
+    }
+}
+
+/// Records a file that a session has found for one automation, or for all, and queues its jobs.
+pub(in crate::apply) fn file_found(scope: &mut Scope<'_>, only: Option<&Name>, report: &FileReport) {
+    let FileReport { event, details, .. } = report;
+    let number = emit_found(scope, only, report);
+
+    // A report without a version says that the search was cut short.
+    if version_in(details).is_none() {
+        if let Some(automation) = only.and_then(|name| scope.get::<Automation>(name)) {
+            enqueue(scope, &automation, Queue::Files, number);
+        }
+        return;
+    }
+
+    for automation in scope.state.automations_of(event, details) {
+        if only.is_none_or(|name| *name == automation.name) {
+            queue_event(scope, &automation, Arrival { number, event, details, is_found: true });
+        }
+    }
+}
+
+/// Queues the files that `automation run` has found. A file whose job is pending gets no second one.
+pub(super) fn queue_existing(
+    scope: &mut Scope<'_>,
+    automation: &Automation,
+    reports: &[FileReport],
+) -> Result<(), Refusal> {
+    if reports.len() > MAX_BATCH {
+        return Err(validate::invalid("files", format_args!("more than {MAX_BATCH}")));
+    }
+
+    let id = automation.id();
+    for report in reports {
+        let FileReport { event, details, .. } = report;
+        let Some(version) = version_in(details) else { continue };
+        if automation.spec.trigger != Trigger::Arrival
+            || scope.state.mismatch(&automation.spec, event, details).is_some()
+        {
+            continue;
+        }
+
+        let place = FilePlace::in_event(event, file_of(event));
+        match scope.state.pending_file_at(&id, place).cloned() {
+            // The earlier job has its place in the folder's order.
+            Some(known) if scope.state.has_job(&id, Queue::Files, GivenUp, known.job) => {
+                let is_same = (known.version.inode, known.version.size) == (version.inode, version.size);
+                let version = if is_same { known.version } else { version };
+                pending_files::put(scope, PendingFile { version, ..PendingFile::clone(&known) });
+                resend(scope, &id, Queue::Files, &[known.job]);
+            }
+            Some(_) => {}
+            None => {
+                let number = emit_found(scope, Some(&automation.name), report);
+                let queues = automation.spec.first_queues();
+                queue_file(scope, automation, &queues, Arrival { number, event, details, is_found: true }, version);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Queues a job for the newest event, which says that events of this session may be missing.
+pub(in crate::apply) fn events_in_doubt(scope: &mut Scope<'_>, session: &Session) {
+    let is_own_job = session.protocol == AutomationSpec::PROTOCOL;
+    let Some(user) = scope.state.users.get(&session.username).filter(|_| !is_own_job) else { return };
+
+    // A session without a slot is a retention run, which only removes.
+    let can_fire =
+        |spec: &AutomationSpec| session.slots > 0 && !spec.trigger.is_timed() || spec.trigger == Trigger::Delete;
+    let near = scope.state.automations_near(user).filter(|row| can_fire(&row.spec) && row.spec.selects(user));
+    let number = scope.state.last_event_number();
+    for automation in Vec::from_iter(near.cloned()) {
+        enqueue(scope, &automation, Queue::Files, number);
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Arrival<'a> {
+    number: u64,
+    event: &'a FileEvent,
+    details: &'a [Detail],
+    /// Whether no client has named this file in a request.
+    is_found: bool,
+}
+
+fn emit_found(scope: &mut Scope<'_>, only: Option<&Name>, report: &FileReport) -> u64 {
+    // A tenant must not learn of an operator's automation.
+    let role = match only.and_then(|name| scope.get::<Automation>(name)) {
+        Some(automation) => automation.spec.owner.clone(),
+        None => report.event.role.clone(),
+    };
+    let details = report.details.iter().filter(|detail| !matches!(detail, Detail::FoundFor(_)));
+    let fact = EventKind::FileFound { automation: only.cloned(), file: Box::new(report.event.clone()) };
+
+    scope.event_with(fact, role.as_ref(), details.cloned().collect());
+    scope.state.last_event_number()
+}
+
+fn queue_event(scope: &mut Scope<'_>, automation: &Automation, arrival: Arrival<'_>) {
+    let spec = &automation.spec;
+    if spec.trigger.is_timed() {
+        return;
+    }
+    if scope.state.feature_level() < ORDERED_JOBS {
+        return queue_at_level_13(scope, automation, arrival.number);
+    }
+
+    match version_in(arrival.details) {
+        Some(version) if spec.trigger == Trigger::Arrival => queue_arrival(scope, automation, arrival, version),
+        _ => {
+            for queue in spec.first_queues() {
+                enqueue(scope, automation, queue, arrival.number);
+            }
+        }
+    }
+}
+
+/// Queues an arrival in the place of the jobs that it supersedes.
+fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arrival<'_>, version: FileVersion) {
+    let Arrival { number, event, is_found, .. } = arrival;
+    let id = automation.id();
+    let mut queues = automation.spec.first_queues();
+    let mut done = Delivered::default();
+
+    if event.verb == FileVerb::Rename {
+        let is_renamed = |file: &Arc<PendingFile>| file.version.size == version.size;
+        match undelivered_file(scope.state, &id, event, &event.path).filter(is_renamed) {
+            Some(renamed) => {
+                let is_open = |queue: &Queue, state| scope.state.has_job(&id, *queue, state, renamed.job);
+                queues.retain(|queue| is_open(queue, Pending) || is_open(queue, GivenUp));
+                done.copy = scope.state.delivered(&id, renamed.job).copy;
+                drop_job(scope, &id, renamed.job);
+            }
+            None if automation.spec.has_seen_source_of(event, is_found) => return,
+            None => {}
+        }
+    }
+
+    if let Some(earlier) = undelivered_file(scope.state, &id, event, file_of(event)) {
+        let is_edit = event.verb == FileVerb::Upload && !version.is_new;
+        if is_edit || scope.state.is_placeholder(&earlier) {
+            drop_job(scope, &id, earlier.job);
+        }
+    }
+
+    queue_file(scope, automation, &queues, arrival, version);
+    if done.copy.is_some() {
+        let mark = AutomationMark { id, subject: number.to_string(), value: MarkValue::Delivered(done) };
+        scope.beside_budget(|scope| scope.put(mark));
+    }
+}
+
+/// Returns the user's file at one of the event's paths, unless its job has stored it at the move's target.
+fn undelivered_file(state: &State, id: &AutomationId, event: &FileEvent, path: &[u8]) -> Option<Arc<PendingFile>> {
+    let file = state.pending_file_at(id, FilePlace::in_event(event, path))?;
+    let is_moved = state.delivered(id, file.job).moved.is_some();
+    (file.username == event.username && !is_moved).then(|| Arc::clone(file))
+}
+
+fn queue_file(
+    scope: &mut Scope<'_>,
+    automation: &Automation,
+    queues: &[Queue],
+    Arrival { number, event, .. }: Arrival<'_>,
+    version: FileVersion,
+) {
+    let mut is_queued = false;
+    for queue in queues {
+        is_queued |= enqueue(scope, automation, *queue, number);
+    }
+
+    // Notices leave half of the rows to the files that are still to be delivered.
+    let most = if queues.contains(&Queue::Files) { MAX_PENDING_FILES } else { MAX_PENDING_FILES / 2 };
+    if !is_queued || scope.state.pending_file_count() >= most {
+        return;
+    }
+
+    let file = PendingFile {
+        id: automation.id(),
+        job: number,
+        username: event.username.clone(),
+        folder: folder_key(file_of(event)),
+        place: FilePlace::in_event(event, file_of(event)),
+        version,
+        queued_at: scope.time,
+        rewrite: Rewrite::None,
+        is_placeholder: false,
+        kept_as: None,
+        has_begun: false,
+        is_delivered: false,
+    };
+    pending_files::put(scope, file);
+}
+
+fn queue_at_level_13(scope: &mut Scope<'_>, automation: &Automation, number: u64) {
+    for queue in automation.spec.first_queues() {
+        if let Some(job) = superseded_at_level_13(scope.state, automation, queue, number) {
+            take(scope, &automation.id(), queue, Pending, &[job]);
+            forget_progress(scope, &automation.id(), queue, &[job]);
+        }
+        enqueue(scope, automation, queue, number);
+    }
+}
+
+/// Returns the waiting job whose place the event `number` takes.
+fn superseded_at_level_13(state: &State, automation: &Automation, queue: Queue, number: u64) -> Option<u64> {
+    let id = automation.id();
+    let spec = &automation.spec;
+    let later = state.history.window.get(&number)?;
+
+    // A copy or move that may have begun must finish, so no later arrival replaces it.
+    let newest_begun_job = match queue {
+        Queue::Files => state.queue(automation, queue).through,
+        _ => 0,
+    };
+
+    let newest = state.jobs(&id, queue, Pending).rev().take(SUPERSEDED_WITHIN);
+    let events = newest.map_while(|job| state.history.window.get(&job));
+    let mut waiting =
+        events.take_while(|earlier| earlier.number > newest_begun_job && later.wall.0 < spec.due_at(earlier));
+    waiting.find(|earlier| spec.supersedes(later, earlier, state.feature_level())).map(|earlier| earlier.number)
+}

@@ -1,0 +1,129 @@
+//! Tests the rows of the files that jobs wait for, and the jobs that a later arrival supersedes.
+
+use flotilla_model::JobState::{GivenUp, Pending, Stuck};
+use flotilla_model::command::*;
+use flotilla_model::event::Detail;
+use flotilla_model::*;
+
+use crate::automations::{add, arrival, command, finish, jobs, moves, step};
+use crate::file_events::logged_in;
+use crate::world::*;
+
+fn copies() -> AutomationSpec {
+    AutomationSpec { copy_to: moves().move_to, move_to: None, ..moves() }
+}
+
+fn with_version(mut report: FileReport, size: u64, is_new: bool) -> FileReport {
+    let version = version_in(&report.details).unwrap();
+    report.details = vec![Detail::Version(FileVersion { size, is_new, ..version })];
+    report
+}
+
+fn running(spec: AutomationSpec) -> (World, SessionId, AutomationId) {
+    let (mut world, session) = logged_in(level::ORDERED_JOBS);
+    let id = add(&mut world, "a", spec);
+    step(&mut world, 1, &id, AutomationStep::Claim(Queue::Files)).unwrap();
+    (world, session, id)
+}
+
+fn keep(world: &mut World, id: &AutomationId, job: u64) -> Reply {
+    step(world, 1, id, AutomationStep::File { job, step: FileStep::Keep { inode: 1, birth_ns: 0 } })
+}
+
+#[test]
+fn an_edit_a_rename_and_content_for_an_empty_file_supersede_but_a_new_version_does_not() {
+    let (mut world, session, id) = running(moves());
+
+    let events = world.record_files(vec![
+        with_version(arrival(session, None, "/in/empty", 1), 0, true),
+        arrival(session, None, "/in/empty", 2),
+        arrival(session, None, "/in/edited", 3),
+        with_version(arrival(session, None, "/in/edited", 3), 2, false),
+        arrival(session, None, "/in/old name", 4),
+        arrival(session, Some("/in/old name"), "/in/new name", 4),
+        arrival(session, None, "/in/twice", 5),
+        arrival(session, None, "/in/twice", 6),
+        arrival(session, None, "/in/batch.tmp/a", 7),
+    ]);
+
+    let expected = [1, 3, 5, 6, 7].map(|at| events[at]);
+    assert_eq!(jobs(&world, &id, Queue::Files, Pending), expected);
+    assert_eq!(Vec::from_iter(world.state.pending_files_of(&id).map(|file| file.job)), expected);
+}
+
+#[test]
+fn a_copied_file_does_not_arrive_again_under_another_matching_name() {
+    let (mut world, session, id) = running(copies());
+    let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
+    step(&mut world, 1, &id, finish(job, Outcome::Copied)).unwrap();
+
+    world.record_files(vec![arrival(session, Some("/in/a"), "/in/old/a", 1)]);
+
+    assert_eq!((jobs(&world, &id, Queue::Files, Pending), world.state.pending_file_count()), (vec![], 0));
+}
+
+#[test]
+fn the_last_job_of_a_kept_version_stays_to_remove_it() {
+    let (mut world, session, first) = running(copies());
+    let second = add(&mut world, "b", copies());
+    step(&mut world, 1, &second, AutomationStep::Claim(Queue::Files)).unwrap();
+    let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
+
+    for id in [&first, &second] {
+        keep(&mut world, id, job).unwrap();
+    }
+    for id in [&first, &second, &second] {
+        step(&mut world, 1, id, finish(job, Outcome::Copied)).unwrap();
+    }
+
+    assert!(keep(&mut world, &first, job).is_err());
+    assert!(world.state.pending_file(&second, job).unwrap().is_delivered);
+    assert_eq!(jobs(&world, &second, Queue::Call, Pending).len(), 1);
+
+    step(&mut world, 1, &second, AutomationStep::Run(Queue::Files, QueueStep::Drop(job))).unwrap();
+    assert_eq!((jobs(&world, &second, Queue::Files, Pending), world.state.pending_file_count()), (vec![], 0));
+}
+
+#[test]
+fn only_a_failed_job_retains_its_file_and_a_stuck_one_is_reported_once() {
+    let (mut world, session, id) = running(moves());
+    let events = world.record_files(vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/b", 2)]);
+    let report = Box::new(OutcomeReport { job: events[0], ..OutcomeReport::default() });
+
+    for _ in 0..2 {
+        step(&mut world, 2, &id, AutomationStep::Stuck { queue: Queue::Files, report: report.clone() }).unwrap();
+    }
+    assert_eq!((world.state.job_count(&id, Stuck), jobs(&world, &id, Queue::Call, Pending).len()), (1, 1));
+
+    step(&mut world, 1, &id, finish(events[0], Outcome::Failed)).unwrap();
+    step(&mut world, 1, &id, finish(events[1], Outcome::Gone)).unwrap();
+    assert_eq!((world.state.job_count(&id, Stuck), world.state.job_count(&id, GivenUp)), (0, 2));
+    assert_eq!(Vec::from_iter(world.state.pending_files_of(&id).map(|file| file.job)), [events[0]]);
+
+    world.run(command(&id, AutomationStep::Dismiss(Vec::new()))).unwrap();
+    assert_eq!(world.state.pending_file_count(), 0);
+}
+
+#[test]
+fn a_run_gives_no_file_a_second_job_and_a_removed_automation_leaves_no_row() {
+    let (mut world, session, id) = running(moves());
+    let failed = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
+    step(&mut world, 1, &id, finish(failed, Outcome::Failed)).unwrap();
+    let files = vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/b", 2)];
+
+    for _ in 0..2 {
+        world.run(command(&id, AutomationStep::QueueFiles(files.clone()))).unwrap();
+    }
+    assert_eq!(jobs(&world, &id, Queue::Files, Pending), [failed, world.state.last_event_number()]);
+
+    world.run(AutomationSpec::delete(Delete { name: kept("a"), expected_revision: None })).unwrap();
+    assert_eq!(world.state.pending_file_count(), 0);
+}
+
+#[test]
+fn a_temporary_name_stands_for_the_name_that_follows() {
+    for name in ["A.csv.filepart", "a.csv.102ef2f1.partial", ".in.a.csv", ".a.csv.tmp", "a.csv.part", "a.csv"] {
+        assert_eq!(final_name(name), "a.csv", "{name}");
+    }
+    assert_eq!(final_name("a.20270101.part"), "a.20270101");
+}
