@@ -652,6 +652,46 @@ tests:
     input_series:
       - {series: 'flotilla_automation_jobs_given_up{instance="n1",job="flotilla"}', values: '0x9 3x20'}
       - {series: 'flotilla_automation_deadlines_missed{instance="n1",job="flotilla"}', values: '0x9 2x9 0x10'}
+  - name: automations are stuck, stopped and refused, and the clock jumps (written series)
+    interval: 1m
+    alert_rule_test:
+      - {eval_time: 15m, alertname: FlotillaAutomationJobsStuck, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaAutomationJobsStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: 2 jobs of automations are stuck
+              description: See `flotilla automation list`. A failed job holds the later files of its folder until you resend or dismiss it.
+      - {eval_time: 15m, alertname: FlotillaAutomationStopped, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaAutomationStopped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: A restore has stopped 2 automations
+              description: For each, use `flotilla automation run`, and then `update --enable` or `update --disable`.
+      - {eval_time: 15m, alertname: FlotillaAutomationMailRefused, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaAutomationMailRefused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: 2 addresses did not get the mail of an automation
+              description: See `flotilla automation list`, and correct the addresses.
+      - {eval_time: 15m, alertname: FlotillaClockJumped, exp_alerts: []}
+      - eval_time: 5m
+        alertname: FlotillaClockJumped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: flotilla}
+            exp_annotations:
+              summary: The clock has jumped 7200 seconds ahead
+              description: Check the nodes' clocks. Retention believes the new time after a day. The downtime of the whole cluster shows as such a jump too.
+    input_series:
+      - {series: 'flotilla_automation_jobs_stuck{instance="n1",job="flotilla"}', values: '2x9 0x9'}
+      - {series: 'flotilla_automations_stopped{instance="n1",job="flotilla"}', values: '2x9 0x9'}
+      - {series: 'flotilla_automation_addresses_refused{instance="n1",job="flotilla"}', values: '2x9 0x9'}
+      - {series: 'flotilla_clock_jump_seconds{instance="n1",job="flotilla"}', values: '7200x9 0x9'}
   - name: automations name removed users until they are changed (written series)
     interval: 1m
     alert_rule_test:

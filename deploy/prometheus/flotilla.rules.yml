@@ -173,6 +173,30 @@ groups:
         annotations:
           summary: "{{ $value }} jobs of automations were given up"
           description: See `flotilla automation list` and `show`, then resend or dismiss them.
+      - alert: FlotillaAutomationJobsStuck
+        expr: max by (job) (flotilla_automation_jobs_stuck{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} jobs of automations are stuck"
+          description: See `flotilla automation list`. A failed job holds the later files of its folder until you resend or dismiss it.
+      - alert: FlotillaAutomationStopped
+        expr: max by (job) (flotilla_automations_stopped{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A restore has stopped {{ $value }} automations"
+          description: For each, use `flotilla automation run`, and then `update --enable` or `update --disable`.
+      - alert: FlotillaAutomationMailRefused
+        expr: max by (job) (flotilla_automation_addresses_refused{job="flotilla"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} addresses did not get the mail of an automation"
+          description: See `flotilla automation list`, and correct the addresses.
+      - alert: FlotillaClockJumped
+        expr: max by (job) (flotilla_clock_jump_seconds{job="flotilla"}) > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock has jumped {{ $value }} seconds ahead"
+          description: Check the nodes' clocks. Retention believes the new time after a day. The downtime of the whole cluster shows as such a jump too.
       - alert: FlotillaAutomationUserRemoved
         expr: max by (job) (flotilla_automation_users_removed{job="flotilla"}) > 0
         labels: {severity: warning}
