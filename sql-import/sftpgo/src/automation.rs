@@ -10,7 +10,9 @@ const FILE_EVENT: u64 = 1;
 const CALLS: [u64; 2] = [1, 2];
 const MAIL: u64 = 3;
 const FILE_ACTION: u64 = 9;
-const EXPIRY_CHECK: u64 = 12;
+pub(crate) const EXPIRY_CHECK: u64 = 12;
+const PROGRAM: u64 = 2;
+const DELETE_FILES: u64 = 2;
 
 type Words = Vec<String>;
 
@@ -22,7 +24,8 @@ pub(crate) fn covers(kind: u64) -> bool {
 /// Returns one command for each trigger. `actions` are the rule's steps, in order.
 pub(crate) fn commands(rule: &Value, actions: &[&Value]) -> Result<Vec<String>, &'static str> {
     let (options, triggers) = (&rule["conditions"]["options"], triggers(rule, actions)?);
-    let (filter, steps) = (filter(options)?, steps(actions)?);
+    let filter = filter(options, triggers == ["arrival"])?;
+    let steps = steps(actions)?;
     if steps.iter().any(|word| word.ends_with("-to")) && triggers != ["arrival"] {
         return Err("only an upload can be copied or moved");
     }
@@ -38,6 +41,35 @@ pub(crate) fn commands(rule: &Value, actions: &[&Value]) -> Result<Vec<String>, 
     Ok(triggers.iter().map(command).collect())
 }
 
+/// Returns what the commands do otherwise than the rule.
+pub(crate) fn differences(commands: &[String], actions: &[&Value]) -> Vec<&'static str> {
+    let has = |option: &str| commands.iter().any(|command| command.contains(option));
+    let delivers = has(" --copy-to ") || has(" --move-to ");
+    let has_arguments = |action: &&Value| {
+        let program = &action["options"]["cmd_config"];
+        let is_set = |field: &str| !entries(&program[field]).is_empty();
+        number(&action["type"]) == PROGRAM && (is_set("args") || is_set("env_vars"))
+    };
+
+    let all = [
+        (has(" --on arrival"), "it fires 5 s after an upload, and also after a rename to a matching name"),
+        (has(" --on arrival"), "temporary names and folders, such as *.filepart and .*, do not fire it"),
+        (has(" --on download"), "only a download to the file's end fires it"),
+        (has(" --on expiry"), "it tells once, 14 days before a user expires, and not at each check afterwards"),
+        (has(" --name "), "names match in any letter case"),
+        (delivers, "nothing is overwritten: a taken name gets a number, and the old file keeps the name"),
+        (delivers, "the file keeps its folders below --path, and SFTPGo puts it directly into the target"),
+        (has(" --move-to "), "a file that the user renames outside the target is moved too"),
+        (has(" --mail "), "mails are digests in fixed words, at most one in 5 minutes"),
+        (
+            has(" --call "),
+            "--call needs a [[receiver]] of that name, which gets the fields of a hook call and no template",
+        ),
+        (actions.iter().any(has_arguments), "the program gets neither its arguments nor its variables"),
+    ];
+    all.into_iter().filter_map(|(applies, difference)| applies.then_some(difference)).collect()
+}
+
 fn triggers(rule: &Value, actions: &[&Value]) -> Result<Vec<&'static str>, &'static str> {
     if actions.iter().any(|action| number(&action["type"]) == EXPIRY_CHECK) {
         return Ok(vec!["expiry"]);
@@ -48,17 +80,19 @@ fn triggers(rule: &Value, actions: &[&Value]) -> Result<Vec<&'static str>, &'sta
     let statuses = entries(&rule["conditions"]["options"]["event_statuses"]);
     let (on_success, on_failure) =
         (statuses.is_empty() || statuses.contains(&1.into()), statuses.iter().any(|it| *it != 1));
+    let events = entries(&rule["conditions"]["fs_events"]);
     let of_event = |event: &Value| match text(event) {
         "upload" => Ok([on_success.then_some("arrival"), on_failure.then_some("failure")]),
+        "rename" if events.contains(&"upload".into()) => Ok([None, None]),
         "download" if !on_failure => Ok([Some("download"), None]),
         "delete" if !on_failure => Ok([Some("delete"), None]),
         _ => Err("no automation has one of its events"),
     };
-    let all = entries(&rule["conditions"]["fs_events"]).iter().map(of_event).collect::<Result<Vec<_>, _>>()?;
+    let all = events.iter().map(of_event).collect::<Result<Vec<_>, _>>()?;
     Some(Vec::from_iter(all.into_iter().flatten().flatten())).filter(|all| !all.is_empty()).ok_or("it has no event")
 }
 
-fn filter(options: &Value) -> Result<Words, &'static str> {
+fn filter(options: &Value, is_arrival: bool) -> Result<Words, &'static str> {
     if !entries(&options["protocols"]).is_empty() || number(&options["max_size"]) > 0 {
         return Err("an automation filters by no protocol and no largest size");
     }
@@ -75,7 +109,12 @@ fn filter(options: &Value) -> Result<Words, &'static str> {
         }
         words.extend(names.into_iter().flat_map(|name| [option.into(), name.into()]));
     }
-    let paths = patterns("fs_paths")?.into_iter().map(split_path).collect::<Option<Vec<_>>>();
+
+    let exclusions = excluded_names(entries(&options["fs_paths"]), is_arrival)?;
+    let wanted = if exclusions.is_some() { Vec::new() } else { patterns("fs_paths")? };
+    words.extend(exclusions.into_iter().flatten().flat_map(|name| ["--name".into(), format!("!{name}")]));
+
+    let paths = wanted.into_iter().map(split_path).collect::<Option<Vec<_>>>();
     let paths = paths.filter(|all| all.iter().all(|path| path.0 == all[0].0));
     let paths = paths.ok_or("its paths are not patterns such as /in/**/*.csv in one folder with its subfolders")?;
     words.extend(
@@ -86,6 +125,25 @@ fn filter(options: &Value) -> Result<Words, &'static str> {
         words.extend(["--min-size".into(), size.to_string()]);
     }
     Ok(words)
+}
+
+/// Returns the names that a list of only inverse patterns excludes, or `None` for any other list.
+fn excluded_names(patterns: &[Value], is_arrival: bool) -> Result<Option<Vec<&str>>, &'static str> {
+    if patterns.is_empty() || patterns.iter().any(|one| one["inverse_match"] != true) {
+        return Ok(None);
+    }
+
+    let mut names = Vec::new();
+    for pattern in patterns.iter().map(|one| text(&one["pattern"])) {
+        let name = pattern.rsplit('/').next().unwrap_or_default();
+        if is_arrival && flotilla_model::is_temporary(name) {
+            continue;
+        }
+
+        let everywhere = pattern.trim_start_matches('/').strip_prefix("**/").filter(|name| !name.contains(['/', '{']));
+        names.push(everywhere.ok_or("it has an inverse pattern other than /**/NAME")?);
+    }
+    Ok(Some(names))
 }
 
 fn has_wildcard(text: &str) -> bool {
@@ -109,6 +167,11 @@ fn steps(actions: &[&Value]) -> Result<Words, &'static str> {
             MAIL => words.extend(recipients(&options["email_config"])?),
             FILE_ACTION if has("--mail") || has("--call") || has("--move-to") => {
                 return Err("a copy or move follows a later step");
+            }
+            FILE_ACTION if has("--copy-to") && deletes_file(&options["fs_config"]) => {
+                for word in words.iter_mut().filter(|word| *word == "--copy-to") {
+                    *word = "--move-to".into();
+                }
             }
             FILE_ACTION => {
                 let step = file_step(&options["fs_config"]).filter(|step| !has(&step[0]));
@@ -144,6 +207,17 @@ fn recipients(mail: &Value) -> Result<Words, &'static str> {
         .concat())
 }
 
+/// Returns whether a file action removes the event's file, and nothing else.
+fn deletes_file(config: &Value) -> bool {
+    let is_own = |path: &Value| plain_template(text(path)) == "{{VirtualPath}}";
+    number(&config["type"]) == DELETE_FILES && matches!(entries(&config["deletes"]), [path] if is_own(path))
+}
+
+/// Brings the spellings of a path's placeholders into one form.
+fn plain_template(path: &str) -> String {
+    path.replace("{{.", "{{").replace("/{{Virtual", "{{Virtual")
+}
+
 fn file_step(config: &Value) -> Option<[String; 2]> {
     let (option, pairs) = match number(&config["type"]) {
         1 => ("--move-to", entries(&config["renames"])),
@@ -151,8 +225,7 @@ fn file_step(config: &Value) -> Option<[String; 2]> {
         _ => return None,
     };
     let [pair] = pairs else { return None };
-    let [from, to] =
-        ["key", "value"].map(|field| text(&pair[field]).replace("{{.", "{{").replace("/{{Virtual", "{{Virtual"));
+    let [from, to] = ["key", "value"].map(|field| plain_template(text(&pair[field])));
     let folder =
         to.strip_suffix("/{{ObjectName}}").or_else(|| to.strip_suffix('/').filter(|_| option == "--copy-to"))?;
     let folder = Some(folder).filter(|folder| !folder.contains('%'))?.replace("{{Name}}", "%username%");
@@ -194,7 +267,18 @@ mod tests {
         );
         let both = converted(&["download", "delete"], json!({}), std::slice::from_ref(&call)).unwrap();
         assert!(both.contains("new-orders-download --on download --call erp\n") && both.contains("--on delete"));
+
+        let copy = json!({"type": 6, "copy": [{"key": "{{VirtualPath}}", "value": "/cur/"}]});
+        let delete = json!({"type": 2, "deletes": ["/{{.VirtualPath}}"]});
+        let steps = [copy, delete].map(|config| json!({"type": 9, "options": {"fs_config": config}}));
+        let not = |pattern| json!({"pattern": pattern, "inverse_match": true});
+        let options = json!({"fs_paths": [not("/*.filepart"), not("/**/*.log")]});
+        let command = converted(&["upload", "rename"], options, &steps).unwrap();
+        assert_eq!(command, "flotilla automation add new-orders --on arrival --name '!*.log' --move-to /cur");
+        assert!(differences(&[command], &[]).concat().contains("nothing is overwritten"));
+
         for (events, options, action, reason) in [
+            ("rename", json!({}), &call, "one of its events"),
             ("mkdir", json!({}), &call, "one of its events"),
             ("download", json!({}), &moves, "only an upload"),
             ("upload", json!({"protocols": ["FTP"]}), &call, "protocol"),

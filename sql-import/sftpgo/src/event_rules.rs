@@ -61,13 +61,19 @@ impl EventRules {
                 .into_iter()
                 .map(|step| (actions.get(text(&step["name"])).copied().unwrap_or(step), &step["relation_options"])),
         );
-        let usual = steps.iter().filter(|(_, options)| options["is_failure_action"] != true).map(|(action, _)| *action);
-        let commands = automation::commands(rule, &Vec::from_iter(usual));
+
+        // The expiry check fails if a user has expired, so its failure actions are those that notify.
+        let checks_expiry = steps.iter().any(|(action, _)| number(&action["type"]) == automation::EXPIRY_CHECK);
+        let runs_after_failure = |options: &Value| options["is_failure_action"] == true && !checks_expiry;
+        let usual = Vec::from_iter(steps.iter().filter(|(_, options)| !runs_after_failure(options)).map(|step| step.0));
+        let commands = automation::commands(rule, &usual);
+
         for (action, options) in steps {
-            let (kind, is_for_failure) = (number(&action["type"]), options["is_failure_action"] == true);
+            let kind = number(&action["type"]);
+            let is_for_failure = options["is_failure_action"] == true;
             restricts |= options["execute_sync"] == true || kind == INACTIVITY_CHECK;
             let taken = match kind {
-                _ if is_for_failure => Err("it runs after a failure"),
+                _ if is_for_failure && !(checks_expiry && automation::covers(kind)) => Err("it runs after a failure"),
                 // That step may be the copy that saves the files.
                 RETENTION if follows_lost_step => Err("it follows a step that is lost"),
                 RETENTION | TRANSFER_RESET => self.take_over(rule, action),
@@ -84,7 +90,8 @@ impl EventRules {
         }
         if let Ok(commands) = commands {
             let list = commands.join("` and `");
-            fates.push(format!("templates are dropped, and --call needs a [[receiver]] of that name: run `{list}`"));
+            let differences = automation::differences(&commands, &usual).join("; ");
+            fates.push(format!("run `{list}`, which differs from the rule: {differences}"));
         }
         if restricts {
             self.restricting.push(text(&rule["name"]).into());
