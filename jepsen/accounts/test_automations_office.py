@@ -82,9 +82,13 @@ def test_a_failed_job_holds_its_folder_and_no_other(user, user_with):
 
     failed, *later = orders.calls()
     assert (failed["outcome"], "later files of its folder wait" in failed["reason"]) == ("failed", True)
-    assert sorted((call["outcome"], call["file"]) for call in later) == [("moved", "/in/b.csv"), ("stuck", "/in/a.done")]
+    assert sorted((call["outcome"], call["file"]) for call in later) == [
+        ("moved", "/in/b.csv"),
+        ("stuck", "/in/a.done"),
+    ]
     stuck, given_up = orders.status()["failures"]
-    assert ("/in/a.csv" in stuck["reason"], given_up["path"], "symlink" in given_up["reason"]) == (True, "/in/a.csv", True)
+    assert "/in/a.csv" in stuck["reason"]
+    assert (given_up["path"], "symlink" in given_up["reason"]) == ("/in/a.csv", True)
 
     orders.cli("resend", given_up["job"])
     assert told(orders, 5)[3:] == [("moved", "/in/a.csv"), ("moved", "/in/a.done")]

@@ -278,7 +278,8 @@ def test_only_a_new_file_meets_a_deadline_and_a_wrong_clock_stops_nothing(office
     office.await_deliveries()
     office.mail.mails.clear()
 
-    for day, habit in enumerate(random.sample([archives_the_last_file, brings_the_last_file_back, takes_the_file_back], 3), 1):
+    habits = [archives_the_last_file, brings_the_last_file_back, takes_the_file_back]
+    for day, habit in enumerate(random.sample(habits, 3), 1):
         at(day, 4)
         habit(partner.client(), day)
         partner.await_logout()
