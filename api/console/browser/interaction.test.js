@@ -145,3 +145,26 @@ test("shortcuts lead to a page, a row and the search", async (t) => {
   await page.keyboard.type("/part\n");
   await page.waitForURL("search?q=part");
 });
+
+test("an automation is made with pickers, and its failure is shown with its file", async (t) => {
+  await cluster.addUser("supplier", ["--make-folders"]);
+  const page = await open(t, "automation/edit?on=arrival");
+  await field(page, "Name").fill("orders");
+  await field(page, "Users, entry 1").fill("supplier");
+  assert.equal(await page.locator("#known-users option[value=supplier]").count(), 1);
+  await page.locator("[name=move_to]").fill("/done");
+  await audit(page, "automation-pickers");
+  await page.keyboard.press("Enter");
+  await button(page, "Save").click();
+  await see(page, "orders is saved");
+
+  await cluster.sftp("supplier", [`put ${cluster.file(10)} order.csv`, "rm order.csv"]).finish();
+  const failures = page.getByRole("group", { name: "Failures" });
+  await failures.getByText("/order.csv").waitFor();
+  await audit(page, "automation-failure");
+
+  await button(page, "Dismiss…").click();
+  await button(page, "Dismiss").click();
+  await see(page, "dismissed");
+  assert.equal(await failures.count(), 0);
+});
