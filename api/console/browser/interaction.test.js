@@ -151,6 +151,8 @@ test("an automation is made with pickers, and its failure is shown with its file
   const page = await open(t, "automation/edit?on=arrival");
   await field(page, "Name").fill("orders");
   await field(page, "Users, entry 1").fill("supplier");
+  await button(page, "More users").click();
+  await field(page, "Users, entry 3").waitFor();
   assert.equal(await page.locator("#known-users option[value=supplier]").count(), 1);
   await page.locator("[name=move_to]").fill("/done");
   await audit(page, "automation-pickers");

@@ -12,6 +12,7 @@ use super::pickers::Pickers;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
+use crate::pages::user_form::stays_open;
 use crate::fields::{Fields, Parse};
 use crate::reply::{Outcome, Page, Reply};
 use crate::ui::{self, Form};
@@ -156,7 +157,7 @@ fn choose_trigger() -> Reply {
 }
 
 pub async fn submit(cx: Arc<Context>) -> Outcome {
-    if cx.went_back() {
+    if stays_open(&cx) {
         return Ok(page(&cx, &cx.form, None).await);
     }
     match ask_or_save(&cx).await {
@@ -195,6 +196,8 @@ async fn page(cx: &Context, values: &Fields, error: Option<&ApiError>) -> Reply 
     let title = if is_new { "New automation".to_owned() } else { format!("Edit {}", values.get("name")) };
     let hidden = ["on", "revision", "name"].into_iter().take(if is_new { 1 } else { 3 });
     let fields = html! {
+        // Enter presses the form's first button, so that must be the one that saves.
+        button.unseen tabindex="-1" aria-hidden="true" {}
         @for field in hidden { input type="hidden" name=(field) value=(values.get(field)); }
         @if is_new { (form.field("name", "Name").autocomplete("off").required().autofocus().text()) }
         div.columns { @for &Input(field, label, hint, _, is_list) in inputs_of(on) {

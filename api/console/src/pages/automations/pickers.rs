@@ -8,7 +8,8 @@ use maud::{Markup, html};
 
 use crate::context::Context;
 use crate::pages::records;
-use crate::ui::Form;
+use crate::pages::user_form::grid::ADD_ROW;
+use crate::ui::{Form, Icon};
 
 const MAX_OFFERED: usize = 500;
 /// The number of empty inputs after a list's names.
@@ -89,5 +90,6 @@ fn list(form: &Form<'_>, field: &str, label: &str, hint: &str, suggestions: &str
                 spellcheck="false" aria-label={ (label) ", entry " (at + 1) };
         }
         small { @if let Some(error) = form.error_at(field) { b.bad { (crate::ui::text(error)) } " " } (hint) }
+        div { button.button.slim name=(ADD_ROW) value=(field) formnovalidate { (Icon::Plus) "More " (field) } }
     } }
 }
