@@ -88,6 +88,57 @@ def test_a_quota_and_an_expiry_fire_once_for_each_occasion(timed):
     assert len(expiring.await_calls(2)) == 2
 
 
+def test_an_old_file_meets_no_deadline_by_an_edit_or_by_its_folders_rename(tmp_path):
+    def appends(client):
+        client.write("in/b/old", b"\n", "a")
+
+    def renames_the_folder_and_back(client):
+        client.rename("in/b", "away")
+        client.rename("away", "in/b")
+
+    def fetches_it_from_the_renamed_folder(client):
+        client.rename("in/b", "away")
+        client.rename("away/old", "in/old")
+
+    def takes_a_folder_back(client):
+        client.write("in/b/new", b"prices")
+        client.rename("in/b", "away")
+
+    def cuts_the_content_of_an_empty_file(client):
+        client.write("in/new", b"")
+        file = client.open("in/new", "w", 0)
+        file.write(b"half")
+        client.leave()
+
+    def rewrites_all_bytes(client):
+        client.write("in/b/old", b"new prices", "r+")
+
+    habits = [appends, renames_the_folder_and_back, fetches_it_from_the_renamed_folder, takes_a_folder_back]
+    habits += [cuts_the_content_of_an_empty_file, rewrites_all_bytes]
+    nodes = TimedCluster(tmp_path)
+    nodes.receiver = Receiver()
+    with contextlib.contextmanager(nodes.serve)(nodes.receiver.section(), nodes=1):
+        nodes.set_clock(MIDNIGHT + 7 * HOUR)
+        users = [FtpUser(nodes, nodes.files) for _ in habits]
+        deadlines = [
+            Automation(user, "--path /in --due 06:00 --zone UTC --within 2h --call erp", "missing") for user in users
+        ]
+        for user in users:
+            client = user.client()
+            client.mkdir("in")
+            client.mkdir("in/b")
+            client.write("in/b/old", b"prices")
+
+        nodes.set_clock(MIDNIGHT + DAY + 5 * HOUR)
+        for user, habit in zip(users, habits, strict=True):
+            habit(user.client())
+            user.await_logout()
+        nodes.set_clock(MIDNIGHT + DAY + 7 * HOUR)
+        *missed, met = deadlines
+        assert [deadline.await_calls(1)[0]["outcome"] for deadline in missed] == ["missing"] * 5
+        soon(lambda: [one["outcome"] for one in met.status()["recent"]] == ["on_time"])
+
+
 def test_a_deadline_within_the_period_that_a_restore_has_lost_is_unknown(tmp_path):
     nodes = TimedCluster(tmp_path)
     nodes.receiver = Receiver()

@@ -30,7 +30,7 @@ impl EventText {
         text.details.extend(event.role().map(|role| ("role", role.to_string())));
         for detail in &event.details {
             match detail {
-                Detail::Role(_) | Detail::Version(_) | Detail::FoundFor(_) => {}
+                Detail::Role(_) | Detail::Version(_) | Detail::FoundFor(_) | Detail::Partial => {}
                 Detail::MovedTo(target) => text.add("moved_to", &path(target)),
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {

@@ -75,6 +75,8 @@ pub enum Detail {
     MovedTo(Vec<u8>),
     /// Makes a report an [`EventKind::FileFound`], for this automation or for all. No event has this detail.
     FoundFor(Option<Name>),
+    /// An upload has written only a part of its file.
+    Partial,
 }
 
 impl Detail {

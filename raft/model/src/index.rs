@@ -84,6 +84,8 @@ pub struct Indices {
     pub announcing_automations: OrdSet<Name>,
     /// The key of each pending file's place, with its job and its automation.
     pub pending_files: OrdSet<(u64, u64, crate::AutomationId)>,
+    /// The number in each pending file's side name, with its job and its automation.
+    pub side_marks: OrdSet<(u64, u64, crate::AutomationId)>,
     /// The automatic bans, by their end.
     pub bans_by_end: OrdSet<(crate::LogTime, crate::BanKey)>,
 }

@@ -1,6 +1,6 @@
 //! Queues jobs for the matching files that exist now.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use flotilla_archive::text;
 use flotilla_model::command::{AutomationCommand, AutomationStep, FileReport, MAX_BATCH};
 use flotilla_model::{Automation, AutomationSpec, Command, LogIndex, State, Trigger, User};
 use flotilla_proto::admin::v1;
+use flotilla_session::VPath;
 use flotilla_session::jobs::automations::existing::{ExistingFiles, Standing};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -22,6 +23,9 @@ const PAGE_TIME: Duration = Duration::from_secs(3);
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_LISTED_FILES: usize = 1_000;
 const MAX_PROBLEMS: usize = 20;
+
+/// A file, and its place among the waiting jobs.
+type RankedReport = (FileReport, Option<u64>);
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -74,7 +78,7 @@ impl Service {
         }
 
         run.delivered_before = left_out.get(&Standing::Delivered).copied().unwrap_or(0);
-        run.unfinished = left_out.get(&Standing::Unfinished).copied().unwrap_or(0);
+        run.unfinished = [Standing::Unfinished, Standing::InDoubt].iter().filter_map(|it| left_out.get(it)).sum();
         run.shared = left_out.get(&Standing::Shared).copied().unwrap_or(0);
         run.warnings = request_context::warnings();
         Ok((self.local_state().applied_index(), run))
@@ -82,14 +86,40 @@ impl Service {
 
     async fn search_user(&self, row: &Automation, user: &User) -> Result<ExistingFiles, String> {
         let core = self.core.as_ref().ok_or("this node serves no files")?;
-        match timeout(USER_TIMEOUT, core.existing_files(row, user)).await {
-            Ok(found) => found.map_err(|error| error.to_string()),
-            Err(_) => Err(format!("that takes over {USER_TIMEOUT:?}")),
+        let searched = timeout(USER_TIMEOUT, core.existing_files(row, user)).await;
+        let searched = searched.map_err(|_| format!("that takes over {USER_TIMEOUT:?}"))?;
+        let mut found = searched.map_err(|error| error.to_string())?;
+
+        // A file that is being uploaded gets its job when it is complete.
+        if found.files.iter().any(|file| !file.is_recorded) {
+            let uploads = self.running_uploads(user).await?;
+            for file in found.files.iter_mut().filter(|file| !file.is_recorded) {
+                let path = VPath::parse(&file.report.event.path).map(|path| path.to_log_string());
+                if path.is_ok_and(|path| uploads.contains(&path)) {
+                    file.standing = Standing::Unfinished;
+                }
+            }
         }
+        Ok(found)
+    }
+
+    /// Returns the paths that the user's sessions are writing, as the log shows them.
+    async fn running_uploads(&self, user: &User) -> Result<BTreeSet<String>, String> {
+        let state = self.local_state();
+        let live = state.user_sessions(&user.username).filter(|row| state.live_session(row.id).is_some());
+        let sessions = Vec::from_iter(live.cloned());
+
+        let mut paths = BTreeSet::new();
+        for (session, activity) in self.session_activity(&sessions).await {
+            let silent = || format!("node {} has not said which uploads it is serving", session.node);
+            let uploads = activity.transfers.ok_or_else(silent)?.into_iter().filter(|(transfer, _)| transfer.upload);
+            paths.extend(uploads.map(|(transfer, _)| transfer.path));
+        }
+        Ok(paths)
     }
 
     /// A repetition needs no request id, because apply gives no file a second pending job.
-    async fn queue_files(&self, caller: &Caller, row: &Automation, reports: &[FileReport]) -> Result<(), ApiError> {
+    async fn queue_files(&self, caller: &Caller, row: &Automation, reports: &[RankedReport]) -> Result<(), ApiError> {
         for batch in reports.chunks(MAX_BATCH / 2) {
             let command = |state: &State| {
                 // The caller's rights were checked for this revision.
@@ -117,7 +147,7 @@ fn select(
     user: &User,
     run: &mut v1::AutomationRun,
     left_out: &mut BTreeMap<Standing, u64>,
-) -> Vec<FileReport> {
+) -> Vec<RankedReport> {
     if found.is_cut_short {
         run.problems.push(format!("{} has more files than one run takes: run it again", user.username));
     }
@@ -139,7 +169,7 @@ fn select(
             run.files.push(v1::AutomationFile { username: user.username.to_string(), path, size: event.size });
         }
         run.count += 1;
-        reports.push(file.report);
+        reports.push((file.report, file.rank));
     }
     reports
 }

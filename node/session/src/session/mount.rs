@@ -29,6 +29,7 @@ mod shown;
 mod uploads;
 mod writers;
 
+use std::collections::VecDeque;
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -79,8 +80,10 @@ pub(crate) struct MountState {
     pub open_stored: open_stored::OpenStoredFiles,
     /// The file that the session published last. No other program is likely to be writing it.
     pub last_published: Mutex<Option<InodeName>>,
-    /// The path of the session's last successful upload.
-    pub last_uploaded: Mutex<Option<VPath>>,
+    /// The paths of the session's last successful uploads under temporary names.
+    pub last_uploaded: Mutex<VecDeque<VPath>>,
+    /// Held while a file is copied for its jobs before an edit.
+    pub keeping: tokio::sync::Mutex<()>,
     pub checkpoint_timer: crate::session::file::CheckpointTimer,
     series: Mutex<series::Series>,
     shown_sizes: shown::ShownSizes,
@@ -127,6 +130,7 @@ impl MountState {
             open_stored: Default::default(),
             last_published: Mutex::default(),
             last_uploaded: Mutex::default(),
+            keeping: tokio::sync::Mutex::default(),
             checkpoint_timer: Default::default(),
             series: Mutex::default(),
             shown_sizes: shown::ShownSizes::default(),

@@ -101,7 +101,8 @@ impl Session {
         let mut near = state.automations_near(user);
 
         // An upload under a temporary name shows whose file a later rename brings.
-        if version_in(&report.details).is_some() {
+        // A failed one may leave a part of its file.
+        if version_in(&report.details).is_some() || verb == FileVerb::Upload {
             return near.next().is_some();
         }
 

@@ -122,11 +122,10 @@ fn set_mark(
         return;
     }
 
-    // An arrival may supersede a job during its attempt, and nothing would remove its progress.
-    let is_pending = |job| scope.state.has_job(&run.id, Queue::Files, Pending, job);
-    let is_progress = matches!(value, Some(MarkValue::Delivered(_)));
-    if is_progress && scope.state.feature_level() >= ORDERED_JOBS && !subject.parse().is_ok_and(is_pending) {
-        return;
+    if let (Some(MarkValue::Delivered(done)), Ok(job)) = (value, subject.parse())
+        && scope.state.feature_level() >= ORDERED_JOBS
+    {
+        return set_progress(scope, &run.id, job, done.clone());
     }
 
     match value.clone() {
@@ -135,6 +134,13 @@ fn set_mark(
     }
     if let Some(report) = report {
         record(scope, automation, run, OutcomeReport::clone(report), Vec::new());
+    }
+}
+
+/// Records what an attempt has done, for its job or for the one that has superseded it.
+fn set_progress(scope: &mut Scope<'_>, id: &AutomationId, job: u64, done: Delivered) {
+    if let Some(heir) = pending_files::heir_of(scope.state, id, job) {
+        scope.put(AutomationMark { id: id.clone(), subject: heir.to_string(), value: MarkValue::Delivered(done) });
     }
 }
 
@@ -156,6 +162,13 @@ fn finish(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, 
         [job] => scope.state.pending_file(&id, *job).cloned(),
         _ => None,
     };
+    if let ([job], Outcome::Copied) = (jobs, report.outcome)
+        && scope.state.feature_level() >= ORDERED_JOBS
+        && pending_files::heir_of(scope.state, &id, *job) != Some(*job)
+    {
+        let done = Delivered { copy: Some(report.copied_to.clone()), ..Delivered::default() };
+        return set_progress(scope, &id, *job, done);
+    }
     if file.as_ref().is_some_and(|file| file.is_delivered) {
         return;
     }
@@ -179,7 +192,7 @@ fn finish(scope: &mut Scope<'_>, automation: &Automation, run: &mut QueueState, 
             pending_files::remove(scope, &id, job);
         } else if !report.outcome.is_failure() && pending_files::is_last_user_of_kept(scope.state, file) {
             add(scope, &id, Queue::Files, Pending, &jobs);
-            pending_files::put(scope, PendingFile { is_delivered: true, ..file.clone() });
+            pending_files::put(scope, PendingFile { is_delivered: true, loss: Loss::Name, ..file.clone() });
         }
     }
     pending_files::release(scope, &id, &jobs);

@@ -30,8 +30,8 @@ pub enum AutomationStep {
     File { job: u64, step: FileStep },
     /// Reports that the report's job makes no progress. Any node may send it, because the queue may have no runner.
     Stuck { queue: Queue, report: Box<OutcomeReport> },
-    /// Queues jobs for files that exist.
-    QueueFiles(Vec<FileReport>),
+    /// Queues jobs for files that exist. Each comes with its [rank](crate::PendingFile::rank), unless it goes last.
+    QueueFiles(Vec<(FileReport, Option<u64>)>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +45,7 @@ pub enum FileStep {
     Keep {
         inode: u64,
         birth_ns: i64,
+        loss: crate::Loss,
     },
 }
 

@@ -36,6 +36,7 @@ pub fn indices_agree(state: &State) -> Result<(), Violation> {
     agree("users by source", kept.source_users == rebuilt.source_users)?;
     agree("bans by end", kept.bans_by_end == rebuilt.bans_by_end)?;
     agree("pending files", kept.pending_files == rebuilt.pending_files)?;
+    agree("side marks", kept.side_marks == rebuilt.side_marks)?;
     agree("hidden users", state.user_count() == state.users_after(None).count())?;
     let orphan = state.users.rows().find(|user| state.account_by_root(&user.home).is_none_or(|a| a.id != user.account));
     holds("indices_agree", orphan.is_none(), || format!("account of {:?}", orphan.map(|user| &user.username)))

@@ -66,7 +66,7 @@ impl State {
     }
 
     /// Returns the folders to which an automation delivers the user's files while it is enabled.
-    pub(crate) fn targets_of(&self, user: &User, automation: &Automation) -> Vec<Place> {
+    pub fn targets_of(&self, user: &User, automation: &Automation) -> Vec<Place> {
         if !automation.spec.selects(user) {
             return Vec::new();
         }

@@ -26,8 +26,8 @@ fn running(spec: AutomationSpec) -> (World, SessionId, AutomationId) {
     (world, session, id)
 }
 
-fn keep(world: &mut World, id: &AutomationId, job: u64) -> Reply {
-    step(world, 1, id, AutomationStep::File { job, step: FileStep::Keep { inode: 1, birth_ns: 0 } })
+fn keep(world: &mut World, id: &AutomationId, job: u64, loss: Loss) -> Reply {
+    step(world, 1, id, AutomationStep::File { job, step: FileStep::Keep { inode: 1, birth_ns: 0, loss } })
 }
 
 #[test]
@@ -52,6 +52,36 @@ fn an_edit_a_rename_and_content_for_an_empty_file_supersede_but_a_new_version_do
 }
 
 #[test]
+fn a_renamed_file_has_its_old_rank_and_gets_the_copy_that_was_under_way() {
+    let (mut world, session, id) = running(copies());
+    let begun = world.record_files(vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/done", 2)])[0];
+    step(&mut world, 1, &id, AutomationStep::Run(Queue::Files, QueueStep::Begin(begun))).unwrap();
+
+    let renames = vec![arrival(session, Some("/in/a"), "/in/b", 1), arrival(session, Some("/in/b"), "/in/c", 1)];
+    let heir = world.record_files(renames)[1];
+    step(&mut world, 1, &id, finish(begun, Outcome::Copied)).unwrap();
+
+    assert_eq!(world.state.rank_of(&id, heir), (begun, heir));
+    assert!(world.state.delivered(&id, heir).copy.is_some());
+}
+
+#[test]
+fn only_a_partial_edit_supersedes_a_version_that_is_kept_for_it() {
+    for is_partial in [false, true] {
+        let (mut world, session, id) = running(moves());
+        let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
+        keep(&mut world, &id, job, Loss::Edit).unwrap();
+
+        let mut edit = with_version(arrival(session, None, "/in/a", 1), 2, false);
+        edit.details.extend(is_partial.then_some(Detail::Partial));
+        let later = world.record_files(vec![edit])[0];
+
+        assert_eq!(jobs(&world, &id, Queue::Files, Pending), [job, later]);
+        assert_eq!(world.state.pending_file(&id, job).unwrap().is_delivered, is_partial);
+    }
+}
+
+#[test]
 fn a_copied_file_does_not_arrive_again_under_another_matching_name() {
     let (mut world, session, id) = running(copies());
     let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
@@ -70,13 +100,13 @@ fn the_last_job_of_a_kept_version_stays_to_remove_it() {
     let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
 
     for id in [&first, &second] {
-        keep(&mut world, id, job).unwrap();
+        keep(&mut world, id, job, Loss::Name).unwrap();
     }
     for id in [&first, &second, &second] {
         step(&mut world, 1, id, finish(job, Outcome::Copied)).unwrap();
     }
 
-    assert!(keep(&mut world, &first, job).is_err());
+    assert!(keep(&mut world, &first, job, Loss::Name).is_err());
     assert!(world.state.pending_file(&second, job).unwrap().is_delivered);
     assert_eq!(jobs(&world, &second, Queue::Call, Pending).len(), 1);
 
@@ -109,7 +139,7 @@ fn a_run_gives_no_file_a_second_job_and_a_removed_automation_leaves_no_row() {
     let (mut world, session, id) = running(moves());
     let failed = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
     step(&mut world, 1, &id, finish(failed, Outcome::Failed)).unwrap();
-    let files = vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/b", 2)];
+    let files = vec![(arrival(session, None, "/in/a", 1), None), (arrival(session, None, "/in/b", 2), None)];
 
     for _ in 0..2 {
         world.run(command(&id, AutomationStep::QueueFiles(files.clone()))).unwrap();

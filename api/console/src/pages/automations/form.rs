@@ -12,8 +12,8 @@ use super::pickers::Pickers;
 use crate::confirm::Question;
 use crate::context::Context;
 use crate::failure;
-use crate::pages::user_form::stays_open;
 use crate::fields::{Fields, Parse};
+use crate::pages::user_form::stays_open;
 use crate::reply::{Outcome, Page, Reply};
 use crate::ui::{self, Form};
 

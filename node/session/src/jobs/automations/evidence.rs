@@ -5,13 +5,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use flotilla_archive::{ChainedEvent, EventFilter, Gap, History, Numbers, Search};
-use flotilla_model::event::EventKind;
+use flotilla_model::event::{Detail, EventKind};
 use flotilla_model::{
-    AutomationSpec, Deadline, FileEvent, FileVerb, Outcome, OutcomeReport, State, User, WallTime, file_of,
+    AutomationSpec, Deadline, FileEvent, FileVerb, Outcome, OutcomeReport, State, User, WallTime, file_of, version_in,
 };
 
 use super::deadline::{describe, window};
-use crate::events::file_trail::{is_own_change, trace_back};
+use crate::events::file_trail::{earlier_paths, is_failed_upload, is_own_change, last_change};
 
 const MINUTE_MS: u64 = 60_000;
 /// A file does not count if its user takes it back within this time, and nobody has fetched it.
@@ -30,6 +30,8 @@ pub struct Arrival {
     pub path: Vec<u8>,
     /// The file's path before the rename that has brought it.
     source: Option<Vec<u8>>,
+    /// Whether its upload has written only a part of the file.
+    is_partial: bool,
 }
 
 /// An arrival that its user may still take back.
@@ -38,6 +40,7 @@ struct Unsettled {
     /// The file's present path.
     path: Vec<u8>,
     is_fetched: bool,
+    is_empty: bool,
 }
 
 /// What the history knows of one user's arrivals in a period.
@@ -116,38 +119,44 @@ impl<'a> Evidence<'a> {
             let cause = format!("node {} stopped during a session of the user (event {})", session.node, event.number);
             self.doubts.push((since.0..event.wall.0 + 1, cause));
         }
-        let Some(file) = event.job_file().filter(|_| is_own_change(event, self.user)) else { return };
-
+        let Some(file) = event.job_file() else { return };
         self.settle(event.wall.0);
+
+        if is_failed_upload(event) {
+            // The empty file has only reserved its name.
+            self.unsettled.retain(|unsettled| !unsettled.is_empty || unsettled.path != file.path);
+        }
+        if !is_own_change(event, self.user) {
+            return;
+        }
         self.follow_unsettled(file);
 
         let matches = self.state.mismatch(self.spec, file, &event.details).is_none();
         if matches && !self.spec.has_seen_source_of(file, false) {
             let path = file_of(file).to_vec();
             let source = (file.verb == FileVerb::Rename).then(|| file.path.clone());
-            let arrival = Arrival { number: event.number, at_ms: event.wall.0, path: path.clone(), source };
-            self.unsettled.push_back(Unsettled { arrival, path, is_fetched: false });
+            let is_partial = event.details.contains(&Detail::Partial);
+            let arrival = Arrival { number: event.number, at_ms: event.wall.0, path: path.clone(), source, is_partial };
+            self.unsettled.push_back(Unsettled { arrival, path, is_fetched: false, is_empty: is_empty(event) });
         }
     }
 
     /// Applies a download, a removal or a rename to the arrivals that are not settled.
     fn follow_unsettled(&mut self, file: &FileEvent) {
-        let stays_matching = file.verb == FileVerb::Rename
-            && self.spec.path_mismatch(&file.target, self.state.feature_level()).is_none();
+        let (spec, level) = (self.spec, self.state.feature_level());
 
         self.unsettled.retain_mut(|unsettled| {
-            if unsettled.path != file.path || unsettled.is_fetched {
-                return true;
-            }
+            // A rename may concern a folder above the file.
+            let below = unsettled.path.strip_prefix(&file.path[..]).filter(|_| !unsettled.is_fetched);
+            let Some(below) = below.filter(|below| below.is_empty() || below.starts_with(b"/")) else { return true };
 
             if file.verb == FileVerb::Download || file.protocol().is_job() {
                 unsettled.is_fetched = true;
-            } else if stays_matching {
-                unsettled.path.clone_from(&file.target);
-            } else if matches!(file.verb, FileVerb::Delete | FileVerb::Rename) {
-                return false;
+            } else if file.verb == FileVerb::Rename {
+                unsettled.path = [&file.target, below].concat();
+                return spec.path_mismatch(&unsettled.path, level).is_none();
             }
-            true
+            unsettled.is_fetched || file.verb != FileVerb::Delete
         });
     }
 
@@ -190,14 +199,20 @@ impl<'a> Evidence<'a> {
         None
     }
 
-    /// Returns whether the file has had no matching name before.
+    /// Returns whether the file has had no matching name before. The rest of a failed upload is new, but an edit is not.
     async fn is_new(&self, arrival: &Arrival) -> bool {
-        let Some(source) = &arrival.source else { return true };
-        let trail = trace_back(self.history, self.state, self.user, source, arrival.number).await;
+        if arrival.is_partial {
+            let last = last_change(self.history, self.state, self.user, &arrival.path, arrival.number).await;
+            let has_left_file = |event: &ChainedEvent| {
+                let file = event.job_file().filter(|file| file.verb != FileVerb::Delete);
+                !is_failed_upload(event) && !is_empty(event) && file.is_some_and(|file| file_of(file) == arrival.path)
+            };
+            return !last.as_ref().is_some_and(has_left_file);
+        }
 
-        let level = self.state.feature_level();
-        let mut files = trail.iter().filter_map(|event| event.job_file());
-        !files.any(|file| self.spec.path_mismatch(file_of(file), level).is_none())
+        let Some(source) = &arrival.source else { return true };
+        let paths = earlier_paths(self.history, self.state, self.user, source, arrival.number).await;
+        !paths.iter().any(|path| self.spec.path_mismatch(path, self.state.feature_level()).is_none())
     }
 
     /// Returns the file that meets the deadline `due`. One that was late for the last deadline does not.
@@ -227,4 +242,8 @@ impl<'a> Evidence<'a> {
             None => OutcomeReport { outcome: Outcome::Missing, ..report },
         }
     }
+}
+
+fn is_empty(event: &ChainedEvent) -> bool {
+    version_in(&event.details).is_some_and(|version| version.size == 0)
 }

@@ -1,17 +1,19 @@
 //! Finds a user's files that match an automation and have no job, for `automation run` and after a node's death.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use flotilla_model::command::FileReport;
 use flotilla_model::event::Detail;
 use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
-    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, JobState, Mount, Queue, Root, SessionId, State, User,
+    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, JobState, Mount, Queue, Root, SessionId, State,
+    User, folder_key,
 };
-use flotilla_vfs::{FileStat, NoGuard, VfsResult, split_side_name};
+use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
 use super::user_folder::UserFolder;
-use crate::events::file_trail::FolderTrail;
+use crate::events::file_trail::{FolderTrail, periods_in_doubt};
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
 use crate::session::announcements::can_list;
@@ -28,6 +30,8 @@ pub struct ExistingFile {
     pub standing: Standing,
     /// Whether an event has recorded this very file.
     pub is_recorded: bool,
+    /// Its place among the waiting jobs of its folder, unless it goes last.
+    pub rank: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,6 +43,8 @@ pub enum Standing {
     Delivered,
     /// Its last upload has failed, and has left it as it is.
     Unfinished,
+    /// A node has died while the user may have been writing it in place.
+    InDoubt,
     /// Other selected users see it too, and the history does not show that this user has sent it.
     Shared,
     /// It is an earlier version under its side name, and its job is lost.
@@ -59,22 +65,29 @@ impl Core {
         let state = self.services.cluster.state();
         let spec = &automation.spec;
 
+        let mut targets = Vec::from_iter(state.targets_of(user, automation).into_iter().map(|place| place.root));
         let mut found = Vec::new();
         let mut is_cut_short = false;
-        for (mount, top) in folders_below(user, &spec.path) {
+        for (at, (mount, top)) in folders_below(user, &spec.path).into_iter().enumerate() {
             let Some(folder) = UserFolder::open(&self.services, user, mount).await? else { continue };
+            if at == 0 {
+                // A target around the filter's folder holds new files too.
+                targets.retain(|root| !holds(root, &folder.location, &top));
+            }
+
             let is_wanted = |path: &VPath| {
                 let shown = folder.client_path(path);
                 let is_covered = user.rules.mount_of(&shown).map(|(covering, _)| covering) != mount;
                 let former = former_path(path).filter(|_| pending_files_at(&state, &folder.location, path).is_empty());
                 let meant = former.map_or_else(|| shown.clone(), |former| folder.client_path(&former));
                 let matches = spec.path_mismatch(&meant, ORDERED_JOBS).is_none();
-                let is_delivered = spec.is_in_own_target(&user.username, &shown);
+                let is_delivered = spec.is_in_own_target(&user.username, &shown)
+                    || targets.iter().any(|root| holds(root, &folder.location, path));
                 let job = job_at(&state, automation, &folder, path);
                 matches && !is_covered && !is_delivered && job != Some(JobState::Pending)
             };
 
-            let searched = find_files(&folder.root, &top, &NoGuard::shared(), &is_wanted).await?;
+            let searched = find_files(&folder.root, &top, &|within| folder.guard(within), &is_wanted).await?;
             is_cut_short |= searched.is_cut_short;
             found.push((folder, searched.files));
         }
@@ -83,6 +96,12 @@ impl Core {
         }
 
         let trail = FolderTrail::read(&self.services.history(), &state, user, spec.path.as_bytes()).await;
+        let doubts = match self.services.config.in_place {
+            true => periods_in_doubt(&self.services.history(), &state, user).await,
+            false => Vec::new(),
+        };
+        let waiting = waiting_jobs(&state, automation, user);
+
         let mut ranked = Vec::new();
         for (folder, files) in &found {
             let shared = shared_roots(&state, automation, user, &folder.location);
@@ -105,16 +124,21 @@ impl Core {
                     Standing::SetAside
                 } else if trail.is_unfinished(&shown, file) {
                     Standing::Unfinished
-                } else if spec.move_to.is_none() && trail.was_delivered(&automation.name, file) {
+                } else if !is_recorded && doubts.iter().any(|seconds| seconds.contains(&file.ctime.0)) {
+                    Standing::InDoubt
+                } else if spec.move_to.is_none() && trail.was_delivered(&automation.name, &shown, file) {
                     Standing::Delivered
                 } else {
                     Standing::Undelivered
                 };
 
                 // A file without an event has come after the backup of a restored cluster, or from another program.
-                let rank = (arrival.filter(|_| is_recorded).unwrap_or(u64::MAX), file.ctime, shown.clone());
+                let arrival = arrival.filter(|_| is_recorded);
+                let rank = arrival.or_else(|| rank_by_time(&waiting, &shown, file));
+                let order = (rank.unwrap_or(u64::MAX), file.ctime, shown.clone());
+
                 let report = self.report_of(user, folder, shown, file);
-                ranked.push((rank, ExistingFile { report, standing, is_recorded }));
+                ranked.push((order, ExistingFile { report, standing, is_recorded, rank }));
             }
         }
 
@@ -158,6 +182,27 @@ fn folders_below<'a>(user: &'a User, folder: &str) -> Vec<(Option<&'a Mount>, VP
     folders
 }
 
+/// The waiting jobs of a user by their folders. Each has the wall time of its arrival in ms, and its rank.
+type WaitingJobs = HashMap<u64, Vec<(i64, u64)>>;
+
+fn waiting_jobs(state: &State, automation: &Automation, user: &User) -> WaitingJobs {
+    let now_ms = wall_time().0;
+    let mut jobs = WaitingJobs::new();
+
+    for file in state.pending_files_of(&automation.id()).filter(|file| file.username == user.username) {
+        let age_ms = state.time().0.saturating_sub(file.queued_at.0);
+        jobs.entry(file.folder).or_default().push((now_ms.saturating_sub(age_ms).cast_signed(), file.rank));
+    }
+    jobs
+}
+
+/// Returns a rank before the waiting jobs that have arrived after a file without an event.
+fn rank_by_time(waiting: &WaitingJobs, path: &[u8], file: &FileStat) -> Option<u64> {
+    let changed_ms = file.ctime.0.saturating_mul(1_000).saturating_add(i64::from(file.ctime.1 / 1_000_000));
+    let later = waiting.get(&folder_key(path))?.iter().filter(|(arrived_ms, _)| *arrived_ms >= changed_ms);
+    later.map(|(_, rank)| rank.saturating_sub(1)).min()
+}
+
 fn former_path(side: &VPath) -> Option<VPath> {
     split_side_name(side.name()).map(|(_, name)| side.parent().join(name))
 }
@@ -191,5 +236,5 @@ fn shared_roots(state: &State, automation: &Automation, user: &User, location: &
 /// Returns whether `root` holds the file at `path` in `location`.
 fn holds(root: &Root, location: &Root, path: &VPath) -> bool {
     let place = VPath::from_storage(location.path().into()).join(path.as_bytes());
-    path_below(root.path().as_bytes(), place.as_bytes(), false).is_some()
+    root.storage == location.storage && path_below(root.path().as_bytes(), place.as_bytes(), false).is_some()
 }

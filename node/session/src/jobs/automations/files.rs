@@ -213,7 +213,7 @@ async fn resolve_doubt(run: &Run, automation: &Automation, user: Option<&User>) 
     // Only a move takes its files away. Any other automation has had a job for each file with an event.
     let lacks_job = |file: &&ExistingFile| match file.standing {
         Standing::Undelivered | Standing::Shared => !file.is_recorded || automation.spec.move_to.is_some(),
-        Standing::SetAside => true,
+        Standing::SetAside | Standing::InDoubt => true,
         Standing::GivenUp | Standing::Delivered | Standing::Unfinished => false,
     };
     let left = Vec::from_iter(found.files.iter().filter(lacks_job));
@@ -224,7 +224,8 @@ async fn resolve_doubt(run: &Run, automation: &Automation, user: Option<&User>) 
         Standing::Shared => String::new(),
         _ => format!(", such as {}", text::path(&newest.report.event.path)),
     };
-    Some(format!("{DOUBT}, and files have no job: {}{named}; see `automation run --dry-run`", left.len()))
+    let advice = "check that they are complete, and see `automation run --dry-run`";
+    Some(format!("{DOUBT}, and files have no job: {}{named}; {advice}", left.len()))
 }
 
 /// Returns whether the file of a failed job may still be there.
@@ -238,16 +239,19 @@ pub(super) async fn still_stands(run: &Run, job: u64) -> bool {
     if run.check_user(automation, &event).is_err() {
         return false;
     }
-    let Some(path) = event.job_file().map(file_of).filter(|_| file.kept_as.is_none()) else { return true };
+    let Some(path) = event.job_file().map(file_of).filter(|_| file.is_at_name()) else { return true };
 
     let look = async {
         let (mount, within) = user.rules.mount_of(path).unzip();
         let folder = UserFolder::open(&run.core.services, user, mount).await?.ok_or(VfsError::NotFound)?;
         let within = VPath::parse(within.unwrap_or(path)).map_err(|_| VfsError::NotFound)?;
-        VfsResult::Ok(folder.root.stat(within.as_bytes(), false, &NoGuard::shared()).await?.size)
+        VfsResult::Ok(folder.root.stat(within.as_bytes(), false, &NoGuard::shared()).await?)
     };
     match timeout(SEARCH_TIMEOUT, look).await {
-        Ok(Ok(size)) => size == file.version.size,
+        Ok(Ok(found)) => {
+            let is_other_file = file.version.birth_ns != 0 && found.inode.birth_ns != file.version.birth_ns;
+            found.size == file.version.size && !is_other_file
+        }
         Ok(Err(VfsError::NotFound | VfsError::NotDirectory)) => false,
         Ok(Err(_)) | Err(_) => true,
     }

@@ -49,6 +49,8 @@ impl Delay {
 #[derive(Debug)]
 pub(super) struct Job {
     pub line: Line,
+    /// Its place in the line.
+    pub rank: u64,
     /// The end of the automation's wait.
     due: Instant,
     /// The time since which no earlier job stands before it.
@@ -109,7 +111,8 @@ impl Job {
 #[derive(Debug, Default)]
 pub(super) struct Order {
     jobs: BTreeMap<u64, Job>,
-    lines: BTreeMap<Line, BTreeSet<u64>>,
+    /// The rank and the number of each line's jobs.
+    lines: BTreeMap<Line, BTreeSet<(u64, u64)>>,
 }
 
 impl Order {
@@ -130,10 +133,11 @@ impl Order {
     }
 
     /// Adds a job that is due after `wait`.
-    pub fn add(&mut self, number: u64, line: Line, wait: Duration) {
+    pub fn add(&mut self, (rank, number): (u64, u64), line: Line, wait: Duration) {
         let now = Instant::now();
         let job = Job {
             line: line.clone(),
+            rank,
             due: now + wait,
             first_since: None,
             retry_at: now,
@@ -145,14 +149,14 @@ impl Order {
         };
 
         self.jobs.insert(number, job);
-        self.lines.entry(line).or_default().insert(number);
+        self.lines.entry(line).or_default().insert((rank, number));
     }
 
     pub fn remove(&mut self, number: u64) {
-        let Some(Job { line, .. }) = self.jobs.remove(&number) else { return };
+        let Some(Job { line, rank, .. }) = self.jobs.remove(&number) else { return };
         let Some(members) = self.lines.get_mut(&line) else { return };
 
-        members.remove(&number);
+        members.remove(&(rank, number));
         if members.is_empty() {
             self.lines.remove(&line);
         }
@@ -169,7 +173,7 @@ impl Order {
     /// Returns the jobs of a line before which none stands. `review` updates each of them from the state first.
     pub fn front(&mut self, line: &Line, mut review: impl FnMut(u64, &mut Job)) -> Vec<u64> {
         let mut front = Vec::new();
-        for number in self.lines.get(line).into_iter().flatten() {
+        for (_, number) in self.lines.get(line).into_iter().flatten() {
             let Some(job) = self.jobs.get_mut(number) else { continue };
             job.first_since.get_or_insert_with(Instant::now);
             review(*number, job);
@@ -192,7 +196,7 @@ mod tests {
     fn three_jobs() -> Order {
         let mut order = Order::default();
         for job in 1..=3 {
-            order.add(job, LINE, Duration::ZERO);
+            order.add((job, job), LINE, Duration::ZERO);
         }
         order
     }
@@ -205,7 +209,7 @@ mod tests {
     async fn a_failing_job_holds_its_line_and_no_other() {
         let mut order = three_jobs();
         let other = Line { folder: 2, ..LINE };
-        order.add(4, other.clone(), Duration::ZERO);
+        order.add((4, 4), other.clone(), Duration::ZERO);
 
         delay(&mut order, 1, Cause::Failure);
 

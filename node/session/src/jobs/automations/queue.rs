@@ -8,7 +8,7 @@ use std::time::Duration;
 use flotilla_archive::ChainedEvent;
 use flotilla_model::command::QueueStep;
 use flotilla_model::{
-    Automation, Event, JobState, LogIndex, Outcome, OutcomeReport, Queue, State, Username, folder_key,
+    Automation, Event, JobState, LogIndex, Outcome, OutcomeReport, PendingFile, Queue, State, Username, folder_key,
 };
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -70,8 +70,8 @@ struct Runner<'a, W> {
     revision: LogIndex,
     ready: VecDeque<u64>,
     running: BTreeMap<u64, Option<Username>>,
-    /// The oldest failed job of each line whose file still stands.
-    holders: BTreeMap<Line, u64>,
+    /// The rank and the number of each line's first failed job whose file still stands.
+    holders: BTreeMap<Line, (u64, u64)>,
     holders_checked: BTreeMap<u64, Instant>,
     /// The jobs for which a report or a check runs.
     chores: BTreeSet<u64>,
@@ -162,9 +162,9 @@ impl<W: Worker> Runner<'_, W> {
                 continue;
             } else if let Some(file) = file {
                 let line = Line { username: Some(file.username.clone()), folder: file.folder };
-                self.order.add(job, line, Duration::from_millis(state.wait_left_ms(file)));
+                self.order.add((file.rank, job), line, Duration::from_millis(state.wait_left_ms(file)));
             } else if let Some(event) = event {
-                self.order.add(job, line_of(event), self.run.wait_for(automation, event));
+                self.order.add((job, job), line_of(event), self.run.wait_for(automation, event));
             }
         }
 
@@ -186,21 +186,33 @@ impl<W: Worker> Runner<'_, W> {
 
         for job in state.jobs(&self.run.id, Queue::Files, JobState::GivenUp) {
             if let Some(file) = state.pending_file(&self.run.id, job) {
-                let line = Line { username: Some(file.username.clone()), folder: file.folder };
-                self.holders.entry(line).or_insert(job);
+                self.add_holder(file);
             }
         }
         self.holders_checked.retain(|_, checked| checked.elapsed() < HOLDER_INTERVAL);
     }
 
+    fn add_holder(&mut self, file: &PendingFile) {
+        let line = Line { username: Some(file.username.clone()), folder: file.folder };
+        let first = self.holders.entry(line).or_insert((file.rank, file.job));
+        *first = (file.rank, file.job).min(*first);
+    }
+
     /// Looks at the first jobs of a line, and returns those that may start.
     fn review(&mut self, state: &State, line: &Line) -> Vec<u64> {
         let run = self.run;
-        let holder = self.holders.get(line).copied();
+        let first_failed = self.holders.get(line).copied();
+        let holder_of = |job| first_failed.filter(|failed| *failed < state.rank_of(&run.id, job)).map(|(_, job)| job);
+        let running = &self.running;
+
         let front = self.order.front(line, |number, job| {
-            job.obstacle = match holder {
-                Some(failed) if failed < number => Some(held_by(failed)),
-                _ => run.obstacle(state, number),
+            let begun_job = state.pending_file(&run.id, number).and_then(|file| file.begun_job);
+            job.obstacle = match holder_of(number) {
+                Some(failed) => Some(held_by(failed)),
+                None if begun_job.is_some_and(|earlier| running.contains_key(&earlier)) => {
+                    Some(Delay { cause: Cause::OtherJob, reason: "the file is being copied under its old name".into() })
+                }
+                None => run.obstacle(state, number),
             };
 
             // A report can be refused, so time alone ends a writer's hold too.
@@ -208,7 +220,7 @@ impl<W: Worker> Runner<'_, W> {
             job.is_overdue = is_reported || job.time_at_front() >= 2 * run.stuck_time();
         });
 
-        if let Some(failed) = holder.filter(|failed| front.iter().any(|job| job > failed)) {
+        if let Some(failed) = front.iter().find_map(|job| holder_of(*job)) {
             self.check_holder(failed);
         }
 
@@ -224,7 +236,7 @@ impl<W: Worker> Runner<'_, W> {
             if let Some(delay) = writer.filter(|_| has_expired && run.queue == Queue::Files) {
                 self.start_chore(number, give_up::<W>(run, number, delay).boxed());
             } else if let Some(reason) = stuck_reason(run, state, number, job) {
-                self.start_chore(number, run.report_stuck(number, reason, holder).boxed());
+                self.start_chore(number, run.report_stuck(number, reason, holder_of(number)).boxed());
             }
         }
         ready
@@ -276,10 +288,11 @@ impl<W: Worker> Runner<'_, W> {
                 let Some((automation, _)) = self.run.current() else { return };
 
                 for event in events {
-                    self.order.add(event.number, line_of(&event), self.run.wait_for(&automation, &event));
+                    let wait = self.run.wait_for(&automation, &event);
+                    self.order.add((event.number, event.number), line_of(&event), wait);
                 }
                 for job in missing {
-                    self.order.add(job, Line { username: None, folder: job }, Duration::ZERO);
+                    self.order.add((job, job), Line { username: None, folder: job }, Duration::ZERO);
                 }
             }
         }
@@ -305,9 +318,20 @@ impl<W: Worker> Runner<'_, W> {
             _ => self.order.remove(number),
         }
 
-        if file.is_some() && state.has_job(&self.run.id, Queue::Files, JobState::GivenUp, number) {
-            let oldest = self.holders.entry(line.clone()).or_insert(number);
-            *oldest = number.min(*oldest);
+        if let Some(file) = file.filter(|_| state.has_job(&self.run.id, Queue::Files, JobState::GivenUp, number)) {
+            self.add_holder(file);
+        }
+
+        // The job's successor may not be in the line yet.
+        if self.order.get(number).is_none()
+            && let Some((automation, _)) = self.run.current()
+        {
+            let later = state.jobs(&self.run.id, self.run.queue, JobState::Pending).rev();
+            let mut new = Vec::from_iter(later.take(MAX_LOADED).take_while(|job| self.order.get(*job).is_none()));
+            new.reverse();
+            if new.len() < MAX_LOADED {
+                self.add_jobs(&state, &automation, &new);
+            }
         }
         let ready = self.review(&state, &line);
         self.ready.extend(ready);

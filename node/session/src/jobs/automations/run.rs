@@ -196,7 +196,7 @@ impl Run {
         };
         let mut report = event.filter(is_known).map(|event| about(&event)).unwrap_or_default();
 
-        if let Some(failed) = holder.filter(|failed| *failed < job)
+        if let Some(failed) = holder
             && let Some(event) = self.event(failed).await.filter(is_known)
         {
             reason += &format!(" (its file is {})", text::path(&about(&event).path));

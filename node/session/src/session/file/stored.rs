@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use flotilla_model::Loss;
 use flotilla_vfs::{File, NoGuard, SetStat, VfsError};
 use parking_lot::Mutex;
 
@@ -99,6 +100,9 @@ impl StoredFile {
         let length = data.len() as u64;
 
         if length > 0 {
+            if let Position::At(offset) = position {
+                mount.keep_before_edit(change, &self.path(), offset, Loss::Edit).await?;
+            }
             inode.count_change();
         }
 
@@ -130,6 +134,7 @@ impl StoredFile {
     }
 
     pub async fn resize(&self, mount: &Mount, change: &Change<'_>, size: u64) -> Result<(), FileError> {
+        mount.keep_before_edit(change, &self.path(), size, Loss::Content).await?;
         self.has_changed.store(true, Ordering::Release);
         resize(mount, change, self.file.writable(change), self.writable_inode()?, size).await?;
         self.check_not_replaced(mount, change).await

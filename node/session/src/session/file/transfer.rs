@@ -256,8 +256,15 @@ impl Transfer {
             && let Some(found) = self.stored_stat(file).await
         {
             event.size = found.size;
-            *mount.last_uploaded.lock() = Some(path.clone());
-            details.extend(mount.version_of(&found, !self.is_edit() && self.size.is_none_or(|size| size == 0)));
+            mount.note_uploaded(path);
+
+            let is_new = !self.is_edit() && self.size.is_none_or(|size| size == 0);
+            let version = mount.version_of(&found, is_new);
+            let knows_parts = mount.session.state().feature_level() >= flotilla_model::level::ORDERED_JOBS;
+            let is_partial = version.is_some() && knows_parts && !is_new && logged.size < found.size;
+            details.extend(version);
+            details.extend(is_partial.then_some(Detail::Partial));
+
             let is_readable = mount.session.state().feature_level() >= flotilla_model::level::PORTAL;
             details.extend(self.checksum.get().copied().filter(|_| is_readable).map(Detail::Sha256));
         }

@@ -55,10 +55,8 @@ impl PublishTarget<'_> {
         };
 
         let is_needed = match self {
-            PublishTarget::Path(path) => !mount.jobs_that_need(path, &found).is_empty(),
-            PublishTarget::Staged(staged) => {
-                !mount.jobs_that_need(&VPath::from_storage(staged.target().1), &found).is_empty()
-            }
+            PublishTarget::Path(path) => mount.must_keep(path, &found),
+            PublishTarget::Staged(staged) => mount.must_keep(&VPath::from_storage(staged.target().1), &found),
             PublishTarget::Source(_) | PublishTarget::Nothing => false,
         };
         (found.kind == FileKind::File && found.links == 1 && !is_needed)

@@ -22,11 +22,11 @@ pub(crate) struct FoundFiles {
 }
 
 /// Returns the regular files that `is_wanted` takes. Their listed attributes may lack the inode, but those in the
-/// result have it. The search follows no symlink below `top`.
+/// result have it. The search follows no symlink below `top`. `guard_for` gives the guard for a folder.
 pub(crate) async fn find_files(
     root: &ReadOnly<dyn Root>,
     top: &VPath,
-    guard: &GuardRef,
+    guard_for: &(dyn Fn(&VPath) -> GuardRef + Sync),
     is_wanted: &(dyn Fn(&VPath) -> bool + Sync),
 ) -> VfsResult<FoundFiles> {
     let mut found = FoundFiles::default();
@@ -34,6 +34,7 @@ pub(crate) async fn find_files(
     let mut seen = 0;
 
     while let Some((folder, depth)) = folders.pop() {
+        let guard = &guard_for(&folder);
         let mut listing = match root.open_dir(folder.as_bytes(), guard).await {
             Err(VfsError::NotFound | VfsError::NotDirectory) => continue,
             opened => opened?,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::command::{AutomationCommand, AutomationStep, FileStep};
-use flotilla_model::{Command, FilePlace, PendingFile, Rewrite, Root, State};
+use flotilla_model::{Command, FilePlace, Loss, PendingFile, Rewrite, Root, State};
 use flotilla_vfs::{FileStat, InodeName, split_side_name};
 use futures::future::join_all;
 
@@ -29,17 +29,22 @@ impl Mount {
     /// Returns whether `path` is the side name of a version that is kept for a job. No client sees or changes it.
     pub(crate) fn is_kept_name(&self, path: &VPath) -> bool {
         let Some((mark, _)) = split_side_name(path.name()) else { return false };
-        !self.session.is_automation && self.pending_files(path).iter().any(|file| file.side_mark() == mark)
+        !self.session.is_automation && self.session.state().is_side_mark_in_use(mark)
     }
 
-    /// Returns the jobs that would lose their file if the one at `path` were replaced now.
+    /// Returns whether the file at `path` would have to be kept if it were replaced now.
+    pub(crate) fn must_keep(&self, path: &VPath, stored: &FileStat) -> bool {
+        self.jobs_that_need(path, stored).iter().any(|file| file.kept_as.is_none())
+    }
+
+    /// Returns the jobs whose file is the one at `path`.
     pub(crate) fn jobs_that_need(&self, path: &VPath, stored: &FileStat) -> Vec<Arc<PendingFile>> {
         let state = self.session.state();
         let mut files = self.pending_files(path);
         files.retain(|file| {
             let inode = InodeName { inode: file.version.inode, birth_ns: file.version.birth_ns };
-            let is_stored = (inode, file.version.size) == (stored.inode, stored.size);
-            is_stored && file.kept_as.is_none() && state.is_to_be_delivered(file) && !state.is_placeholder(file)
+            let is_stored = inode == stored.inode && (file.version.size == stored.size || file.loss == Loss::Edit);
+            is_stored && file.is_at_name() && state.is_to_be_delivered(file) && !state.is_placeholder(file)
         });
         files
     }
@@ -47,7 +52,7 @@ impl Mount {
     /// Makes the jobs of the file at `path` wait until [`Self::end_rewrite`].
     pub(crate) async fn begin_rewrite(&self, path: &VPath) -> Result<(), FileError> {
         let mut files = self.pending_files(path);
-        files.retain(|file| file.kept_as.is_none() && self.is_same_place(file, path));
+        files.retain(|file| file.is_at_name() && self.is_same_place(file, path));
         self.log_file_step(&files, FileStep::BeginWrite(self.session.id)).await.map(drop)
     }
 

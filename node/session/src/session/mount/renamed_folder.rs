@@ -7,7 +7,7 @@ use flotilla_archive::History;
 use flotilla_model::command::FileReport;
 use flotilla_model::event::Detail;
 use flotilla_model::level::ORDERED_JOBS;
-use flotilla_model::{Automation, FileEvent, FilePlace, State, Trigger};
+use flotilla_model::{Automation, FileEvent, FilePlace, FileStatus, State, Trigger};
 use tokio::time::Instant;
 
 use super::Mount;
@@ -42,7 +42,7 @@ impl Mount {
         }
 
         let is_wanted = |path: &VPath| may_announce || arrives(&state, &automations, &self.renamed(rename, path));
-        let searched = find_files(&self.root, to, &self.session.lease_guard(), &is_wanted).await;
+        let searched = find_files(&self.root, to, &|_| self.session.lease_guard(), &is_wanted).await;
         let problem = match &searched {
             Ok(found) if found.is_cut_short => Some(format!("it has over {MAX_FOUND_FILES} files, or is too large")),
             Ok(_) => None,
@@ -50,6 +50,7 @@ impl Mount {
         };
         let FoundFiles { mut files, .. } = searched.unwrap_or_default();
 
+        let mut reports = Vec::new();
         if !files.is_empty() {
             // The uploads may still wait in the journal.
             self.session.await_own_events().await?;
@@ -57,13 +58,19 @@ impl Mount {
                 History { deadline: Some(Instant::now() + HISTORY_TIMEOUT), ..self.session.services.history() };
             let trail = FolderTrail::read(&history, &self.session.state(), &user, &rename.path).await;
 
-            files.retain(|(path, file)| !trail.is_unfinished(&self.renamed(rename, path).path, file));
+            // `automation run` must know an unfinished file under its new name too.
+            let is_unfinished = |(path, file): &mut (_, _)| trail.is_unfinished(&self.renamed(rename, path).path, file);
+            for (path, file) in files.extract_if(.., is_unfinished) {
+                let event = FileEvent { status: FileStatus::Failed, size: file.size, ..self.renamed(rename, &path) };
+                let details = vec![Detail::FoundFor(None), Detail::Version(version_of(&file, false))];
+                reports.push(FileReport { event, details, owes_action: false });
+            }
+
             files.sort_by_cached_key(|(path, file)| {
                 (trail.arrival_at(&self.renamed(rename, path).path), file.ctime, path.as_bytes().to_vec())
             });
         }
 
-        let mut reports = Vec::new();
         for (path, file) in files.iter().filter(|(_, file)| !self.open_stored.is_unreported(file.inode)) {
             let event = FileEvent { size: file.size, ..self.renamed(rename, path) };
             let details = vec![Detail::FoundFor(None), Detail::Version(version_of(file, false))];

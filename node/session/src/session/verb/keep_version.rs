@@ -3,11 +3,12 @@
 //! The version gets a second, hidden name in its folder. The file never loses its own name before the replacement takes
 //! it, so nothing must be undone after a failure. The job removes the second name.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flotilla_model::command::FileStep;
-use flotilla_model::{Permission, final_name};
+use flotilla_model::{Loss, PendingFile, Permission, final_name, is_temporary};
 use flotilla_vfs::{Durability, FileStat, InodeName, VfsError};
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -20,15 +21,7 @@ use crate::session::mount::{Change, Mount, side_path};
 use crate::{FileError, VPath};
 
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// What is about to happen to a stored file.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Loss {
-    /// Another file takes its name.
-    Name,
-    /// Its bytes are changed in place.
-    Content,
-}
+const MAX_REMEMBERED_UPLOADS: usize = 64;
 
 impl Mount {
     /// Keeps the file at `path` if a job needs it. Fails if it cannot be kept, for example without room in the quota.
@@ -46,17 +39,19 @@ impl Mount {
             }
             let Some(stored) = self.stored_at(work, path, false).await? else { return Ok(()) };
             let jobs = self.jobs_that_need(path, &stored);
-            let Some(first) = jobs.first() else { return Ok(()) };
+            let is_logged = |file: &Arc<PendingFile>| file.kept_as.is_some() && file.loss == loss;
+            let Some(first) = jobs.iter().find(|file| !is_logged(file)) else { return Ok(()) };
 
             let change = self.begin_change(work).await?;
             let side = side_path(path, first.side_mark());
-            let InodeName { inode, birth_ns } = match self.add_name(&change, path, &side, &stored, loss).await {
+            let size = first.version.size;
+            let InodeName { inode, birth_ns } = match self.add_name(&change, path, &side, (&stored, size), loss).await {
                 // A job has just taken the file.
                 Err(FileError::NotFound) => return Ok(()),
                 added => added?,
             };
 
-            if self.log_file_step(&jobs, FileStep::Keep { inode, birth_ns }).await? {
+            if self.log_file_step(&jobs, FileStep::Keep { inode, birth_ns, loss }).await? {
                 return Ok(());
             }
             self.remove_kept(&change, &side).await
@@ -80,21 +75,60 @@ impl Mount {
         if self.can_link() || !allows(&self.user()?, &path.parent(), Permission::Overwrite) {
             return Ok(());
         }
-        self.keep_for_jobs(work, path, Loss::Name).await
+        self.keep_for_jobs(work, path, Loss::None).await
     }
 
-    /// Like [`Self::keep_for_jobs`], if the removal makes way for the session's last upload. WinSCP and lftp remove the
+    /// Like [`Self::keep_for_jobs`], before a write or a truncation in place that begins at `offset`.
+    pub(crate) async fn keep_before_edit(
+        &self,
+        work: &Work,
+        path: &VPath,
+        offset: u64,
+        loss: Loss,
+    ) -> Result<(), FileError> {
+        let is_at_risk = || {
+            let is_hit = |file: &Arc<PendingFile>| file.is_at_name() && file.loss != loss && offset < file.version.size;
+            let state = self.session.state();
+            self.pending_files(path).iter().any(|file| is_hit(file) && state.is_to_be_delivered(file))
+        };
+        if !is_at_risk() {
+            return Ok(());
+        }
+
+        // A client sends many writes at once, and only the first makes the copy.
+        let _alone = self.keeping.lock().await;
+        if is_at_risk() { self.keep_for_jobs(work, path, loss).await } else { Ok(()) }
+    }
+
+    /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP and lftp remove the
     /// old file before they rename the new one.
     pub(super) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let name = String::from_utf8_lossy(path.name()).to_lowercase();
-        let is_successor = |last: &VPath| {
-            last != path && last.parent() == path.parent() && final_name(&String::from_utf8_lossy(last.name())) == name
+        let is_successor = |last: &&VPath| {
+            *last != path && last.parent() == path.parent() && final_name(&String::from_utf8_lossy(last.name())) == name
         };
 
-        if !self.last_uploaded.lock().as_ref().is_some_and(is_successor) {
+        let successor = self.last_uploaded.lock().iter().rev().find(is_successor).cloned();
+        let Some(successor) = successor.filter(|_| !self.pending_files(path).is_empty()) else { return Ok(()) };
+
+        // A client that has renamed its upload already takes that file back.
+        if self.stored_at(work, &successor, false).await?.is_none() {
             return Ok(());
         }
         self.keep_for_jobs(work, path, Loss::Name).await
+    }
+
+    /// Remembers an upload that may replace another file by a rename.
+    pub(crate) fn note_uploaded(&self, path: &VPath) {
+        if !is_temporary(&String::from_utf8_lossy(path.name()).to_lowercase()) {
+            return;
+        }
+
+        let mut recent = self.last_uploaded.lock();
+        if recent.len() == MAX_REMEMBERED_UPLOADS {
+            recent.pop_front();
+        }
+        recent.push_back(path.clone());
     }
 
     /// Removes a kept version, and frees its quota.
@@ -113,13 +147,13 @@ impl Mount {
         !self.root.has_versions() && self.has_hard_links()
     }
 
-    /// Gives the file's content the name `side`, and returns the inode there.
+    /// Gives the file's content the name `side`, and returns the inode there. `size` is that of the version.
     async fn add_name(
         &self,
         change: &Change<'_>,
         path: &VPath,
         side: &VPath,
-        file: &FileStat,
+        (file, size): (&FileStat, u64),
         loss: Loss,
     ) -> Result<InodeName, FileError> {
         if self.stored_at(change, side, false).await?.is_none() {
@@ -130,7 +164,7 @@ impl Mount {
         }
 
         let kept = self.stored_at(change, side, false).await?.ok_or(FileError::NotFound)?;
-        if kept.size == file.size {
+        if kept.size == size {
             return Ok(kept.inode);
         }
         self.remove_kept(change, side).await?;

@@ -1,9 +1,8 @@
 //! Handles SETSTAT by path. A size is changed through an open file, so that growth is charged like a write.
 
-use flotilla_model::Permission;
+use flotilla_model::{Loss, Permission};
 use flotilla_vfs::{OpenHow, SetStat};
 
-use super::keep_version::Loss;
 use super::{attributes, version};
 use crate::files::FileError;
 use crate::files::path::VPath;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::job_sets::take;
-use super::{drop_job, enqueue, forget_progress, pending_files, resend};
+use super::{enqueue, forget_progress, pending_files, resend};
 use crate::JobState::{GivenUp, Pending};
 use crate::apply::{Scope, validate};
 use crate::command::{FileReport, MAX_BATCH};
@@ -46,14 +46,14 @@ pub(in crate::apply) fn file_found(scope: &mut Scope<'_>, only: Option<&Name>, r
 pub(super) fn queue_existing(
     scope: &mut Scope<'_>,
     automation: &Automation,
-    reports: &[FileReport],
+    reports: &[(FileReport, Option<u64>)],
 ) -> Result<(), Refusal> {
     if reports.len() > MAX_BATCH {
         return Err(validate::invalid("files", format_args!("more than {MAX_BATCH}")));
     }
 
     let id = automation.id();
-    for report in reports {
+    for (report, rank) in reports {
         let FileReport { event, details, .. } = report;
         let Some(version) = version_in(details) else { continue };
         if automation.spec.trigger != Trigger::Arrival
@@ -75,7 +75,9 @@ pub(super) fn queue_existing(
             None => {
                 let number = emit_found(scope, Some(&automation.name), report);
                 let queues = automation.spec.first_queues();
-                queue_file(scope, automation, &queues, Arrival { number, event, details, is_found: true }, version);
+                let arrival = Arrival { number, event, details, is_found: true };
+                let file = PendingFile { rank: rank.unwrap_or(number), ..new_row(scope, &id, arrival, version) };
+                queue_file(scope, automation, &queues, file);
             }
         }
     }
@@ -140,19 +142,21 @@ fn queue_event(scope: &mut Scope<'_>, automation: &Automation, arrival: Arrival<
 
 /// Queues an arrival in the place of the jobs that it supersedes.
 fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arrival<'_>, version: FileVersion) {
-    let Arrival { number, event, is_found, .. } = arrival;
+    let Arrival { number, event, details, is_found } = arrival;
     let id = automation.id();
+    let mut file = new_row(scope, &id, arrival, version);
     let mut queues = automation.spec.first_queues();
     let mut done = Delivered::default();
 
     if event.verb == FileVerb::Rename {
-        let is_renamed = |file: &Arc<PendingFile>| file.version.size == version.size;
-        match undelivered_file(scope.state, &id, event, &event.path).filter(is_renamed) {
+        match renamed_file(scope.state, &id, event, version) {
             Some(renamed) => {
                 let is_open = |queue: &Queue, state| scope.state.has_job(&id, *queue, state, renamed.job);
                 queues.retain(|queue| is_open(queue, Pending) || is_open(queue, GivenUp));
                 done.copy = scope.state.delivered(&id, renamed.job).copy;
-                drop_job(scope, &id, renamed.job);
+                file.rank = renamed.rank;
+                file.begun_job = if renamed.has_begun { Some(renamed.job) } else { renamed.begun_job };
+                pending_files::supersede(scope, &renamed);
             }
             None if automation.spec.has_seen_source_of(event, is_found) => return,
             None => {}
@@ -160,17 +164,31 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
     }
 
     if let Some(earlier) = undelivered_file(scope.state, &id, event, file_of(event)) {
-        let is_edit = event.verb == FileVerb::Upload && !version.is_new;
+        // A client that writes all bytes anew sends another file, even through a handle on the old one.
+        let is_rewritten = earlier.loss == Loss::Edit && !details.contains(&Detail::Partial);
+        let is_edit = event.verb == FileVerb::Upload && !version.is_new && !is_rewritten;
         if is_edit || scope.state.is_placeholder(&earlier) {
-            drop_job(scope, &id, earlier.job);
+            file.rank = file.rank.min(earlier.rank);
+            pending_files::supersede(scope, &earlier);
         }
     }
 
-    queue_file(scope, automation, &queues, arrival, version);
+    queue_file(scope, automation, &queues, file);
     if done.copy.is_some() {
         let mark = AutomationMark { id, subject: number.to_string(), value: MarkValue::Delivered(done) };
         scope.beside_budget(|scope| scope.put(mark));
     }
+}
+
+/// Returns the waiting file that a rename concerns. It may come back from a name that does not match.
+fn renamed_file(state: &State, id: &AutomationId, event: &FileEvent, version: FileVersion) -> Option<Arc<PendingFile>> {
+    let is_intact = |file: &Arc<PendingFile>| file.loss == Loss::None && file.version.size == version.size;
+    let has_inode = |file: &Arc<PendingFile>| {
+        version.birth_ns != 0 && (file.version.inode, file.version.birth_ns) == (version.inode, version.birth_ns)
+    };
+
+    let at_source = undelivered_file(state, id, event, &event.path).filter(is_intact);
+    at_source.or_else(|| undelivered_file(state, id, event, &event.target).filter(is_intact).filter(has_inode))
 }
 
 /// Returns the user's file at one of the event's paths, unless its job has stored it at the move's target.
@@ -180,39 +198,38 @@ fn undelivered_file(state: &State, id: &AutomationId, event: &FileEvent, path: &
     (file.username == event.username && !is_moved).then(|| Arc::clone(file))
 }
 
-fn queue_file(
-    scope: &mut Scope<'_>,
-    automation: &Automation,
-    queues: &[Queue],
-    Arrival { number, event, .. }: Arrival<'_>,
-    version: FileVersion,
-) {
-    let mut is_queued = false;
-    for queue in queues {
-        is_queued |= enqueue(scope, automation, *queue, number);
-    }
-
-    // Notices leave half of the rows to the files that are still to be delivered.
-    let most = if queues.contains(&Queue::Files) { MAX_PENDING_FILES } else { MAX_PENDING_FILES / 2 };
-    if !is_queued || scope.state.pending_file_count() >= most {
-        return;
-    }
-
-    let file = PendingFile {
-        id: automation.id(),
+fn new_row(scope: &Scope<'_>, id: &AutomationId, arrival: Arrival<'_>, version: FileVersion) -> PendingFile {
+    let Arrival { number, event, .. } = arrival;
+    PendingFile {
+        id: id.clone(),
         job: number,
         username: event.username.clone(),
         folder: folder_key(file_of(event)),
+        rank: number,
         place: FilePlace::in_event(event, file_of(event)),
         version,
         queued_at: scope.time,
         rewrite: Rewrite::None,
         is_placeholder: false,
         kept_as: None,
+        loss: Loss::None,
         has_begun: false,
+        begun_job: None,
         is_delivered: false,
-    };
-    pending_files::put(scope, file);
+    }
+}
+
+fn queue_file(scope: &mut Scope<'_>, automation: &Automation, queues: &[Queue], file: PendingFile) {
+    let mut is_queued = false;
+    for queue in queues {
+        is_queued |= enqueue(scope, automation, *queue, file.job);
+    }
+
+    // Notices leave half of the rows to the files that are still to be delivered.
+    let most = if queues.contains(&Queue::Files) { MAX_PENDING_FILES } else { MAX_PENDING_FILES / 2 };
+    if is_queued && scope.state.pending_file_count() < most {
+        pending_files::put(scope, file);
+    }
 }
 
 fn queue_at_level_13(scope: &mut Scope<'_>, automation: &Automation, number: u64) {

@@ -7,6 +7,9 @@ use crate::apply::Scope;
 use crate::command::FileStep;
 use crate::*;
 
+/// The number of an automation's newest jobs among which an heir is looked for.
+const MAX_HEIR_DISTANCE: usize = 10_000;
+
 pub(super) fn put(scope: &mut Scope<'_>, file: PendingFile) {
     scope.beside_budget(|scope| scope.put(file));
 }
@@ -36,13 +39,22 @@ pub(super) fn step(scope: &mut Scope<'_>, id: &AutomationId, job: u64, step: Fil
             file.rewrite = Rewrite::Running(session);
         }
         FileStep::EndWrite { session, .. } if file.rewrite != Rewrite::Running(session) => return Ok(()),
-        FileStep::EndWrite { has_failed: true, .. } => file.rewrite = Rewrite::Failed,
-        FileStep::EndWrite { has_failed: false, .. } => {
-            // New content would have superseded a placeholder before this step, so the client has written nothing.
-            file.is_placeholder = false;
-            file.rewrite = Rewrite::None;
+        FileStep::EndWrite { has_failed, .. } => {
+            // A finished edit, or content for a placeholder, would have superseded the job before this step.
+            file.is_placeholder &= has_failed;
+            file.rewrite = if has_failed { Rewrite::Failed } else { Rewrite::None };
+            if file.loss == Loss::Edit {
+                file.loss = Loss::Content;
+            }
         }
-        FileStep::Keep { inode, birth_ns } => file.kept_as = Some((inode, birth_ns)),
+        FileStep::Keep { inode, birth_ns, loss } => {
+            file.kept_as = Some((inode, birth_ns));
+            file.loss = match (file.loss, loss) {
+                (Loss::None, _) => loss,
+                (Loss::Edit, Loss::Content | Loss::Name) => Loss::Content,
+                (earlier, _) => earlier,
+            };
+        }
     }
 
     put(scope, file);
@@ -69,6 +81,28 @@ pub(super) fn rewritten(scope: &mut Scope<'_>, id: &AutomationId, job: u64, inod
         let version = FileVersion { inode, ..file.version };
         put(scope, PendingFile { version, ..PendingFile::clone(file) });
     }
+}
+
+/// Ends a job whose place a later arrival takes. It stays only to remove a kept version.
+pub(super) fn supersede(scope: &mut Scope<'_>, file: &PendingFile) {
+    let must_remove_kept = is_last_user_of_kept(scope.state, file);
+    super::drop_job(scope, &file.id, file.job);
+
+    if must_remove_kept {
+        super::add(scope, &file.id, Queue::Files, Pending, &[file.job]);
+        put(scope, PendingFile { is_delivered: true, loss: Loss::Name, ..file.clone() });
+    }
+}
+
+/// Returns the job that gets the progress of an attempt at `job`. A rename may have superseded that one meanwhile.
+pub(super) fn heir_of(state: &State, id: &AutomationId, job: u64) -> Option<u64> {
+    let is_superseded = state.pending_file(id, job).is_some_and(|file| file.is_delivered);
+    if !is_superseded && state.has_job(id, Queue::Files, Pending, job) {
+        return Some(job);
+    }
+
+    let mut newest = state.jobs(id, Queue::Files, Pending).rev().take(MAX_HEIR_DISTANCE);
+    newest.find(|later| state.pending_file(id, *later).is_some_and(|file| file.begun_job == Some(job)))
 }
 
 /// Returns whether the job must remove the kept version after its delivery, because no other job needs that.

@@ -36,6 +36,11 @@ pub fn file_of(event: &FileEvent) -> &[u8] {
     if event.target.is_empty() { &event.path } else { &event.target }
 }
 
+/// Replaces each digit by 0, so that all dates are equal.
+fn without_digits(path: &[u8]) -> Vec<u8> {
+    path.iter().map(|byte| if byte.is_ascii_digit() { b'0' } else { *byte }).collect()
+}
+
 impl AutomationSpec {
     fn mismatch(&self, event: &FileEvent, details: &[Detail], user: Option<&User>, level: u32) -> Option<&'static str> {
         if event.protocol().name == Self::PROTOCOL {
@@ -100,17 +105,23 @@ impl AutomationSpec {
 
         let had_matched = self.path_mismatch(&rename.path, ORDERED_JOBS).is_none();
         let is_delivered = self.is_in_own_target(&rename.username, &rename.path);
-        is_delivered || had_matched && (with_folder || self.move_to.is_none())
+        had_matched && (is_delivered || with_folder || self.move_to.is_none())
     }
 
-    /// Returns whether a path of the user's view lies in a folder to which the automation delivers. A target around
-    /// the filter's folder does not count.
+    /// Returns whether a path of the user's view lies in a folder to which the automation delivers. Of a target
+    /// around the filter's folder, only the folders with a date count.
     pub fn is_in_own_target(&self, username: &crate::Username, path: &[u8]) -> bool {
         let own_folder = format!("{}/", self.path.trim_end_matches('/'));
+        let is_below = |target: &str, path: &[u8]| without_digits(path).starts_with(&without_digits(target.as_bytes()));
+
         self.destinations().filter(|to| to.folder.is_none()).any(|to| {
             let undated = crate::query::undated_path(to).replace("%username%", username.as_str());
-            let target = format!("/{undated}/");
-            !undated.is_empty() && !own_folder.starts_with(&target) && path.starts_with(target.as_bytes())
+            let top = format!("/{undated}/").replace("//", "/");
+            let dated = to.path.trim_matches('/').replace("%username%", username.as_str());
+            let dated = format!("/{}/", dated.replace("%date%", "0000-00-00"));
+
+            let is_around = own_folder.starts_with(&top);
+            path.starts_with(top.as_bytes()) && (!is_around || to.path.contains("%date%") && is_below(&dated, path))
         })
     }
 

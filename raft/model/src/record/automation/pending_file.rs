@@ -12,7 +12,7 @@ use super::{AutomationId, FileVersion, JobState, Queue};
 use crate::index::Indices;
 use crate::{FileEvent, LogTime, Root, SessionId, State, Username};
 
-/// The most rows in the cluster. They take about 40 MB.
+/// The most rows in the cluster. They take about 50 MB.
 pub const MAX_PENDING_FILES: usize = 100_000;
 /// The bytes at the end of a name that its key covers. A side name retains at least these.
 const KEYED_NAME_BYTES: usize = 200;
@@ -64,6 +64,8 @@ pub struct PendingFile {
     pub username: Username,
     /// The [`folder_key`] of its path.
     pub folder: u64,
+    /// Its place in the order of that folder. Jobs of one rank go by their numbers.
+    pub rank: u64,
     pub place: FilePlace,
     pub version: FileVersion,
     pub queued_at: LogTime,
@@ -72,8 +74,12 @@ pub struct PendingFile {
     pub is_placeholder: bool,
     /// The inode and birth time of the file under the side name, if an upload has made a session keep the version.
     pub kept_as: Option<(u64, i64)>,
+    /// What clients have done to the file at the name since the version was kept.
+    pub loss: Loss,
     /// Whether an attempt may have had an effect.
     pub has_begun: bool,
+    /// The job that this one has superseded by a rename, if that one had begun. Its attempt may still deliver the file.
+    pub begun_job: Option<u64>,
     /// Whether the outcome is recorded. The job then only removes the kept version.
     pub is_delivered: bool,
 }
@@ -86,7 +92,25 @@ pub enum Rewrite {
     Failed,
 }
 
+/// What happens to a stored file for whose job a session keeps the version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Loss {
+    /// The file is intact. An upload to its name may still fail.
+    None,
+    /// A client writes into it. The result supersedes the version if it changes only a part.
+    Edit,
+    /// The file has other bytes now.
+    Content,
+    /// Another file takes its name.
+    Name,
+}
+
 impl PendingFile {
+    /// Returns whether the file at the name is still this job's.
+    pub fn is_at_name(&self) -> bool {
+        matches!(self.loss, Loss::None | Loss::Edit)
+    }
+
     /// Returns the number in the side name of the kept version. It is the same for all jobs of that version.
     pub fn side_mark(&self) -> u64 {
         let FileVersion { inode, birth_ns, size, .. } = self.version;
@@ -94,11 +118,14 @@ impl PendingFile {
     }
 
     pub(crate) fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Self>) {
-        let entry = |file: &Self| (file.place.key, file.job, file.id.clone());
+        let by_place = |file: &Self| (file.place.key, file.job, file.id.clone());
+        let by_mark = |file: &Self| (file.side_mark(), file.job, file.id.clone());
         if let Some(before) = before {
-            indices.pending_files.remove(&entry(before));
+            indices.pending_files.remove(&by_place(before));
+            indices.side_marks.remove(&by_mark(before));
         }
-        indices.pending_files.extend(after.map(entry));
+        indices.pending_files.extend(after.map(by_place));
+        indices.side_marks.extend(after.map(by_mark));
     }
 }
 
@@ -128,7 +155,18 @@ impl State {
     /// Returns an automation's newest file that is still at its name.
     pub fn pending_file_at(&self, id: &AutomationId, place: FilePlace) -> Option<&Arc<PendingFile>> {
         let here = self.pending_files_near(place).filter(|file| file.id == *id && file.place == place);
-        here.filter(|file| file.kept_as.is_none()).last()
+        here.filter(|file| file.is_at_name()).last()
+    }
+
+    /// Returns whether a side name with this number belongs to a job, in whichever folder it is.
+    pub fn is_side_mark_in_use(&self, mark: u64) -> bool {
+        let entries = self.indices.side_marks.range((mark, 0, AutomationId::lowest())..);
+        entries.take_while(|(other, ..)| *other == mark).any(|(.., id)| self.automation(id).is_some())
+    }
+
+    /// Returns a job's place in the order of its folder.
+    pub fn rank_of(&self, id: &AutomationId, job: u64) -> (u64, u64) {
+        (self.pending_file(id, job).map_or(job, |file| file.rank), job)
     }
 
     /// Returns whether the file's job copies or moves it.

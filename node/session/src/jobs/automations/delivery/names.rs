@@ -11,21 +11,30 @@ const MAX_REMEMBERED: usize = 10_000;
 /// The most files that share one number.
 const MAX_COMPANIONS: usize = 16;
 
-/// The files that a runner has numbered, by their user, their folder at the target and their name without its extension.
+/// A user with a folder at the target.
+type Folder = Vec<u8>;
+/// A file's own name, and its job.
+type Member = (Vec<u8>, u64);
+
 #[derive(Default)]
-pub(in crate::jobs::automations) struct NumberedNames(Mutex<HashMap<(Vec<u8>, Vec<u8>), Numbered>>);
+pub(in crate::jobs::automations) struct NumberedNames {
+    /// The files that a runner has numbered, by their folder and their name without its extension.
+    numbered: Mutex<HashMap<(Folder, Vec<u8>), Numbered>>,
+    /// The last file of each folder that has got its own name.
+    plain: Mutex<HashMap<Folder, Member>>,
+}
 
 struct Numbered {
     number: u64,
-    /// The own names of the files that have the number, each with its job. The first was taken.
-    members: Vec<(Vec<u8>, u64)>,
+    /// The files of the batch. The first one's name was taken.
+    members: Vec<Member>,
 }
 
 impl NumberedNames {
     /// Returns the name that the file gets if that is free. A companion of a numbered file gets that file's number:
     /// `a.done` and `a.csv.done` follow `a.csv`.
     pub(super) fn first_choice(&self, folder: &[u8], name: &[u8], job: u64) -> Vec<u8> {
-        let mut all = self.0.lock();
+        let mut all = self.numbered.lock();
         let outer = stem(name);
 
         for shared in [outer, stem(outer)] {
@@ -52,13 +61,24 @@ impl NumberedNames {
 
     /// Remembers that the file has got the number of its job.
     pub(super) fn remember(&self, folder: &[u8], name: &[u8], job: u64) {
-        let mut all = self.0.lock();
+        let mut all = self.numbered.lock();
         if all.len() == MAX_REMEMBERED {
             all.clear();
         }
 
-        let numbered = Numbered { number: job, members: vec![(name.to_vec(), job)] };
-        all.insert((folder.to_vec(), stem(name).to_vec()), numbered);
+        // The data before a numbered marker belongs to its batch, so the next file of that name begins another.
+        let mut members = vec![(name.to_vec(), job)];
+        members.extend(self.plain.lock().remove(folder).filter(|(earlier, _)| earlier != name));
+        all.insert((folder.to_vec(), stem(name).to_vec()), Numbered { number: job, members });
+    }
+
+    /// Remembers that the file has got its own name.
+    pub(super) fn remember_plain(&self, folder: &[u8], name: &[u8], job: u64) {
+        let mut all = self.plain.lock();
+        if all.len() == MAX_REMEMBERED {
+            all.clear();
+        }
+        all.insert(folder.to_vec(), (name.to_vec(), job));
     }
 }
 
@@ -100,6 +120,15 @@ mod tests {
 
         let long = String::from_utf8(numbered(("é".repeat(125) + ".csv").as_bytes(), 4711)).unwrap();
         assert_eq!(long, "é".repeat(123) + ".4711.csv");
+    }
+
+    #[test]
+    fn the_next_data_does_not_get_the_number_of_a_marker() {
+        let names = NumberedNames::default();
+        names.remember_plain(b"in", b"a.csv", 6);
+        names.remember(b"in", b"a.done", 7);
+
+        assert_eq!(names.first_choice(b"in", b"a.csv", 8), b"a.csv");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Finds the version of a file that a job is for, and removes it.
 
-use flotilla_model::{FileVersion, Outcome, file_of, version_in};
+use flotilla_model::{FileVersion, Loss, Outcome, file_of, version_in};
 use flotilla_vfs::{InodeName, VfsError, Writers};
 use sha2::{Digest, Sha256};
 
@@ -19,6 +19,8 @@ pub(super) struct Source {
     kept_inode: Option<InodeName>,
     /// Whether the home or the folder has moved since the arrival, which gives each file a new inode.
     has_moved: bool,
+    /// Whether the file at the name has other bytes, although it may have the version's inode and size.
+    is_changed: bool,
 }
 
 /// The version at its name, under the side name where an earlier attempt has left it, or where it is kept.
@@ -50,7 +52,9 @@ impl Source {
         let kept_path = job.file.as_ref().map(|file| side_path(&path, file.side_mark()));
         let kept_as = job.file.as_ref().and_then(|file| file.kept_as);
         let kept_inode = kept_as.map(|(inode, birth_ns)| InodeName { inode, birth_ns });
-        Ok(Source { mount, path, version, mark, kept_path, kept_inode, has_moved })
+        let loss = job.file.as_ref().map_or(Loss::None, |file| file.loss);
+        let is_changed = matches!(loss, Loss::Edit | Loss::Content) || has_moved && loss == Loss::Name;
+        Ok(Source { mount, path, version, mark, kept_path, kept_inode, has_moved, is_changed })
     }
 
     /// Returns whether an inode is the version's, or that of its kept copy.
@@ -83,8 +87,7 @@ impl Source {
 
     async fn look(&self) -> Result<Found, Stop> {
         let named = look_up(&self.mount, &self.path).await?;
-        let is_replaced = self.has_moved && self.kept_inode.is_some();
-        if let Some(file) = named.clone().filter(|file| self.is_version(file) && !is_replaced) {
+        if let Some(file) = named.clone().filter(|file| self.is_version(file) && !self.is_changed) {
             return Ok(Found { at: self.path.clone(), name: self.path.clone(), file });
         }
 

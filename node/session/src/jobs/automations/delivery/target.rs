@@ -108,6 +108,8 @@ impl Target {
     fn remember_number(&self, job: &Delivery<'_>, name: &VPath) {
         if *name == self.names[1] {
             job.numbered.remember(&self.folder_key, &self.own_name, job.event.number);
+        } else if name.name() == self.own_name {
+            job.numbered.remember_plain(&self.folder_key, &self.own_name, job.event.number);
         }
     }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_model::Permission;
 use flotilla_model::command::NoteStep;
+use flotilla_model::{Loss, Permission};
 use flotilla_vfs::{Durability, GuardRef, VfsError};
 
 use super::note::NoteState;
@@ -18,7 +18,6 @@ use crate::rules::rights::{RightsGuard, allows};
 use crate::session::Work;
 use crate::session::file::stored::StoredFile;
 use crate::session::mount::{Change, Mount};
-use crate::session::verb::keep_version::Loss;
 
 /// The maximum number of attempts to publish an append while others create and remove files at its name.
 const MAX_ATTEMPTS: usize = 8;
