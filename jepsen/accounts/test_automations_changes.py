@@ -105,19 +105,45 @@ def test_a_cut_replacement_and_a_rename_deliver_the_file_once(request, cluster):
     user.assert_holds({})
 
 
-def test_data_stays_before_its_marker_after_an_append_a_rename_or_a_run(user):
+def test_files_go_in_the_order_in_which_they_were_finished(user):
     orders = Orders(user, "--copy-to")
     client = user.client()
     (user.home / "found").write_text("of another program")
-    for name in ["appended", "renamed", "marker"]:
-        client.write(name, name.encode())
+    for name, content in [("done", b""), ("busy", b"manifest"), ("data", b"data"), ("done", b"")]:
+        client.write(name, content)
 
-    client.write("appended", b" to", "a")
-    client.rename("renamed", "renamed.tmp")
-    client.rename("renamed.tmp", "renamed")
-    client.rename("renamed", "b")
+    client.rename("busy", "busy.tmp")
+    client.rename("busy.tmp", "busy")
+    client.rename("busy", "list")
     orders.cli("run")
-    assert orders.deliver(4) == ["of another program", "appended to", "renamed", "marker"]
+    assert orders.deliver(4) == ["of another program", "data", "", "manifest"]
+
+
+def test_data_that_is_renamed_while_the_target_is_full_stays_before_its_marker(user):
+    orders = Orders(user)
+    user.cluster.cli("folder", "update", orders.inbox.name, "--quota-size", "5")
+    client = user.client()
+    client.write("a", b"the data")
+    client.write("done", b"")
+    orders.cli("update", "--after", "0s")
+    orders.await_problem("quota")
+
+    client.rename("a", "b")
+    user.cluster.cli("folder", "update", orders.inbox.name, "--quota-size", "100")
+    assert orders.deliver(2) == ["the data", ""]
+
+
+def test_versions_of_one_size_and_inode_are_kept_apart_and_a_superseded_one_is_freed_at_once(user):
+    orders = Orders(user, "--copy-to")
+    client = user.client()
+    client.write("a", b"AAA")
+    left_open(client, "a", "r")
+    for content in [b"BBB", b"CCC", b"c", b"d"]:
+        client.write("a", content, "r+")
+
+    soon(lambda: len(user.files()) == 3)
+    assert orders.deliver(3) == ["AAA", "BBB", "dCC"]
+    user.assert_holds({"a": 3})
 
 
 @pytest.mark.parametrize("step", ["--copy-to", "--move-to"])

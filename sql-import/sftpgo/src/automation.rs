@@ -65,6 +65,7 @@ pub(crate) fn differences(commands: &[String], actions: &[&Value]) -> Vec<&'stat
             has(" --call "),
             "--call needs a [[receiver]] of that name, which gets the fields of a hook call and no template",
         ),
+        (has(" --on failure "), "it fires for each failed upload, whatever the cause"),
         (actions.iter().any(has_arguments), "the program gets neither its arguments nor its variables"),
     ];
     all.into_iter().filter_map(|(applies, difference)| applies.then_some(difference)).collect()

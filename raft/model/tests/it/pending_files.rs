@@ -52,7 +52,7 @@ fn an_edit_a_rename_and_content_for_an_empty_file_supersede_but_a_new_version_do
 }
 
 #[test]
-fn a_renamed_file_has_its_old_rank_and_gets_the_copy_that_was_under_way() {
+fn a_renamed_file_gets_the_copy_that_was_under_way() {
     let (mut world, session, id) = running(copies());
     let begun = world.record_files(vec![arrival(session, None, "/in/a", 1), arrival(session, None, "/in/done", 2)])[0];
     step(&mut world, 1, &id, AutomationStep::Run(Queue::Files, QueueStep::Begin(begun))).unwrap();
@@ -61,7 +61,6 @@ fn a_renamed_file_has_its_old_rank_and_gets_the_copy_that_was_under_way() {
     let heir = world.record_files(renames)[1];
     step(&mut world, 1, &id, finish(begun, Outcome::Copied)).unwrap();
 
-    assert_eq!(world.state.rank_of(&id, heir), (begun, heir));
     assert!(world.state.delivered(&id, heir).copy.is_some());
 }
 

@@ -163,8 +163,8 @@ impl Order {
     }
 
     /// Removes the jobs that `is_kept` does not take. A running job stays, so that it holds its line to its end.
-    pub fn retain(&mut self, is_kept: impl Fn(u64) -> bool) {
-        let ended = self.jobs.iter().filter(|(number, job)| job.running_since.is_none() && !is_kept(**number));
+    pub fn retain(&mut self, is_kept: impl Fn(u64, &Job) -> bool) {
+        let ended = self.jobs.iter().filter(|(number, job)| job.running_since.is_none() && !is_kept(**number, job));
         for number in Vec::from_iter(ended.map(|(number, _)| *number)) {
             self.remove(number);
         }

@@ -126,7 +126,11 @@ impl<W: Worker> Runner<'_, W> {
 
         let is_changed = std::mem::replace(&mut self.revision, automation.revision) != automation.revision;
         let pending = Vec::from_iter(state.jobs(&self.run.id, self.run.queue, JobState::Pending).take(MAX_KNOWN));
-        self.order.retain(|job| !is_changed && pending.binary_search(&job).is_ok());
+        let has_left_line = |number, job: &Job| {
+            state.pending_file(&self.run.id, number).is_some_and(|file| file.is_delivered && job.line.folder != number)
+        };
+        self.order
+            .retain(|number, job| !is_changed && pending.binary_search(&number).is_ok() && !has_left_line(number, job));
         self.add_jobs(&state, &automation, &pending);
         self.find_holders(&state);
 
@@ -160,6 +164,9 @@ impl<W: Worker> Runner<'_, W> {
                 unread.push(job);
             } else if !unread.is_empty() {
                 continue;
+            } else if let Some(file) = file.filter(|file| file.is_delivered) {
+                // The removal of a kept version frees quota, and need not wait for its turn.
+                self.order.add((job, job), Line { username: Some(file.username.clone()), folder: job }, Duration::ZERO);
             } else if let Some(file) = file {
                 let line = Line { username: Some(file.username.clone()), folder: file.folder };
                 self.order.add((file.rank, job), line, Duration::from_millis(state.wait_left_ms(file)));

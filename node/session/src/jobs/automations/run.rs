@@ -247,7 +247,8 @@ fn is_pending_copy(state: &State, other: &PendingFile, file: &PendingFile) -> bo
     let only_copies =
         state.automation(&other.id).is_some_and(|row| row.spec.move_to.is_none() && !row.spec.is_disabled);
     let is_pending = state.has_job(&other.id, Queue::Files, JobState::Pending, other.job);
-    only_copies && is_pending && !other.is_delivered && other.side_mark() == file.side_mark()
+    let identity = |one: &PendingFile| (one.version.inode, one.version.birth_ns, one.version.size);
+    only_copies && is_pending && !other.is_delivered && identity(other) == identity(file)
 }
 
 /// Returns a report that names the user and the file of a job's event.

@@ -38,25 +38,39 @@ impl Mount {
                 return Ok(());
             }
             let Some(stored) = self.stored_at(work, path, false).await? else { return Ok(()) };
-            let jobs = self.jobs_that_need(path, &stored);
-            let is_logged = |file: &Arc<PendingFile>| file.kept_as.is_some() && file.loss == loss;
-            let Some(first) = jobs.iter().find(|file| !is_logged(file)) else { return Ok(()) };
 
-            let change = self.begin_change(work).await?;
-            let side = side_path(path, first.side_mark());
-            let size = first.version.size;
-            let InodeName { inode, birth_ns } = match self.add_name(&change, path, &side, (&stored, size), loss).await {
-                // A job has just taken the file.
-                Err(FileError::NotFound) => return Ok(()),
-                added => added?,
-            };
-
-            if self.log_file_step(&jobs, FileStep::Keep { inode, birth_ns, loss }).await? {
-                return Ok(());
+            // The jobs of one event share a side name.
+            let mut jobs = self.jobs_that_need(path, &stored);
+            jobs.retain(|file| file.kept_as.is_none() || file.loss != loss);
+            for same_event in jobs.chunk_by(|one, other| one.job == other.job) {
+                self.keep(work, path, &stored, same_event, loss).await?;
             }
-            self.remove_kept(&change, &side).await
+            Ok(())
         }
         .boxed()
+    }
+
+    async fn keep(
+        &self,
+        work: &Work,
+        path: &VPath,
+        stored: &FileStat,
+        jobs: &[Arc<PendingFile>],
+        loss: Loss,
+    ) -> Result<(), FileError> {
+        let change = self.begin_change(work).await?;
+        let side = side_path(path, jobs[0].side_mark());
+        let added = self.add_name(&change, path, &side, (stored, jobs[0].version.size), loss).await;
+        let InodeName { inode, birth_ns } = match added {
+            // A job has just taken the file.
+            Err(FileError::NotFound) => return Ok(()),
+            added => added?,
+        };
+
+        if self.log_file_step(jobs, FileStep::Keep { inode, birth_ns, loss }).await? {
+            return Ok(());
+        }
+        self.remove_kept(&change, &side).await
     }
 
     /// Like [`Self::keep_for_jobs`], before a rename onto `path`.

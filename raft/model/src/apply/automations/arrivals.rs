@@ -154,7 +154,7 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
                 let is_open = |queue: &Queue, state| scope.state.has_job(&id, *queue, state, renamed.job);
                 queues.retain(|queue| is_open(queue, Pending) || is_open(queue, GivenUp));
                 done.copy = scope.state.delivered(&id, renamed.job).copy;
-                file.rank = renamed.rank;
+                file.rank = rank_after(&renamed, number);
                 file.begun_job = if renamed.has_begun { Some(renamed.job) } else { renamed.begun_job };
                 pending_files::supersede(scope, &renamed);
             }
@@ -168,7 +168,7 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
         let is_rewritten = earlier.loss == Loss::Edit && !details.contains(&Detail::Partial);
         let is_edit = event.verb == FileVerb::Upload && !version.is_new && !is_rewritten;
         if is_edit || scope.state.is_placeholder(&earlier) {
-            file.rank = file.rank.min(earlier.rank);
+            file.rank = file.rank.min(rank_after(&earlier, number));
             pending_files::supersede(scope, &earlier);
         }
     }
@@ -178,6 +178,12 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
         let mark = AutomationMark { id, subject: number.to_string(), value: MarkValue::Delivered(done) };
         scope.beside_budget(|scope| scope.put(mark));
     }
+}
+
+/// Returns the rank of the job that supersedes a file's. Files go in the order in which clients finish them, and a file
+/// counts as finished once its job has begun. An empty one may be a marker for the files that have come since.
+fn rank_after(superseded: &PendingFile, job: u64) -> u64 {
+    if superseded.has_begun && superseded.version.size > 0 { superseded.rank } else { job }
 }
 
 /// Returns the waiting file that a rename concerns. It may come back from a name that does not match.

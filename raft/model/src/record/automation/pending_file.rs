@@ -111,10 +111,10 @@ impl PendingFile {
         matches!(self.loss, Loss::None | Loss::Edit)
     }
 
-    /// Returns the number in the side name of the kept version. It is the same for all jobs of that version.
+    /// Returns the number in the side name of the kept version. It is the same for all jobs of one event.
     pub fn side_mark(&self) -> u64 {
-        let FileVersion { inode, birth_ns, size, .. } = self.version;
-        digest(format!("kept {inode} {birth_ns} {size}").as_bytes()) as u64
+        // A restored cluster uses event numbers again.
+        digest(format!("kept {} {} {}", self.job, self.queued_at.0, self.place.digest).as_bytes()) as u64
     }
 
     pub(crate) fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Self>) {

@@ -5,7 +5,8 @@ use flotilla_model::*;
 
 use super::full_history::hex;
 use super::{entry, hold_against_golden};
-use crate::automations::moves;
+use crate::automations::{add, arrival, moves};
+use crate::file_events::logged_in;
 use crate::world::*;
 
 fn put<S: Spec>(record: &str, spec: S) -> Command {
@@ -33,6 +34,12 @@ fn the_records_of_level_14_stay_the_same() {
         world.run(command.clone()).unwrap();
         now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry(command).encode()));
     }
+
+    // A waiting file has a row of its own.
+    let (mut world, session) = logged_in(level::ORDERED_JOBS);
+    add(&mut world, "a", moves());
+    world.record_files(vec![arrival(session, None, "/in/a", 1)]);
+    now += &format!("{}\n", hex(&world.state.hash()[..8]));
 
     hold_against_golden("level_14.txt", &now, "the stored bytes or the behaviour of level 14 have changed");
 }

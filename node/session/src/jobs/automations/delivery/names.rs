@@ -11,17 +11,17 @@ const MAX_REMEMBERED: usize = 10_000;
 /// The most files that share one number.
 const MAX_COMPANIONS: usize = 16;
 
-/// A user with a folder at the target.
-type Folder = Vec<u8>;
+/// A user with a folder at the target, and a name without its extension.
+type Key = (Vec<u8>, Vec<u8>);
 /// A file's own name, and its job.
 type Member = (Vec<u8>, u64);
 
 #[derive(Default)]
 pub(in crate::jobs::automations) struct NumberedNames {
-    /// The files that a runner has numbered, by their folder and their name without its extension.
-    numbered: Mutex<HashMap<(Folder, Vec<u8>), Numbered>>,
-    /// The last file of each folder that has got its own name.
-    plain: Mutex<HashMap<Folder, Member>>,
+    /// The last batch of files that a runner has numbered.
+    numbered: Mutex<HashMap<Key, Numbered>>,
+    /// The last batch of files that have got their own names.
+    plain: Mutex<HashMap<Key, Vec<Member>>>,
 }
 
 struct Numbered {
@@ -67,9 +67,10 @@ impl NumberedNames {
         }
 
         // The data before a numbered marker belongs to its batch, so the next file of that name begins another.
-        let mut members = vec![(name.to_vec(), job)];
-        members.extend(self.plain.lock().remove(folder).filter(|(earlier, _)| earlier != name));
-        all.insert((folder.to_vec(), stem(name).to_vec()), Numbered { number: job, members });
+        let key = (folder.to_vec(), stem(name).to_vec());
+        let earlier = self.plain.lock().remove(&key).filter(|batch| batch.iter().all(|(other, _)| other != name));
+        let members = [(name.to_vec(), job)].into_iter().chain(earlier.into_iter().flatten()).collect();
+        all.insert(key, Numbered { number: job, members });
     }
 
     /// Remembers that the file has got its own name.
@@ -78,7 +79,12 @@ impl NumberedNames {
         if all.len() == MAX_REMEMBERED {
             all.clear();
         }
-        all.insert(folder.to_vec(), (name.to_vec(), job));
+
+        let batch = all.entry((folder.to_vec(), stem(name).to_vec())).or_default();
+        if batch.len() + 1 == MAX_COMPANIONS || batch.iter().any(|(other, _)| other == name) {
+            batch.clear();
+        }
+        batch.push((name.to_vec(), job));
     }
 }
 
@@ -122,13 +128,32 @@ mod tests {
         assert_eq!(long, "é".repeat(123) + ".4711.csv");
     }
 
-    #[test]
-    fn the_next_data_does_not_get_the_number_of_a_marker() {
+    /// Delivers the files to a folder that holds `stored`, and returns their names there.
+    fn deliver(stored: &[&str], files: &[&str]) -> String {
         let names = NumberedNames::default();
-        names.remember_plain(b"in", b"a.csv", 6);
-        names.remember(b"in", b"a.done", 7);
+        let mut all = Vec::from_iter(stored.iter().map(|name| name.as_bytes().to_vec()));
 
-        assert_eq!(names.first_choice(b"in", b"a.csv", 8), b"a.csv");
+        for (job, name) in (1..).zip(files.iter().map(|name| name.as_bytes())) {
+            let mut chosen = names.first_choice(b"in", name, job);
+            if all.contains(&chosen) {
+                chosen = numbered(name, job);
+                names.remember(b"in", name, job);
+            } else if chosen == name {
+                names.remember_plain(b"in", name, job);
+            }
+            all.push(chosen);
+        }
+        String::from_utf8(all[stored.len()..].join(&b' ')).unwrap()
+    }
+
+    #[test]
+    fn no_marker_has_the_number_of_another_batch() {
+        let batches = ["a.csv", "a.done"].repeat(3);
+        assert_eq!(deliver(&[], &batches), "a.csv a.done a.3.csv a.3.done a.5.csv a.5.done");
+        assert_eq!(deliver(&["a.done"], &batches), "a.csv a.2.done a.3.csv a.3.done a.5.csv a.5.done");
+
+        let batches = ["a.csv", "a.csv.done"].repeat(3);
+        assert_eq!(deliver(&[], &batches), "a.csv a.csv.done a.3.csv a.3.csv.done a.5.csv a.5.csv.done");
     }
 
     #[test]
