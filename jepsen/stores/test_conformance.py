@@ -166,6 +166,7 @@ def outcome(sftp, act):
         return "refused"
 
 
+@pytest.mark.long
 def test_the_manual_says_what_each_storage_does(cluster, user_on, s3, swift_as_s3, swift, tahoe):
     stores = {"S3 (SeaweedFS)": s3, "S3 without If-Match (Swift's)": swift_as_s3, "Swift": swift, "Tahoe-LAFS": tahoe}
     users = {name: user_on(store, direct=True, quota_size=200 * MIB) for name, store in stores.items()}

@@ -70,6 +70,7 @@ def assert_has(user, tree):
     assert {name: size for name, size in user.sizes().items() if "/segments/" not in name} == {name: len(data) for name, data in tree.items()}
 
 
+@pytest.mark.long
 def test_a_home_goes_through_every_kind_of_storage(cluster, s3, swift, tahoe, user_on):
     user = filled(user_on(cluster.files, quota_size=sum(SIZES.values())))
     for store, encrypted in [(s3, False), (s3, True), (swift, False), (tahoe, False), (cluster.vault, True), (cluster.files, False)]:
