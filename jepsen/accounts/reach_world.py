@@ -24,7 +24,7 @@ class Node(TimedCluster, PortalCluster):
 
     def start(self):
         self.mail = MailServer(self.folder)
-        settings = "history.strict = true\nrules.retention_interval_seconds = 0\n"
+        settings = "history.strict = true\nrules.retention_interval_seconds = 0\nrules.clock_jump_hours = 0\n"
         super().start(self.mail.section(), nodes=1, per_node={0: settings})
         self.seconds_ahead = 0
         self.advance_clock(7200)

@@ -137,7 +137,9 @@ def automation(account, stack):
     client = node.client(account.name)
     target.symlink_to(".")
     for number in range(3):
-        client.write(f"/share/file-{account.id}-{number}", b"x")
+        # A failed job would hold the later files of its folder.
+        client.mkdir(f"/share/{account.id}-{number}")
+        client.write(f"/share/{account.id}-{number}/file-{number}", b"x")
     client.leave()
     soon(lambda: node.get(path)["status"]["given_up"] == 3, 30)
     target.unlink()

@@ -8,6 +8,7 @@ from automations import Automation, Receiver
 from ftp_cluster import FtpCluster, FtpUser
 from processes import CommandFailed, run, soon
 from shares import Share, storage
+from timed_cluster import TimedCluster
 
 
 @pytest.fixture(scope="module")
@@ -27,7 +28,8 @@ class Orders(Automation):
     def deliver(self, count):
         """Returns the contents at the target, in the order of their calls."""
         self.cli("update", "--after", "0s")
-        calls = self.await_calls(count)
+        soon(lambda: len(self.inbox.files()) >= count, 60)
+        calls = [call for call in self.await_calls(count) if call["outcome"] != "unknown"]
         assert len(self.inbox.files()) == count
         return [run("cat", call.get("moved_path") or call["copied_path"]) for call in calls]
 
@@ -226,3 +228,44 @@ def test_run_takes_no_part_of_a_file_that_is_uploaded_in_place(tmp_path):
         nodes.restart(0)
         assert {call["outcome"] for call in orders.await_calls(1)} == {"unknown"}
         assert left_out() == (0, 2)
+
+
+def test_a_removal_after_a_cut_replacement_takes_the_file_back(request, cluster):
+    user = FtpUser(cluster, storage(request, "vault"))
+    orders = Orders(user)
+    user.client().write("a", b"order")
+    left_open(user.client(), "a", "w")
+    user.await_logout()
+
+    user.client().remove("a")
+    orders.cli("update", "--after", "0s")
+    assert [call["outcome"] for call in orders.await_calls(1)] == ["gone"]
+    user.assert_holds({})
+
+
+def test_no_version_is_lost_by_a_kill_during_an_edit_or_by_a_restore(tmp_path):
+    nodes = TimedCluster(tmp_path)
+    nodes.receiver = Receiver()
+    with contextlib.contextmanager(nodes.serve)(nodes.receiver.section(), nodes=1):
+        editor, *senders = (FtpUser(nodes, store) for store in [nodes.files, nodes.files, nodes.vault])
+        edited, *replaced = (Orders(user) for user in [editor, *senders])
+        for user in [editor, *senders]:
+            user.client().write("a", b"AAA")
+
+        client = editor.client()
+        left_open(client, "a", "r")
+        left_open(client, "a", "r+").write(b"x")
+        nodes.restart(0)
+        editor.client().write("a", b"B", "a")
+        assert edited.deliver(2) == ["AAA", "xAAB"]
+
+        nodes.cli("backup", "save", tmp_path / "backup")
+        for user in senders:
+            user.client().write("a", b"BBB")
+        nodes.restore(tmp_path / "backup", nodes.files, nodes.vault)
+
+        for user, orders in zip(senders, replaced, strict=True):
+            assert orders.cli("run")["count"] == 2
+            soon(lambda: user.client().write("a", b"CCC"))  # noqa: B023
+            orders.cli("update", "--enable")
+            assert orders.deliver(3) == ["AAA", "BBB", "CCC"]

@@ -7,6 +7,7 @@ selects other days.
 
 import collections
 import contextlib
+import itertools
 import json
 import random
 import time
@@ -252,7 +253,13 @@ def test_only_a_new_file_meets_a_deadline_and_a_wrong_clock_stops_nothing(office
     def due(day):
         return time.strftime("due %F 06:00", time.gmtime(midnight + day * DAY))
 
-    node, partner = office.node, office.partners[0]
+    def sees_a_jump():
+        node.shift_clock(AHEAD + 60 * next(minutes))
+        return node.metric("flotilla_clock_jump_seconds") > 0
+
+    # A new cluster knows its leader's clock from the first renewal on.
+    node, partner, minutes = office.node, office.partners[0], itertools.count()
+    soon(sees_a_jump)
     midnight = (int(time.time()) + AHEAD) // DAY * DAY + DAY
     at(0, 3)
     client = partner.client()

@@ -84,7 +84,12 @@ def place_of(share):
     return share.store.folder / share.place
 
 
-def test_a_file_that_an_automation_has_moved_reads_as_moved(cluster, operator, user):
+@pytest.mark.parametrize("has_role", [False, True])
+def test_a_file_that_an_automation_has_moved_reads_as_moved(cluster, operator, user_with, has_role):
+    """Only the job's outcome names the target for a user with a role, because tenants read their users' events."""
+    if has_role:
+        cluster.cli("role", "add", "suppliers")
+    user = user_with(role="suppliers" if has_role else "")
     inbox = Share(cluster)
     Automation(user, f"--name *.csv --move-to folder:{inbox.name}")
     client = user.client()
@@ -96,15 +101,15 @@ def test_a_file_that_an_automation_has_moved_reads_as_moved(cluster, operator, u
     console = operator.console()
     life = console.page(f"history/file?user={user.name}&path=/Order-4711.csv")
     listed = operator.terminal("events", "--user", user.name)
+    target = f"folder:{inbox.name}/Order-4711.csv"
     for text in [text_of(life), text_of(console.page("search?q=Order-4711.csv")), listed]:
         assert "deleted /Order" not in text
-        assert "moved /Order-4711.csv to a virtual folder" in text
-    assert "deleted /draft.txt" in listed
+        assert f"moved /Order-4711.csv to {'a virtual folder' if has_role else target}" in text
+    assert "deleted /draft.txt" in listed and target in listed
 
-    target = f"folder:{inbox.name}/Order-4711.csv"
-    outcomes = re.search(r'href="/web/admin/([^"]*)">Show the target', life)[1]
-    assert target in text_of(console.page(html.unescape(outcomes)))
-    assert target in listed
+    if has_role:
+        outcomes = re.search(r'href="/web/admin/([^"]*)">Show the target', life)[1]
+        assert target in text_of(console.page(html.unescape(outcomes)))
 
 
 def test_folders_under_a_mount_are_made_in_the_mounted_folder(cluster, operator, user_with):

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_archive::text;
-use flotilla_model::command::{AutomationCommand, AutomationStep, FileReport, MAX_BATCH};
+use flotilla_model::command::{AutomationCommand, AutomationStep, MAX_BATCH};
 use flotilla_model::{Automation, AutomationSpec, Command, LogIndex, State, Trigger, User};
 use flotilla_proto::admin::v1;
 use flotilla_session::VPath;
@@ -23,9 +23,6 @@ const PAGE_TIME: Duration = Duration::from_secs(3);
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_LISTED_FILES: usize = 1_000;
 const MAX_PROBLEMS: usize = 20;
-
-/// A file, and its place among the waiting jobs.
-type RankedReport = (FileReport, Option<u64>);
 
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default)]
@@ -60,15 +57,13 @@ impl Service {
         let mut users = users_after(&state, &row.spec, &request.page_token).into_iter().peekable();
 
         while let Some(user) = users.next() {
-            let reports = match self.search_user(&row, &user).await {
-                Ok(found) => select(found, &user, &mut run, &mut left_out),
-                Err(why) => {
-                    run.problems.push(format!("the files of {} were not searched: {why}", user.username));
-                    Vec::new()
-                }
-            };
+            let found = self.search_user(&row, &user).await.unwrap_or_else(|why| {
+                run.problems.push(format!("the files of {} were not searched: {why}", user.username));
+                ExistingFiles::default()
+            });
+            let steps = select(found, &user, &mut run, &mut left_out);
             if !request.dry_run {
-                self.queue_files(caller, &row, &reports).await?;
+                self.queue_files(caller, &row, steps).await?;
             }
 
             if users.peek().is_some() && (Instant::now() >= end || run.problems.len() >= MAX_PROBLEMS) {
@@ -119,15 +114,14 @@ impl Service {
     }
 
     /// A repetition needs no request id, because apply gives no file a second pending job.
-    async fn queue_files(&self, caller: &Caller, row: &Automation, reports: &[RankedReport]) -> Result<(), ApiError> {
-        for batch in reports.chunks(MAX_BATCH / 2) {
+    async fn queue_files(&self, caller: &Caller, row: &Automation, steps: Vec<AutomationStep>) -> Result<(), ApiError> {
+        for step in steps {
             let command = |state: &State| {
                 // The caller's rights were checked for this revision.
                 if state.automation(&row.id()).is_none_or(|now| now.revision != row.revision) {
                     return Err(ApiError::new(Code::Conflict, "the automation has changed meanwhile: run it again"));
                 }
-                let step = AutomationStep::QueueFiles(batch.to_vec());
-                Ok(Command::Automation(Box::new(AutomationCommand { id: row.id(), step })))
+                Ok(Command::Automation(Box::new(AutomationCommand { id: row.id(), step: step.clone() })))
             };
             self.change_on(caller, None, command).await?;
         }
@@ -141,22 +135,30 @@ fn users_after(state: &State, spec: &AutomationSpec, name: &str) -> Vec<Arc<User
     users
 }
 
-/// Returns the reports of the files that get a job, and counts the others.
+/// Returns the steps that give files their jobs, and counts the other files.
 fn select(
     found: ExistingFiles,
     user: &User,
     run: &mut v1::AutomationRun,
     left_out: &mut BTreeMap<Standing, u64>,
-) -> Vec<RankedReport> {
+) -> Vec<AutomationStep> {
     if found.is_cut_short {
         run.problems.push(format!("{} has more files than one run takes: run it again", user.username));
+    }
+
+    // A kept version goes first, so that the file at its name gets a job of its own.
+    let mut steps = Vec::new();
+    for (job, step) in found.kept {
+        steps.extend([AutomationStep::File { job, step }, AutomationStep::Resend(vec![job])]);
+        run.count += 1;
     }
 
     let mut reports = Vec::new();
     for file in found.files {
         if file.standing == Standing::SetAside && run.problems.len() < MAX_PROBLEMS {
             let path = text::path(&file.report.event.path);
-            run.problems.push(format!("{path} of {} is a replaced version without a job: rename it", user.username));
+            run.problems
+                .push(format!("{path} of {} is a replaced version without a job: rename or remove it", user.username));
         }
         if !matches!(file.standing, Standing::Undelivered | Standing::GivenUp) {
             *left_out.entry(file.standing).or_default() += 1;
@@ -171,5 +173,7 @@ fn select(
         run.count += 1;
         reports.push((file.report, file.rank));
     }
-    reports
+
+    steps.extend(reports.chunks(MAX_BATCH / 2).map(|batch| AutomationStep::QueueFiles(batch.to_vec())));
+    steps
 }

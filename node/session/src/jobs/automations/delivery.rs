@@ -100,6 +100,15 @@ impl Delivery<'_> {
         Ok(Some(Outcome::Moved))
     }
 
+    /// Removes the copy that was kept for an upload which has failed. If that fails, it shows under its side name.
+    pub async fn remove_unused_copy(&self) {
+        if let Ok(source) = Source::of(self).await
+            && source.has_unused_copy
+        {
+            let _ = source.remove_kept().await;
+        }
+    }
+
     async fn target(&self, source: &Source, to: &Destination) -> Result<Target, Stop> {
         let target = Target::of(self, source, to).await?;
         self.authorize(source, &target).await?;

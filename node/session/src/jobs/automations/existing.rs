@@ -3,12 +3,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flotilla_model::command::FileReport;
+use flotilla_model::command::{FileReport, FileStep};
 use flotilla_model::event::Detail;
 use flotilla_model::level::ORDERED_JOBS;
 use flotilla_model::{
-    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, JobState, Mount, Queue, Root, SessionId, State,
-    User, folder_key,
+    Automation, Epoch, FileEvent, FilePlace, FileStatus, FileVerb, JobState, Loss, Mount, PendingFile, Queue, Root,
+    SessionId, State, User, folder_key,
 };
 use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
@@ -55,6 +55,8 @@ pub enum Standing {
 pub struct ExistingFiles {
     /// The files in the order of their arrival.
     pub files: Vec<ExistingFile>,
+    /// The given-up jobs whose versions were kept after the backup of a restored cluster. The steps record that.
+    pub kept: Vec<(u64, FileStep)>,
     /// Whether a folder has more files than one search returns.
     pub is_cut_short: bool,
 }
@@ -78,7 +80,9 @@ impl Core {
             let is_wanted = |path: &VPath| {
                 let shown = folder.client_path(path);
                 let is_covered = user.rules.mount_of(&shown).map(|(covering, _)| covering) != mount;
-                let former = former_path(path).filter(|_| pending_files_at(&state, &folder.location, path).is_empty());
+                let is_kept = split_side_name(path.name()).is_some_and(|(mark, _)| state.is_side_mark_in_use(mark));
+                let is_unknown = || !is_kept || unlogged_keeper(&state, automation, &folder, path).is_some();
+                let former = former_path(path).filter(|_| is_unknown());
                 let meant = former.map_or_else(|| shown.clone(), |former| folder.client_path(&former));
                 let matches = spec.path_mismatch(&meant, ORDERED_JOBS).is_none();
                 let is_delivered = spec.is_in_own_target(&user.username, &shown)
@@ -92,7 +96,7 @@ impl Core {
             found.push((folder, searched.files));
         }
         if found.iter().all(|(_, files)| files.is_empty()) {
-            return Ok(ExistingFiles { files: Vec::new(), is_cut_short });
+            return Ok(ExistingFiles { is_cut_short, ..ExistingFiles::default() });
         }
 
         let trail = FolderTrail::read(&self.services.history(), &state, user, spec.path.as_bytes()).await;
@@ -103,9 +107,16 @@ impl Core {
         let waiting = waiting_jobs(&state, automation, user);
 
         let mut ranked = Vec::new();
+        let mut kept = Vec::new();
         for (folder, files) in &found {
             let shared = shared_roots(&state, automation, user, &folder.location);
             for (path, file) in files.iter().filter(|(_, file)| file.size >= spec.min_size) {
+                let keeper = unlogged_keeper(&state, automation, folder, path);
+                if let Some(row) = keeper.filter(|row| row.version.size == file.size) {
+                    kept.push((row.job, keep_step(&row, (path, file), files)));
+                    continue;
+                }
+
                 let shown = folder.client_path(path);
                 let arrival = trail.arrival_at(&shown);
                 let is_recorded = trail.has_recorded(&shown, file);
@@ -143,7 +154,7 @@ impl Core {
         }
 
         ranked.sort_by(|(one, _), (other, _)| one.cmp(other));
-        Ok(ExistingFiles { files: ranked.into_iter().map(|(_, file)| file).collect(), is_cut_short })
+        Ok(ExistingFiles { files: ranked.into_iter().map(|(_, file)| file).collect(), kept, is_cut_short })
     }
 
     fn report_of(&self, user: &User, folder: &UserFolder, path: Vec<u8>, file: &FileStat) -> FileReport {
@@ -201,6 +212,32 @@ fn rank_by_time(waiting: &WaitingJobs, path: &[u8], file: &FileStat) -> Option<u
     let changed_ms = file.ctime.0.saturating_mul(1_000).saturating_add(i64::from(file.ctime.1 / 1_000_000));
     let later = waiting.get(&folder_key(path))?.iter().filter(|(arrived_ms, _)| *arrived_ms >= changed_ms);
     later.map(|(_, rank)| rank.saturating_sub(1)).min()
+}
+
+/// Returns the given-up job whose side name is at `path`, if the state does not know that its version was kept.
+fn unlogged_keeper(
+    state: &State,
+    automation: &Automation,
+    folder: &UserFolder,
+    path: &VPath,
+) -> Option<Arc<PendingFile>> {
+    let (mark, _) = split_side_name(path.name())?;
+    let mut rows = pending_files_at(state, &folder.location, path).into_iter();
+
+    let row = rows.find(|row| row.id == automation.id() && row.side_mark() == mark)?;
+    let is_given_up = state.has_job(&row.id, Queue::Files, JobState::GivenUp, row.job);
+    (is_given_up && row.kept_as.is_none()).then_some(row)
+}
+
+/// Returns the step that records a kept version. `files` holds the file that now has its name, if any.
+fn keep_step(row: &PendingFile, (side, kept): (&VPath, &FileStat), files: &[(VPath, FileStat)]) -> FileStep {
+    let name = former_path(side);
+    let named = files.iter().find(|(path, _)| Some(path) == name.as_ref()).map(|(_, file)| file);
+    let is_version =
+        |file: &FileStat| (file.inode.inode, file.size, file.mtime) == (row.version.inode, kept.size, kept.mtime);
+
+    let loss = if named.is_some_and(is_version) { Loss::None } else { Loss::Content };
+    FileStep::Keep { inode: kept.inode.inode, birth_ns: kept.inode.birth_ns, loss }
 }
 
 fn former_path(side: &VPath) -> Option<VPath> {

@@ -10,7 +10,7 @@ use flotilla_model::event::EventKind;
 use flotilla_model::{
     Automation, AutomationSpec, Event, Outcome, OutcomeReport, Trigger, User, Username, file_of, version_in,
 };
-use flotilla_vfs::{NoGuard, VfsError, VfsResult};
+use flotilla_vfs::{NoGuard, VfsError};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout};
@@ -133,7 +133,12 @@ impl Files {
             Err(Stop::Final(Outcome::Gone | Outcome::Replaced, reason)) if !has_vanished => {
                 return Err(Delay { cause: Cause::Vanished, reason });
             }
-            Err(Stop::Final(outcome, reason)) => (outcome, reason),
+            Err(Stop::Final(outcome, reason)) => {
+                if outcome == Outcome::Gone {
+                    delivery.remove_unused_copy().await;
+                }
+                (outcome, reason)
+            }
         };
 
         let copied_to = delivery.done.copy.unwrap_or_default();
@@ -245,7 +250,7 @@ pub(super) async fn still_stands(run: &Run, job: u64) -> bool {
         let (mount, within) = user.rules.mount_of(path).unzip();
         let folder = UserFolder::open(&run.core.services, user, mount).await?.ok_or(VfsError::NotFound)?;
         let within = VPath::parse(within.unwrap_or(path)).map_err(|_| VfsError::NotFound)?;
-        VfsResult::Ok(folder.root.stat(within.as_bytes(), false, &NoGuard::shared()).await?)
+        folder.root.stat(within.as_bytes(), false, &NoGuard::shared()).await
     };
     match timeout(SEARCH_TIMEOUT, look).await {
         Ok(Ok(found)) => {

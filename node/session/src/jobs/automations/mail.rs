@@ -21,6 +21,7 @@ use super::digest::compose;
 use super::run::{IDLE_TIME, NO_EVENT, Run};
 use crate::events::actions::HookError;
 use crate::events::notices::Mail;
+use crate::rules::wall_time;
 
 const TICK: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
@@ -39,9 +40,22 @@ struct Sent {
 /// The time for which a recipient gets no further mail.
 struct Pause {
     until: Instant,
+    /// The same time by the wall clock. The earlier of the two counts, so a wrong clock cannot prolong the pause.
+    until_wall_ms: u64,
     failures: u32,
     /// The jobs of a mail that may have arrived. It is repeated as it was, so that it keeps its Message-ID.
     unconfirmed: Vec<u64>,
+}
+
+impl Pause {
+    fn new(length: Duration, failures: u32, unconfirmed: Vec<u64>) -> Pause {
+        let until_wall_ms = wall_time().0 + length.as_millis() as u64;
+        Pause { until: Instant::now() + length, until_wall_ms, failures, unconfirmed }
+    }
+
+    fn is_over(&self) -> bool {
+        self.until <= Instant::now() || self.until_wall_ms <= wall_time().0
+    }
 }
 
 struct Outbox<'a> {
@@ -144,9 +158,8 @@ impl<'a> Outbox<'a> {
     fn due_digests(&self) -> BTreeMap<Recipient, Vec<u64>> {
         let state = self.run.state();
         let now = Instant::now();
-        let is_free = |to: &&Recipient| {
-            !self.sending.contains_key(*to) && self.pauses.get(*to).is_none_or(|pause| pause.until <= now)
-        };
+        let is_free =
+            |to: &&Recipient| !self.sending.contains_key(*to) && self.pauses.get(*to).is_none_or(Pause::is_over);
 
         let mut digests = BTreeMap::<_, Vec<u64>>::new();
         for (job, letter) in &self.letters {
@@ -182,8 +195,8 @@ impl<'a> Outbox<'a> {
 
         let error = match result {
             Ok(()) => {
-                let until = Instant::now() + Duration::from_secs(automation.spec.digest_seconds.into());
-                self.pauses.insert(to.clone(), Pause { until, failures: 0, unconfirmed: Vec::new() });
+                let digest_time = Duration::from_secs(automation.spec.digest_seconds.into());
+                self.pauses.insert(to.clone(), Pause::new(digest_time, 0, Vec::new()));
                 self.end_for(&to, &jobs, None);
                 return self.mark_address(&to, None).await;
             }
@@ -201,7 +214,7 @@ impl<'a> Outbox<'a> {
             HookError::Unreachable(_) => (backoff, Vec::new()),
             HookError::TimedOut(_) | HookError::Unconfirmed(_) => (backoff, jobs.clone()),
         };
-        self.pauses.insert(to.clone(), Pause { until: Instant::now() + pause, failures: failures + 1, unconfirmed });
+        self.pauses.insert(to.clone(), Pause::new(pause, failures + 1, unconfirmed));
 
         let mut expired = Vec::new();
         for job in jobs {

@@ -35,6 +35,10 @@ pub(super) fn step(scope: &mut Scope<'_>, id: &AutomationId, job: u64, step: Fil
 
     match step {
         FileStep::BeginWrite(session) => {
+            // The session of an earlier edit has ended without a word, so that edit may be unfinished.
+            if file.loss == Loss::Edit && scope.state.unfinished_rewrite(&file).is_none() {
+                file.loss = Loss::Content;
+            }
             file.is_placeholder = scope.state.is_placeholder(&file);
             file.rewrite = Rewrite::Running(session);
         }

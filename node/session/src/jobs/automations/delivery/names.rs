@@ -51,7 +51,7 @@ impl NumberedNames {
                 // A name that comes again begins the next batch.
                 _ => {
                     all.remove(&key);
-                    break;
+                    continue;
                 }
             }
             return with_number(shared, known.number, &name[shared.len()..]);
@@ -68,8 +68,9 @@ impl NumberedNames {
 
         // The data before a numbered marker belongs to its batch, so the next file of that name begins another.
         let key = (folder.to_vec(), stem(name).to_vec());
-        let earlier = self.plain.lock().remove(&key).filter(|batch| batch.iter().all(|(other, _)| other != name));
-        let members = [(name.to_vec(), job)].into_iter().chain(earlier.into_iter().flatten()).collect();
+        let batch = self.plain.lock().remove(&key).unwrap_or_default();
+        let earlier = batch.into_iter().take_while(|(other, _)| other != name);
+        let members = [(name.to_vec(), job)].into_iter().chain(earlier).collect();
         all.insert(key, Numbered { number: job, members });
     }
 
@@ -154,6 +155,10 @@ mod tests {
 
         let batches = ["a.csv", "a.csv.done"].repeat(3);
         assert_eq!(deliver(&[], &batches), "a.csv a.csv.done a.3.csv a.3.csv.done a.5.csv a.5.csv.done");
+        assert_eq!(deliver(&["a.csv.done"], &batches), "a.csv a.csv.2.done a.3.csv a.3.csv.done a.5.csv a.5.csv.done");
+
+        let batches = ["a.csv", "a.done", "a.xml", "a.done", "a.csv", "a.done"];
+        assert_eq!(deliver(&[], &batches), "a.csv a.done a.xml a.4.done a.5.csv a.5.done");
     }
 
     #[test]

@@ -21,6 +21,8 @@ pub(super) struct Source {
     has_moved: bool,
     /// Whether the file at the name has other bytes, although it may have the version's inode and size.
     is_changed: bool,
+    /// Whether the version was kept for an upload that has not taken its name.
+    pub has_unused_copy: bool,
 }
 
 /// The version at its name, under the side name where an earlier attempt has left it, or where it is kept.
@@ -54,7 +56,8 @@ impl Source {
         let kept_inode = kept_as.map(|(inode, birth_ns)| InodeName { inode, birth_ns });
         let loss = job.file.as_ref().map_or(Loss::None, |file| file.loss);
         let is_changed = matches!(loss, Loss::Edit | Loss::Content) || has_moved && loss == Loss::Name;
-        Ok(Source { mount, path, version, mark, kept_path, kept_inode, has_moved, is_changed })
+        let has_unused_copy = kept_as.is_some() && loss == Loss::None;
+        Ok(Source { mount, path, version, mark, kept_path, kept_inode, has_moved, is_changed, has_unused_copy })
     }
 
     /// Returns whether an inode is the version's, or that of its kept copy.
@@ -98,7 +101,8 @@ impl Source {
             None => {}
         }
 
-        if let Some(at) = &self.kept_path
+        let is_withdrawn = self.has_unused_copy && named.is_none();
+        if let Some(at) = self.kept_path.as_ref().filter(|_| !is_withdrawn)
             && let Some(file) = look_up(&self.mount, at).await?.filter(|file| self.is_version(file))
         {
             return Ok(Found { at: at.clone(), name: at.clone(), file });
