@@ -106,7 +106,7 @@ test-boot: test-programs ## the package under systemd on three small machines, w
 	.ci/twice boot deploy/boot.sh $(TARGET)/debug/flotilla
 
 BROWSER_TESTS = api/console/browser
-test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; under 3 minutes)
+test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; some 5 minutes)
 	$(BROWSER_TESTS)/install.sh
 	npm --prefix $(BROWSER_TESTS) run --silent verify
 	.ci/lint-python $(TARGET)/tmp/python-lint jepsen/scripts/time-console.py deploy/docker/*.py deploy/helm/*.py
