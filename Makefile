@@ -51,6 +51,11 @@ SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|dem
   | test(=transfer::sixty_four_mebibytes_pass_with_every_cipher) \
   | test(=stored::what_is_verified_lets_the_password_in_and_not_the_hash) \
   | (package(flotilla-check) & not test(=escrow::every_variant_is_caught))
+# `make test-slow` leaves the largest searches to `make test-long`. They take a minute or more each.
+LARGE_MODELS = package(flotilla-check) & ( \
+  test(/^credits::(every_variant_is_caught|links_that_are_seen_late)/) \
+  | test(/^escrow::(of_two_that_do_not_fit|of_three_of_which|waits_that_end|an_upload_that_is_refused|a_write_while_an_ask)/) \
+  | test(/^lease::renewals_under_two_and_three_leaders/))
 # `make test` reuses the build of `make dev`. The other suites need the optimised profile `test`, so the gate sets that.
 TEST_PROFILE ?= dev
 CLIENTS = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/flotilla-clients
@@ -68,7 +73,7 @@ test:            ## every crate's quick tests, and the main job with real client
 
 # The model checks are CPU-bound, so they run at low priority while the other tests wait.
 test-slow: test-needs test-programs ## the other Rust tests: the models, the storage on simulated shares, and clusters with kills, partitions and databases
-	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '$(SLOW)' & \
+	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '($(SLOW)) & not ($(LARGE_MODELS))' & \
 	  $(NEXTEST) --profile others --filterset '$(SLOW)'; others=$$?; \
 	  $(NEXTEST) --profile shares || others=1; \
 	  $(NEXTEST) --profile without-root || others=1; \
@@ -197,11 +202,12 @@ jepsen-smoke: test-programs ## the gate's fault run of some two minutes: three n
 # whereas CI uses fixed ones.
 LONG ?= 600
 NEW_SEED := $(shell date +%s)
-test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the stores' faults, then the simulation and a run with all faults for LONG seconds each
+test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds of races, the largest models, the stores' faults, then the simulation and a run with all faults for LONG seconds each
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
 	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/)'
+	$(NEXTEST) --profile models --filterset '$(LARGE_MODELS)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads ARGS=
 	$(SIM) soak $(LONG) $(NEW_SEED)
