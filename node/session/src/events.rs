@@ -2,5 +2,6 @@
 
 pub mod actions;
 pub(crate) mod file_trail;
+pub(crate) mod folder_trail;
 pub(crate) mod journal;
 pub mod notices;

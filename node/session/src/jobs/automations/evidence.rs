@@ -143,12 +143,16 @@ impl<'a> Evidence<'a> {
 
     /// Applies a download, a removal or a rename to the arrivals that are not settled.
     fn follow_unsettled(&mut self, file: &FileEvent) {
-        let (spec, level) = (self.spec, self.state.feature_level());
+        let spec = self.spec;
+        let level = self.state.feature_level();
 
         self.unsettled.retain_mut(|unsettled| {
             // A rename may concern a folder above the file.
-            let below = unsettled.path.strip_prefix(&file.path[..]).filter(|_| !unsettled.is_fetched);
-            let Some(below) = below.filter(|below| below.is_empty() || below.starts_with(b"/")) else { return true };
+            let Some(below) = unsettled.path.strip_prefix(&file.path[..]) else { return true };
+            let is_concerned = below.is_empty() || below.starts_with(b"/");
+            if unsettled.is_fetched || !is_concerned {
+                return true;
+            }
 
             if file.verb == FileVerb::Download || file.protocol().is_job() {
                 unsettled.is_fetched = true;

@@ -13,7 +13,8 @@ use flotilla_model::{
 use flotilla_vfs::{FileStat, VfsResult, split_side_name};
 
 use super::user_folder::UserFolder;
-use crate::events::file_trail::{FolderTrail, periods_in_doubt};
+use crate::events::file_trail::periods_in_doubt;
+use crate::events::folder_trail::FolderTrail;
 use crate::rules::patterns::path_below;
 use crate::rules::wall_time;
 use crate::session::announcements::can_list;
@@ -80,11 +81,14 @@ impl Core {
             let is_wanted = |path: &VPath| {
                 let shown = folder.client_path(path);
                 let is_covered = user.rules.mount_of(&shown).map(|(covering, _)| covering) != mount;
+
+                // A version that the state knows as kept goes by its side name, which matches nothing.
                 let is_kept = split_side_name(path.name()).is_some_and(|(mark, _)| state.is_side_mark_in_use(mark));
-                let is_unknown = || !is_kept || unlogged_keeper(&state, automation, &folder, path).is_some();
-                let former = former_path(path).filter(|_| is_unknown());
+                let is_known = is_kept && unlogged_keeper(&state, automation, &folder, path).is_none();
+                let former = if is_known { None } else { former_path(path) };
                 let meant = former.map_or_else(|| shown.clone(), |former| folder.client_path(&former));
                 let matches = spec.path_mismatch(&meant, ORDERED_JOBS).is_none();
+
                 let is_delivered = spec.is_in_own_target(&user.username, &shown)
                     || targets.iter().any(|root| holds(root, &folder.location, path));
                 let job = job_at(&state, automation, &folder, path);
@@ -100,9 +104,10 @@ impl Core {
         }
 
         let trail = FolderTrail::read(&self.services.history(), &state, user, spec.path.as_bytes()).await;
-        let doubts = match self.services.config.in_place {
-            true => periods_in_doubt(&self.services.history(), &state, user).await,
-            false => Vec::new(),
+        let doubts = if self.services.config.in_place {
+            periods_in_doubt(&self.services.history(), &state, user).await
+        } else {
+            Vec::new()
         };
         let waiting = waiting_jobs(&state, automation, user);
 
@@ -118,7 +123,6 @@ impl Core {
                 }
 
                 let shown = folder.client_path(path);
-                let arrival = trail.arrival_at(&shown);
                 let is_recorded = trail.has_recorded(&shown, file);
 
                 // A tenant, and a mail to the user, must not learn the names in a drop box.
@@ -144,7 +148,7 @@ impl Core {
                 };
 
                 // A file without an event has come after the backup of a restored cluster, or from another program.
-                let arrival = arrival.filter(|_| is_recorded);
+                let arrival = if is_recorded { trail.arrival_at(&shown) } else { None };
                 let rank = arrival.or_else(|| rank_by_time(&waiting, &shown, file));
                 let order = (rank.unwrap_or(u64::MAX), file.ctime, shown.clone());
 

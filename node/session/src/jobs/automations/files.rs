@@ -244,7 +244,10 @@ pub(super) async fn still_stands(run: &Run, job: u64) -> bool {
     if run.check_user(automation, &event).is_err() {
         return false;
     }
-    let Some(path) = event.job_file().map(file_of).filter(|_| file.is_at_name()) else { return true };
+    if !file.is_at_name() {
+        return true;
+    }
+    let Some(path) = event.job_file().map(file_of) else { return true };
 
     let look = async {
         let (mount, within) = user.rules.mount_of(path).unzip();

@@ -325,7 +325,9 @@ impl<W: Worker> Runner<'_, W> {
             _ => self.order.remove(number),
         }
 
-        if let Some(file) = file.filter(|_| state.has_job(&self.run.id, Queue::Files, JobState::GivenUp, number)) {
+        if let Some(file) = file
+            && state.has_job(&self.run.id, Queue::Files, JobState::GivenUp, number)
+        {
             self.add_holder(file);
         }
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::Mount;
 use super::file_search::{FoundFiles, MAX_FOUND_FILES, find_files, version_of};
-use crate::events::file_trail::FolderTrail;
+use crate::events::folder_trail::FolderTrail;
 use crate::session::announcements;
 use crate::{FileError, VPath};
 

@@ -114,16 +114,18 @@ impl Mount {
         if is_at_risk() { self.keep_for_jobs(work, path, loss).await } else { Ok(()) }
     }
 
-    /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP and lftp remove the
-    /// old file before they rename the new one.
+    /// Like [`Self::keep_for_jobs`], if the removal makes way for one of the session's last uploads. WinSCP and lftp
+    /// remove the old file before they rename the new one.
     pub(super) async fn keep_before_removal(&self, work: &Work, path: &VPath) -> Result<(), FileError> {
         let name = String::from_utf8_lossy(path.name()).to_lowercase();
         let is_successor = |last: &&VPath| {
             *last != path && last.parent() == path.parent() && final_name(&String::from_utf8_lossy(last.name())) == name
         };
 
-        let successor = self.last_uploaded.lock().iter().rev().find(is_successor).cloned();
-        let Some(successor) = successor.filter(|_| !self.pending_files(path).is_empty()) else { return Ok(()) };
+        let Some(successor) = self.last_uploaded.lock().iter().rev().find(is_successor).cloned() else { return Ok(()) };
+        if self.pending_files(path).is_empty() {
+            return Ok(());
+        }
 
         // A client that has renamed its upload already takes that file back.
         if self.stored_at(work, &successor, false).await?.is_none() {

@@ -102,7 +102,8 @@ impl Source {
         }
 
         let is_withdrawn = self.has_unused_copy && named.is_none();
-        if let Some(at) = self.kept_path.as_ref().filter(|_| !is_withdrawn)
+        if !is_withdrawn
+            && let Some(at) = &self.kept_path
             && let Some(file) = look_up(&self.mount, at).await?.filter(|file| self.is_version(file))
         {
             return Ok(Found { at: at.clone(), name: at.clone(), file });
