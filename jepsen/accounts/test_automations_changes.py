@@ -265,6 +265,7 @@ def test_no_version_is_lost_by_a_kill_during_an_edit_or_by_a_restore(tmp_path):
         nodes.restore(tmp_path / "backup", nodes.files, nodes.vault)
 
         for user, orders in zip(senders, replaced, strict=True):
+            assert [file["path"] for file in orders.cli("run", "--dry-run")["files"]] == ["/a", "/a"]
             assert orders.cli("run")["count"] == 2
             soon(lambda: user.client().write("a", b"CCC"))  # noqa: B023
             orders.cli("update", "--enable")

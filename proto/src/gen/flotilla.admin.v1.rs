@@ -4204,7 +4204,7 @@ pub struct AutomationRun {
     /// The files that are left out because the automation has copied them or has called for them.
     #[prost(uint64, tag = "3")]
     pub delivered_before: u64,
-    /// The files that are left out because their last upload has failed.
+    /// The files that are left out because their last upload has failed, still runs, or may have ended with its node.
     #[prost(uint64, tag = "4")]
     pub unfinished: u64,
     /// The files that are left out because several selected users share their folder, and their sender is unknown.

@@ -9,7 +9,7 @@ use flotilla_model::command::{AutomationCommand, AutomationStep, MAX_BATCH};
 use flotilla_model::{Automation, AutomationSpec, Command, LogIndex, State, Trigger, User};
 use flotilla_proto::admin::v1;
 use flotilla_session::VPath;
-use flotilla_session::jobs::automations::existing::{ExistingFiles, Standing};
+use flotilla_session::jobs::automations::existing::{ExistingFiles, KeptVersion, Standing};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::{Instant, timeout};
@@ -148,9 +148,9 @@ fn select(
 
     // A kept version goes first, so that the file at its name gets a job of its own.
     let mut steps = Vec::new();
-    for (job, step) in found.kept {
+    for KeptVersion { job, step, path, size } in found.kept {
         steps.extend([AutomationStep::File { job, step }, AutomationStep::Resend(vec![job])]);
-        run.count += 1;
+        count_file(run, user, &path, size);
     }
 
     let mut reports = Vec::new();
@@ -165,15 +165,18 @@ fn select(
             continue;
         }
 
-        let event = &file.report.event;
-        if run.files.len() < MAX_LISTED_FILES {
-            let path = text::path(&event.path);
-            run.files.push(v1::AutomationFile { username: user.username.to_string(), path, size: event.size });
-        }
-        run.count += 1;
+        count_file(run, user, &file.report.event.path, file.report.event.size);
         reports.push((file.report, file.rank));
     }
 
     steps.extend(reports.chunks(MAX_BATCH / 2).map(|batch| AutomationStep::QueueFiles(batch.to_vec())));
     steps
+}
+
+/// Counts a file that gets a job, and lists it while there is room.
+fn count_file(run: &mut v1::AutomationRun, user: &User, path: &[u8], size: u64) {
+    run.count += 1;
+    if run.files.len() < MAX_LISTED_FILES {
+        run.files.push(v1::AutomationFile { username: user.username.to_string(), path: text::path(path), size });
+    }
 }

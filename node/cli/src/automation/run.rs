@@ -46,7 +46,7 @@ fn summary(run: &v1::AutomationRun, dry_run: bool) -> String {
     let mut text = format!("files that {} queued: {}", if dry_run { "would be" } else { "are" }, run.count);
     let left_out = [
         (run.delivered_before, "delivered before"),
-        (run.unfinished, "left by a failed upload"),
+        (run.unfinished, "not known to be complete"),
         (run.shared, "in a shared folder, from an unknown sender"),
     ];
 

@@ -42,7 +42,7 @@ pub enum Standing {
     /// Its copy or move was given up.
     GivenUp,
     Delivered,
-    /// Its last upload has failed, and has left it as it is.
+    /// Its last upload has failed and has left it as it is, or that upload still runs.
     Unfinished,
     /// A node has died while the user may have been writing it in place.
     InDoubt,
@@ -52,12 +52,21 @@ pub enum Standing {
     SetAside,
 }
 
+/// A version that was kept for a given-up job after the backup of a restored cluster.
+pub struct KeptVersion {
+    pub job: u64,
+    /// The step that records it as kept.
+    pub step: FileStep,
+    /// The path that it had in the user's view.
+    pub path: Vec<u8>,
+    pub size: u64,
+}
+
 #[derive(Default)]
 pub struct ExistingFiles {
     /// The files in the order of their arrival.
     pub files: Vec<ExistingFile>,
-    /// The given-up jobs whose versions were kept after the backup of a restored cluster. The steps record that.
-    pub kept: Vec<(u64, FileStep)>,
+    pub kept: Vec<KeptVersion>,
     /// Whether a folder has more files than one search returns.
     pub is_cut_short: bool,
 }
@@ -118,7 +127,9 @@ impl Core {
             for (path, file) in files.iter().filter(|(_, file)| file.size >= spec.min_size) {
                 let keeper = unlogged_keeper(&state, automation, folder, path);
                 if let Some(row) = keeper.filter(|row| row.version.size == file.size) {
-                    kept.push((row.job, keep_step(&row, (path, file), files)));
+                    let step = keep_step(&row, (path, file), files);
+                    let former = former_path(path).expect("a kept version has a side name");
+                    kept.push(KeptVersion { job: row.job, step, path: folder.client_path(&former), size: file.size });
                     continue;
                 }
 
