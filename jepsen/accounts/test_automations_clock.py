@@ -128,6 +128,7 @@ def test_an_old_file_meets_no_deadline_by_an_edit_or_by_its_folders_rename(tmp_p
             client.mkdir("in")
             client.mkdir("in/b")
             client.write("in/b/old", b"prices")
+            user.await_logout()
 
         nodes.set_clock(MIDNIGHT + DAY + 5 * HOUR)
         for user, habit in zip(users, habits, strict=True):

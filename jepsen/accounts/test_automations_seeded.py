@@ -248,6 +248,8 @@ def takes_the_file_back(client, day):
 @pytest.mark.timeout(400)
 def test_only_a_new_file_meets_a_deadline_and_a_wrong_clock_stops_nothing(office):
     def at(day, hours):
+        # An event is dated when it is logged, and a session ends only after its events.
+        partner.await_logout()
         node.shift_clock(midnight + day * DAY + hours * HOUR - time.time())
 
     def due(day):
@@ -272,6 +274,7 @@ def test_only_a_new_file_meets_a_deadline_and_a_wrong_clock_stops_nothing(office
 
     # A file that is dated for day 1 by a wrong clock does not meet that day's deadline.
     at(1, 5)
+    client = partner.client()
     client.write("prices/misdated.csv", b"prices")
     client.write("in/misdated.csv", b"order")
     partner.finished("in/misdated.csv", b"order")
@@ -289,7 +292,6 @@ def test_only_a_new_file_meets_a_deadline_and_a_wrong_clock_stops_nothing(office
     for day, habit in enumerate(random.sample(habits, 3), 1):
         at(day, 4)
         habit(partner.client(), day)
-        partner.await_logout()
         at(day, 6.1)
         office.await_mail("prices", "missing", due(day))
 
