@@ -51,7 +51,7 @@ SLOW = (package(flotilla-jepsen) & kind(test) & not test(/^(checkers|clients|dem
   | test(=transfer::sixty_four_mebibytes_pass_with_every_cipher) \
   | test(=stored::what_is_verified_lets_the_password_in_and_not_the_hash) \
   | (package(flotilla-check) & not test(=escrow::every_variant_is_caught))
-# `make test-slow` leaves the largest searches to `make test-long`. They take a minute or more each.
+# `make test-slow` leaves the largest searches to `make test-long`. Together they take two minutes on two slow cores.
 LARGE_MODELS = package(flotilla-check) & ( \
   test(/^credits::(every_variant_is_caught|links_that_are_seen_late)/) \
   | test(/^escrow::(of_two_that_do_not_fit|of_three_of_which|waits_that_end|an_upload_that_is_refused|a_write_while_an_ask)/) \
