@@ -17,6 +17,7 @@ pub mod service;
 
 pub use access::Verb;
 pub use error::{ApiError, Code};
+pub use flotilla_net::trusted_proxies::{AddressHeader, TrustedProxies};
 pub use flotilla_session::Protocol;
 pub use flotilla_session::rules::Ruling;
 pub use peer::CertificateName;
@@ -25,7 +26,7 @@ pub use requests::{HTTPD, REQUESTS};
 pub use rest::json::{rules_to_json, user_of_json};
 pub use rest::openapi;
 pub use rest::shape::{folder_of_json, group_of_json};
-pub use server::{AddressHeader, ApiServer, Config, ServerCertificate, Tls, TlsError, TlsMaterial, TrustedProxies};
+pub use server::{ApiServer, Config, ServerCertificate, Tls, TlsError, TlsMaterial};
 pub use service::filesystem::{FilesystemError, Filesystems, WithSecret};
 pub use service::vault::{HostKeyChange, HostKeyView, ImportedHostKeys, PasswordMarker, Vault, VaultError};
 pub use service::{Caller, Service};

@@ -27,6 +27,7 @@ mod quotas;
 pub(crate) mod records;
 mod reply;
 mod retention;
+mod setups;
 pub(crate) mod shape;
 mod ssh_clients;
 mod storages;
@@ -165,6 +166,7 @@ fn route_table() -> Routes {
         .route(Post, "/actions/dismiss", DismissActions, "Forgets given-up hook calls", actions::dismiss)
         .route(Get, "/uploads", ListUploads, "Uploads that are kept for a resume", uploads::list)
         .route(Delete, "/uploads/{username}/{id}", RemoveUpload, "Discards an interrupted upload", uploads::remove)
+        .route(Get, "/links", ListLinks, "The links of all users", links::list_all)
         .route(Get, "/links/{username}", ListLinks, "A user's links in the portal", links::list)
         .route(Delete, "/links/{username}/{id}", RevokeLink, "Ends a link and its guests' sessions", links::revoke)
         .route(Get, "/quotas/folders/scans", ListScans, "Waiting and running scans of folders", quotas::folder_scans)
@@ -195,6 +197,8 @@ fn credential_routes(routes: Routes) -> Routes {
     routes
         .route(Put, "/users/{username}/totp", SetUserTotp, "Sets a user's secret for one-time codes", totp::set_user)
         .route(Delete, "/users/{username}/totp", SetUserTotp, "Removes a user's secret", totp::remove_user)
+        .route(Put, "/users/{username}/setup", SetUserSetup, "Demands a user's setup in the portal", setups::open)
+        .route(Delete, "/users/{username}/setup", SetUserSetup, "Cancels a user's setup", setups::cancel)
         .route(Put, "/admins/{username}/totp", SetAdminTotp, "Sets an admin's secret for codes", totp::set_admin)
         .route(Delete, "/admins/{username}/totp", SetAdminTotp, "Removes an admin's secret", totp::remove_admin)
         .route(Put, "/admin/totp", SetOwnTotp, "Turns the caller's one-time codes on or off", totp::set_own)

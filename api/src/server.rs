@@ -5,7 +5,6 @@ mod accept;
 mod client;
 mod limiter;
 mod local;
-mod proxies;
 mod tls;
 
 use std::net::SocketAddr;
@@ -18,6 +17,7 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use flotilla_net::trusted_proxies::TrustedProxies;
 use futures::future::BoxFuture;
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde_json::json;
@@ -26,7 +26,6 @@ use tokio_util::sync::CancellationToken;
 
 use self::accept::{HttpListener, Timeouts};
 use self::local::LocalListener;
-pub use self::proxies::{AddressHeader, TrustedProxies};
 pub use self::tls::{ServerCertificate, Tls, TlsError, TlsMaterial};
 use crate::access::Verb;
 use crate::readiness::Readiness;

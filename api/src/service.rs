@@ -52,6 +52,7 @@ pub mod rows;
 pub(crate) mod rule_input;
 pub mod rule_status;
 pub mod sessions;
+pub mod setups;
 pub(crate) mod ssh_clients;
 mod storages;
 pub mod summary;

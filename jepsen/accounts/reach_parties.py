@@ -69,7 +69,9 @@ class Partner:
         """Tries to make a link to a folder."""
         with Browser(self.cluster) as browser:
             browser.log_in(self.user.name)
-            page = browser.submit(f"/share{folder}?kind=folder", days="1", name="Owner", max_uses="1000")
+            page = browser.submit(
+                f"/share{folder}?kind=folder", days="1", name="Owner", max_uses="1000", subfolders="yes"
+            )
             self.links += re.findall(r"/link/\w{16,}", page.text)[:1]
 
     def search_sftp(self, folder=ROOT):
@@ -87,6 +89,8 @@ class Partner:
     def search_http(self, source, client, folder):
         listing = client.get(folder)
         yield source, listing.text
+        if source == "the portal":
+            yield "an archive", client.get(folder + "?zip=true").text
         for entry in listing.json() if listing.ok else []:
             path = f"{folder.rstrip('/')}/{quote(entry['name'])}"
             if not TOKEN.search(entry["name"]):

@@ -81,7 +81,7 @@ assert httpx.delete(url + "/user/dirs?path=/a/b", headers=bearer).status_code ==
 (entry,) = client.get_user_dir_contents(path="/a")
 assert (entry.name, entry.size, entry.last_modified.year) == ("two", 2, 2001), entry
 assert download_user_file.sync_detailed(client=client, path="/a/two").content == b"22"
-assert httpx.get(url + "/user/shares", headers=bearer).status_code == 501
+assert httpx.get(url + "/user/profile", headers=bearer).status_code == 501
 client.change_user_password(json_body=PwdChange(password, "a new long password"))
 assert httpx.get(url + "/user/dirs", headers=bearer).status_code == 401
 """

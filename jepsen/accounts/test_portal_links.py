@@ -35,12 +35,12 @@ def test_twenty_guests_on_three_nodes_race_for_one_use(user, owner, aside, kind)
 
     def race(number):
         guest = Client(user.cluster, number % 3)
-        ok(guest.get(link))
+        guest.get(link)
         start.wait()
         return guest.request("GET" if kind == "file" else "PUT", link + "/a", data=b"x" * (kind == "drop")).status_code
 
     statuses = sorted(it.result() for it in [aside(race, number) for number in range(20)])
-    assert statuses == [200 if kind == "file" else 201] + [404] * 19
+    assert statuses[0] == (200 if kind == "file" else 201) and set(statuses[1:]) <= {404, 429}
     assert len(list(user.home.glob("out/a-*"))) == (kind == "drop")
     assert [(link["uses"], link["ended"]) for link in links(user)] == [(1, "its uses are spent")]
 
@@ -66,7 +66,7 @@ def test_a_guest_reaches_only_what_its_link_gives(user, owner):
 
     (user.home / "out").rename(user.home / "moved")
     (user.home / "out").symlink_to(".")
-    assert [guest.get(folder + "/private").status_code, guest.put(drop + "/x", data=b"x").status_code] == [403, 403]
+    assert [guest.get(folder + "/private").status_code, guest.put(drop + "/x", data=b"x").status_code] == [404, 404]
 
 
 def test_a_link_to_a_file_gives_no_later_file_and_ended_links_look_alike(user, owner):

@@ -43,6 +43,12 @@ def response_of(line):
     return response
 
 
+def hidden_fields(page):
+    return [
+        (name, html.unescape(value)) for name, value in re.findall(r'type="hidden" name="(\w+)" value="(.*?)"', page)
+    ]
+
+
 class Client(requests.Session):
     """Takes paths in place of addresses. `node` can change between requests."""
 
@@ -65,8 +71,7 @@ class Browser(Client):
         self.headers.update({"sec-fetch-site": "same-origin", "accept": "text/html"})
 
     def submit(self, path, action=None, **fields):
-        hidden = re.findall(r'type="hidden" name="(\w+)" value="(.*?)"', self.get(path).text)
-        return self.post(action or path, data={name: html.unescape(value) for name, value in hidden} | fields)
+        return self.post(action or path, data=dict(hidden_fields(self.get(path).text)) | fields)
 
     def log_in(self, name, password=PASSWORD, code=""):
         return self.submit("/login", username=name, password=password, code=code)
@@ -87,6 +92,13 @@ class PortalUser(FtpUser):
         self.clients.append(Client(self.cluster, node))
         self.clients[-1].auth = (self.name, PASSWORD)
         return self.clients[-1]
+
+    def script(self, node=0):
+        """Returns a client with a bearer token."""
+        client = self.basic(node)
+        client.headers["authorization"] = f"Bearer {client.get('/api/v2/user/token').json()['access_token']}"
+        client.auth = None
+        return client
 
     def browser(self, node=0, **login):
         self.clients.append(Browser(self.cluster, node))

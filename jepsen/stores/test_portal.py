@@ -1,6 +1,8 @@
 """Tests the portal on each object store, and on an encrypted folder."""
 
+import io
 import os
+import zipfile
 
 import pytest
 from cluster import MIB
@@ -32,3 +34,21 @@ def test_files_and_links_work_and_a_broken_upload_starts_again(request, cluster,
     ok(client.put("/files/a", data=DATA[::-1]))
     assert Client(cluster).get(link + "/a").status_code == 404
     user.assert_holds({"a": len(DATA)})
+
+
+@pytest.mark.parametrize("name", ["vault", "s3"])
+def test_an_archive_opens_and_a_link_ends_with_its_folder(request, cluster, name):
+    user = PortalUser(cluster, request.getfixturevalue(name), direct=True)
+    client, owner, guest = user.basic(), user.browser(), Client(cluster)
+    ok(client.put("/files/in/?parents=true"))
+    take, give = owner.share("/in", "drop", subfolders="yes"), owner.share("/in", "folder")
+    ok(guest.put(take + "/scans/a", data=b"a"))
+
+    with zipfile.ZipFile(io.BytesIO(ok(client.get("/files/in/?zip=true")).content)) as archive:
+        folder, file = archive.namelist()
+        assert archive.read(file) == b"a"
+
+    for path in [file, folder, ""]:
+        ok(client.delete(f"/files/in/{path}"))
+    ok(client.put("/files/in/"))
+    assert guest.get(give).status_code == 404

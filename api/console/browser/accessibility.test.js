@@ -63,6 +63,7 @@ const PAGES = [
   ["account-totp", "account/totp"],
   ["admin-totp", "admins/totp?name=helpdesk"],
   ["user-password", "user/password?name=acme-logistics"],
+  ["user-setup", "user/setup?name=acme-logistics"],
   ["user-totp", "user/totp?name=acme-logistics"],
   ["authorities", "logins/authorities"],
   ["maintenance", "maintenance"],

@@ -1,8 +1,9 @@
 // The portal in Chromium, through HAProxy and TLS: every page, uploads, and a node that dies during one.
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
-import { mkdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, utimesSync, writeFileSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { audit } from "./support/audit.js";
 import { BALANCER_SETTINGS, Balancer, PORTAL_SETTINGS } from "./support/balancer.js";
@@ -44,6 +45,15 @@ async function enter(page, name, options = []) {
   return `${home}/in`;
 }
 
+/** @param {Page} page @param {string} path */
+async function drop(page, path) {
+  const devTools = await page.context().newCDPSession(page);
+  const data = { items: [], files: [path], dragOperationsMask: 1 };
+  for (const type of /** @type {const} */ (["dragEnter", "dragOver", "drop"])) {
+    await devTools.send("Input.dispatchDragEvent", { type, x: 300, y: 300, data });
+  }
+}
+
 test("every page passes the audit, and a guest's file arrives", async (t) => {
   const [page, guest] = [await newTab(t), await newTab(t)];
   await guest.goto("/login");
@@ -60,6 +70,7 @@ test("every page passes the audit, and a guest's file arrives", async (t) => {
   await link(page, "Ask for files").click();
   await field(page, "Message").fill("Signed delivery notes for March");
   await audit(page, "portal-new-link");
+  await field(page, "Label").fill("Carrier, March");
   await button(page, "Create the link").click();
   const address = await page.locator("#address").innerText();
   await audit(page, "portal-link-ready");
@@ -70,6 +81,7 @@ test("every page passes the audit, and a guest's file arrives", async (t) => {
 
   await page.goto("/share/in?kind=folder");
   await field(page, "Password for guests").fill("a word");
+  await field(page, "Include the subfolders").check();
   await button(page, "Create the link").click();
   await guest.goto(await page.locator("#address").innerText());
   await audit(guest, "portal-guest-password");
@@ -77,6 +89,9 @@ test("every page passes the audit, and a guest's file arrives", async (t) => {
   await button(guest, "Open").click();
   await see(guest, "delivery-note-17-");
   await audit(guest, "portal-guest-folder");
+  await link(guest, "invoices").click();
+  await see(guest, "0 files");
+  await audit(guest, "portal-guest-subfolder");
 
   const forms = ["password", "add-key", "codes"].map((form) => `/account?do=${form}`);
   for (const path of ["/receipts", "/links", "/account", ...forms, "/browse/in?do=rename", "/browse/none"]) {
@@ -98,13 +113,111 @@ test("the page asks before it replaces a file, and takes a dropped folder", asyn
 
   mkdirSync(`${cluster.folder}/tree/deep/empty`, { recursive: true });
   writeFileSync(`${cluster.folder}/tree/deep/b`, "b");
-  const devTools = await page.context().newCDPSession(page);
-  const data = { items: [], files: [`${cluster.folder}/tree`], dragOperationsMask: 1 };
-  for (const type of /** @type {const} */ (["dragEnter", "dragOver", "drop"])) {
-    await devTools.send("Input.dispatchDragEvent", { type, x: 300, y: 300, data });
-  }
+  await drop(page, `${cluster.folder}/tree`);
   await see(page, "3 of 3 stored");
   assert.equal(readFileSync(`${folder}/tree/deep/b`, "utf8"), "b");
+});
+
+test("one decision replaces or skips all files that exist", async (t) => {
+  const page = await newTab(t);
+  const folder = await enter(page, "repeater");
+  const names = ["a", "b", "c"];
+  const contents = () => names.map((name) => readFileSync(`${folder}/${name}`, "utf8"));
+  for (const name of names) writeFileSync(`${folder}/${name}`, "old");
+
+  await page.setInputFiles(
+    "#chosen",
+    [...names, "new"].map((name) => file(name)),
+  );
+  await see(page, "1 of 4 stored");
+  await audit(page, "portal-conflicts");
+  await button(page, "Skip all").click();
+  assert.equal(await page.getByText("Skipped").count(), 3);
+  assert.deepEqual(contents(), ["old", "old", "old"]);
+
+  await page.setInputFiles(
+    "#chosen",
+    names.map((name) => file(name)),
+  );
+  await button(page, "Replace all").click();
+  await see(page, "4 of 7 stored");
+  assert.deepEqual(contents(), names);
+});
+
+test("a partner sorts, downloads, moves and removes several files, and reads them on a phone", async (t) => {
+  const page = await newTab(t);
+  const folder = await enter(page, "clerk", ["--retention", "/in=30d"]);
+  const report = (/** @type {number} */ day) => `daily-settlement-report-warehouse-north-2026-03-0${day}.csv`;
+  for (const day of [1, 2, 3]) {
+    writeFileSync(`${folder}/${report(day)}`, "x".repeat(day));
+    utimesSync(`${folder}/${report(day)}`, 2e9 - day * 1e5, 2e9 - day * 1e5);
+  }
+  await page.reload();
+  await see(page, "Files are removed after 30 days.");
+  await link(page, "Size").click();
+  await page.waitForURL(/sort=size/);
+  assert.deepEqual(await page.locator("td a.name").allInnerTexts(), ["invoices", ...[3, 2, 1].map(report)]);
+
+  await field(page, "Select all on this page").check();
+  await see(page, "4 selected");
+  await audit(page, "portal-selection");
+  const [download] = await Promise.all([page.waitForEvent("download"), button(page, "Download as ZIP").click()]);
+  assert.match(execFileSync("unzip", ["-l", await download.path()], { encoding: "utf8" }), /4 files/);
+
+  await page.setViewportSize({ width: 360, height: 640 });
+  const name = page.locator("td.name", { hasText: report(1) });
+  assert(await name.evaluate((cell) => cell.scrollWidth <= cell.clientWidth));
+  assert(await name.locator("time").isVisible());
+
+  await field(page, "Select invoices").uncheck();
+  await button(page, "Move…").click();
+  await field(page, "To the folder").fill("invoices");
+  await audit(page, "portal-move");
+  await button(page, "Move").click();
+  await see(page, "Moved to /in/invoices: 3 items.");
+
+  await field(page, "Select invoices").check();
+  await button(page, "Remove…").click();
+  await see(page, "3 files and 1 folder");
+  await audit(page, "portal-remove");
+  await button(page, "Remove").click();
+  await see(page, "0 files");
+  assert.deepEqual(readdirSync(folder), []);
+});
+
+test("a guest sends a folder, and two photos of one name", async (t) => {
+  const [page, guest] = [await newTab(t), await newTab(t)];
+  const folder = await enter(page, "collector");
+  await link(page, "Ask for files").click();
+  await button(page, "Create the link").click();
+  await guest.goto(await page.locator("#address").innerText());
+
+  mkdirSync(`${cluster.folder}/scans/empty`, { recursive: true });
+  writeFileSync(`${cluster.folder}/scans/a.pdf`, "a");
+  await drop(guest, `${cluster.folder}/scans`);
+  await see(guest, "2 of 2 stored");
+  await guest.setInputFiles(
+    "#chosen",
+    ["one", "two"].map((text) => file("image.jpg", Buffer.from(text))),
+  );
+  await see(guest, "4 of 4 stored");
+
+  const found = readdirSync(folder, { recursive: true }).map((path) => String(path).replace(/-\w{12}/, ""));
+  assert.deepEqual(found.sort(), ["image (2).jpg", "image.jpg", "invoices", "scans", "scans/a.pdf", "scans/empty"]);
+});
+
+test("a partner is guided through its first password and its codes", async (t) => {
+  const page = await newTab(t);
+  await enter(page, "newcomer");
+  await cluster.command(["user", "setup", "newcomer", "--password", "--codes"]);
+  await page.goto("/login");
+  await field(page, "Name").fill("newcomer");
+  await field(page, "Password").fill(PASSWORD);
+  await button(page, "Log in").click();
+  await see(page, "Before you go on, change the password and set up one-time codes.");
+  await audit(page, "portal-setup");
+  await button(page, "Log out").click();
+  await page.waitForURL(/login/);
 });
 
 test("the forms work without the script", async (t) => {

@@ -7,6 +7,7 @@ use tonic::{Request, Response, Status};
 use super::GrpcAdapter;
 use super::reply::{answer, caller, request_id, result};
 use crate::error::ApiError;
+use crate::service::setups::SetupDemand;
 
 #[flotilla_macros::async_impl]
 impl Credentials for GrpcAdapter {
@@ -18,6 +19,21 @@ impl Credentials for GrpcAdapter {
         let (id, secret) = (request_id(&message.request_id)?, new_secret(&message.secret, message.remove)?);
         let changed = self.service.set_user_totp(&caller, id, &message.username, secret, message.protocols).await?;
         Ok(answer(changed.index, v1::SetUserTotpResponse { result: Some(result(&changed)) }))
+    }
+
+    async fn set_user_setup(
+        &self,
+        request: Request<v1::SetUserSetupRequest>,
+    ) -> Result<Response<v1::SetUserSetupResponse>, Status> {
+        let caller = caller(&request)?;
+        let v1::SetUserSetupRequest { username, password, codes, hours, cancel, request_id: id } = request.into_inner();
+        if cancel && (password || codes || hours > 0) {
+            return Err(ApiError::field("cancel", "it takes no other field").into());
+        }
+
+        let demand = (!cancel).then_some(SetupDemand { password, codes, hours });
+        let changed = self.service.set_user_setup(&caller, request_id(&id)?, &username, demand).await?;
+        Ok(answer(changed.index, v1::SetUserSetupResponse { result: Some(result(&changed)) }))
     }
 
     async fn set_admin_totp(

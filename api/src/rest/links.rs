@@ -6,6 +6,7 @@ use axum::Extension;
 use axum::extract::{Path, State};
 use flotilla_proto::admin::v1;
 
+use super::extract::Page;
 use super::reply::{JsonResponse, Message, done};
 use super::{ErrorResponse, RequestIdHeader};
 use crate::service::{Caller, Service};
@@ -16,6 +17,15 @@ pub(super) async fn list(
     Path(username): Path<String>,
 ) -> Result<JsonResponse<Vec<v1::Link>>, ErrorResponse> {
     let (state, links) = service.links(&caller, &username).await?;
+    Ok(JsonResponse::at(state.applied_index(), links))
+}
+
+pub(super) async fn list_all(
+    State(service): State<Arc<Service>>,
+    Extension(caller): Extension<Caller>,
+    page: Page,
+) -> Result<JsonResponse<Vec<v1::Link>>, ErrorResponse> {
+    let (state, links) = service.all_links(&caller, page.parts()).await?;
     Ok(JsonResponse::at(state.applied_index(), links))
 }
 

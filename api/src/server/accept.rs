@@ -24,9 +24,9 @@ use tower::ServiceExt;
 
 use super::client::Client;
 use super::limiter::{ConnectionLimiter, ConnectionPermit, InFlightGuard};
-use super::proxies::{AddressHeader, TrustedProxies};
 use super::tls::{self, Tls};
 use crate::rest::ErrorResponse;
+use flotilla_net::trusted_proxies::{AddressHeader, TrustedProxies};
 
 /// How long a listener waits for its clients.
 #[derive(Clone, Copy)]

@@ -3,11 +3,11 @@
 use std::net::SocketAddr;
 
 use axum::extract::ConnectInfo;
+use flotilla_net::trusted_proxies::{forwarded_address, forwarded_scheme};
 use http::Request;
 use http::header::{HOST, ORIGIN};
 use http::uri::{Authority, Scheme};
 
-use super::proxies::{forwarded_address, forwarded_scheme};
 use crate::error::ApiError;
 use crate::peer::CertificateName;
 

@@ -2,7 +2,7 @@
 
 use flotilla_auth::name;
 use flotilla_model::level::FTP_QUIRKS;
-use flotilla_model::{FilePatterns, Name, PortalRight, Rule, Rules, TransferQuota};
+use flotilla_model::{FilePatterns, Name, PORTAL_WORDS, PortalRight, Rule, Rules, TransferQuota};
 
 use super::record_input::cannot_change;
 use super::{Service, checks, request_context};
@@ -41,13 +41,16 @@ pub(crate) fn folder_name(text: &str) -> Result<Name, ApiError> {
     name::record_name(text).map_err(|error| ApiError::field("virtual_folders", format_args!("{text:?}: {error}")))
 }
 
-/// Reads a list of the portal's parts, and returns them in their usual order. `all` stands for each.
+/// Reads a list of the portal's parts, and returns them in their usual order. `all` stands for each right, but
+/// lifts no address rule.
 pub(crate) fn portal_rights(field: &'static str, rights: &[String]) -> Result<Vec<String>, ApiError> {
     let given = Vec::from_iter(rights.iter().map(|right| right.trim().to_lowercase()));
-    checks::one_of(field, &given, &[&PortalRight::NAMES[..], &["all"]].concat())?;
+    checks::one_of(field, &given, &[&PORTAL_WORDS[..], &["all"]].concat())?;
 
-    let is_given = |name: &&str| given.iter().any(|right| right == name || right == "all");
-    Ok(PortalRight::NAMES.into_iter().filter(is_given).map(String::from).collect())
+    let has_all = given.iter().any(|right| right == "all");
+    let is_given =
+        |name: &&str| given.iter().any(|right| right == name) || has_all && PortalRight::NAMES.contains(name);
+    Ok(PORTAL_WORDS.into_iter().filter(is_given).map(String::from).collect())
 }
 
 fn normalize(mut rule: Rule) -> Result<Rule, ApiError> {

@@ -59,6 +59,7 @@ fn changes(verb: Verb) -> bool {
         PutBan | DeleteBan | ResetDirectoryUser => true,
         ListBans | CheckDirectories => false,
         SetUserTotp | SetAdminTotp | SetOwnTotp | AddAuthority | RemoveAuthority | RevokeCertificates => true,
+        SetUserSetup => true,
         ListAuthorities => false,
         ResendActions | DismissActions | RemoveUpload | RevokeLink | ChangePassword | ResetPassword => true,
         ListActions | ListUploads | ListLinks => false,

@@ -17,13 +17,24 @@ pub fn make(server: &Server, name: &str) {
     let run = |command| {
         server.cluster.local.apply_as(CommandId::Request(new_request_id()), "test", command).reply.expect("applied")
     };
-    let patch = UserPatch { rules: vec![Rule::Portal(vec!["links".into()])], ..UserPatch::default() };
+    let rules = vec![Rule::Portal(vec!["links".into(), "password".into()])];
+    let patch = UserPatch { rules, password_hash: Some(Some(crate::admins::HASH.into())), ..UserPatch::default() };
     run(Command::UpdateUser(UpdateUser { username: username.clone(), expected_revision: None, patch }));
     let user = server.cluster.state().user(&username).cloned().expect("the user");
     run(PortalStep::IssueTicket(Ticket { digest: [1; 16], enrolment: None, expires }).of(&user));
     let (kind, path, name, message) = (LinkKind::Folder, b"/out".into(), "n".into(), String::new());
-    let spec =
-        LinkSpec { digest: [7; 16], kind, path, name, message, expires, max_uses: 2, max_size: 0, password_hash: None };
+    let spec = LinkSpec {
+        digest: [7; 16],
+        kind,
+        path,
+        name,
+        message,
+        expires,
+        max_uses: 2,
+        max_size: 0,
+        password_hash: None,
+        options: Default::default(),
+    };
     run(PortalStep::CreateLink { spec, ticket: [1; 16] }.of(&user));
 }
 
@@ -43,6 +54,8 @@ async fn a_new_password_names_the_links_that_stay_and_a_tenant_reaches_none_of_t
     for (method, path) in [(Method::GET, "/links/w".to_owned()), (Method::DELETE, format!("/links/w/{ID}"))] {
         assert_eq!(server.as_bearer(&token, method, &path, Value::Null).await.status, 404);
     }
+    assert_eq!(server.as_bearer(&token, Method::GET, "/links", Value::Null).await.json(), json!([]));
+    assert_eq!(server.get("/links").await.json()[0]["username"], "w");
     let own = json!({"username": "e", "permissions": {"/": ["*"]}, "filters": {"portal": ["files"]}});
     let refused = server.as_bearer(&token, Method::POST, "/users", own).await.json();
     assert!(refused.to_string().contains("only an admin without a role"), "{refused}");

@@ -57,12 +57,14 @@ portal:
     type: LoadBalancer
     port: 443
     annotations: {}
-  # A TLS secret (tls.crt, tls.key) for the name that partners open. TLS ends at the pods, so use no Ingress.
+  # A TLS secret (tls.crt, tls.key) for the name that partners open. An Ingress must speak TLS to the pods.
   tlsSecret: ""
   # Such as https://files.example.com.
   publicUrl: ""
   # "required" if the load balancer sends PROXY headers; then list it in sftp.trustedProxies.
   proxyProtocol: "off"
+  # The addresses of an Ingress, which must send X-Forwarded-For and buffer nothing. Include no other pods.
+  httpProxies: []
 
 # Closes the ports for consensus and for FTP's relay to all but the cluster's own pods.
 networkPolicy:

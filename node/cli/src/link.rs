@@ -9,8 +9,8 @@ use super::output::{Output, to_json};
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum LinkCommand {
-    /// Lists a user's links. Their secrets are not stored.
-    List { username: String },
+    /// Lists a user's links, or those of all users. Their secrets are not stored.
+    List { username: Option<String> },
     /// Ends a link, and cuts the transfers of its guests.
     Revoke {
         username: String,
@@ -19,19 +19,35 @@ pub enum LinkCommand {
     },
 }
 
-const COLUMNS: &[&str] = &["id", "kind", "path", "uses", "max_uses", "expires_at", "ended"];
+const COLUMNS: &[&str] =
+    &["id", "kind", "path", "uses", "max_uses", "expires_at", "ended", "username", "label", "restrictions"];
 
 pub(super) async fn run(client: &Client, command: LinkCommand) -> Result<Output, CliError> {
     match command {
-        LinkCommand::List { username } => {
-            let links = client.links().list_links(v1::ListLinksRequest { username }).await?.into_inner().links;
-            Ok(Output::many(COLUMNS, links.into_iter().map(to_json).collect()))
-        }
+        LinkCommand::List { username } => list(client, username).await,
         LinkCommand::Revoke { username, id } => {
             let request = v1::RevokeLinkRequest { username, id, request_id: client.request_id.clone() };
             let answer = client.links().revoke_link(request).await;
             let answer = answer.map_err(|status| CliError::of_change(status, &client.request_id))?.into_inner();
             Ok(Output::changed("the link has ended", answer.result))
         }
+    }
+}
+
+async fn list(client: &Client, username: Option<String>) -> Result<Output, CliError> {
+    let mut request = match username {
+        Some(username) => v1::ListLinksRequest { username, ..Default::default() },
+        None => v1::ListLinksRequest { all_users: true, page_size: 1000, ..Default::default() },
+    };
+
+    let mut rows = Vec::new();
+    loop {
+        let page = client.links().list_links(request.clone()).await?.into_inner();
+        rows.extend(page.links.into_iter().map(to_json));
+
+        if page.next_page_token.is_empty() {
+            return Ok(Output::many(COLUMNS, rows));
+        }
+        request.page_token = page.next_page_token;
     }
 }

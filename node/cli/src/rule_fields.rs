@@ -68,8 +68,8 @@ pub(super) struct RuleFields {
     /// the current list. "" clears it.
     #[arg(long, value_name = "RANGE")]
     ftp_data_address: Vec<String>,
-    /// What is allowed in the portal: some of files,links,password,keys,codes, or all. Replaces the current list. ""
-    /// closes the portal.
+    /// What is allowed in the portal: some of files,links,password,keys,codes, or all. Add guests-anywhere to free
+    /// the guests of new links from the user's address rules. Replaces the current list. "" closes the portal.
     #[arg(long, value_name = "RIGHTS", value_delimiter = ',')]
     portal: Vec<String>,
     /// SFTPGo's denial that takes from --portal, such as shares-disabled. Can be repeated. Replaces the current list.

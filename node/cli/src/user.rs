@@ -5,6 +5,7 @@ mod folders;
 mod history;
 mod key;
 mod list;
+mod setup;
 pub(super) mod shown;
 
 use std::path::PathBuf;
@@ -121,6 +122,9 @@ pub enum UserCommand {
     Key(KeyCommand),
     #[command(flatten)]
     Mounts(MountCommand),
+    /// Makes the user change its password or set up one-time codes at its next login to the portal.
+    #[command(after_help = "Example:\n  flotilla user setup partner --password --codes --within 3d")]
+    Setup(setup::SetupArgs),
     /// Sets a secret for one-time codes, prints its otpauth: address, and ends the user's sessions.
     Totp {
         #[command(flatten)]
@@ -237,6 +241,7 @@ pub(super) async fn run(client: &Client, command: UserCommand, format: Format) -
         UserCommand::Passwd { username, password, password_kind } => {
             passwd(client, &username, password, password_kind).await
         }
+        UserCommand::Setup(arguments) => setup::run(client, arguments).await,
         UserCommand::Totp { arguments, protocol } => super::totp::user(client, arguments, protocol).await,
         UserCommand::Mounts(command) => change_mounts(client, command).await,
         UserCommand::Key(command) => key::run(client, command).await,

@@ -26,6 +26,7 @@ use crate::proxy::{self, ProxyHeader};
 use crate::refusal::Refusal;
 use crate::startups::{DropReason, StartupLimits, StartupPermit, Startups};
 use crate::telemetry;
+use crate::trusted_proxies::AddressHeader;
 
 /// The settings of an [`Admission`].
 pub struct AdmissionConfig {
@@ -62,16 +63,22 @@ pub struct Admission {
 
 /// Counts an open connection until dropped.
 pub struct OpenConnection {
+    peer: Peer,
+    permit: Option<StartupPermit>,
+    since: Instant,
+}
+
+/// The address to which the lists and bans apply.
+#[derive(Clone)]
+pub struct Peer {
     admission: Arc<Admission>,
     protocol: Protocol,
-    /// The socket's peer, until a PROXY header names the client.
+    /// The socket's peer, until a proxy names the client.
     remote: SocketAddr,
     /// Whether this is a trusted proxy's own connection, such as a health check.
     is_proxy: bool,
     /// Whether the client's bans hold on all nodes. Those of a trusted proxy that names no client do not.
     shares_bans: bool,
-    permit: Option<StartupPermit>,
-    since: Instant,
 }
 
 /// A client that may try to log in.
@@ -132,17 +139,10 @@ impl Admission {
     pub fn enter(self: &Arc<Self>, protocol: Protocol, peer: SocketAddr) -> Result<OpenConnection, Refusal> {
         let has_room = self.open.fetch_add(1, Ordering::AcqRel) < self.settings.read().connections;
         telemetry::connections(protocol).increment(1.0);
-        let mut open = OpenConnection {
-            admission: Arc::clone(self),
-            protocol,
-            remote: peer,
-            is_proxy: false,
-            shares_bans: false,
-            permit: None,
-            since: Instant::now(),
-        };
+        let peer = Peer { admission: Arc::clone(self), protocol, remote: peer, is_proxy: false, shares_bans: false };
+        let mut open = OpenConnection { peer, permit: None, since: Instant::now() };
         let permit = if has_room { self.startups.enter().map_err(Refusal::from) } else { Err(Refusal::Full) };
-        open.permit = Some(permit.inspect_err(|refusal| open.record(refusal))?);
+        open.permit = Some(permit.inspect_err(|refusal| open.peer.record(refusal))?);
         Ok(open)
     }
 
@@ -151,6 +151,10 @@ impl Admission {
         if !self.is_trusted_proxy(peer.ip()) {
             return Err(Refusal::Untrusted(peer));
         }
+        self.read_header(tcp).await
+    }
+
+    async fn read_header(&self, tcp: &mut TcpStream) -> Result<(ProxyHeader, Vec<u8>), Refusal> {
         let header = tokio::time::timeout(self.header_timeout, proxy::read(tcp)).await;
         Ok(header.map_err(|_| Refusal::ProxyTimeout)??)
     }
@@ -183,27 +187,71 @@ impl Admission {
 impl OpenConnection {
     /// Learns the client's address and applies its bans and limits. A refusal is recorded. Call this only once.
     pub async fn admit(&mut self, tcp: &mut TcpStream, proxy: ProxyProtocol) -> Result<Arrival, Refusal> {
-        let checked = self.check(tcp, proxy).await;
-        checked.inspect_err(|refusal| self.record(refusal))
+        self.admit_behind(tcp, proxy, None).await
     }
 
-    async fn check(&mut self, tcp: &mut TcpStream, proxy: ProxyProtocol) -> Result<Arrival, Refusal> {
+    /// Like [`Self::admit`], for a listener with trusted proxies of its own. `header` is the one that the peer must
+    /// send, if it is such a proxy.
+    pub async fn admit_behind(
+        &mut self,
+        tcp: &mut TcpStream,
+        proxy: ProxyProtocol,
+        header: Option<AddressHeader>,
+    ) -> Result<Arrival, Refusal> {
+        let checked = self.check(tcp, proxy, header).await;
+        checked.inspect_err(|refusal| self.peer.record(refusal))
+    }
+
+    async fn check(
+        &mut self,
+        tcp: &mut TcpStream,
+        proxy: ProxyProtocol,
+        demanded: Option<AddressHeader>,
+    ) -> Result<Arrival, Refusal> {
+        let peer = &mut self.peer;
         let mut permit = self.permit.take().expect("a connection is admitted once");
-        let login_deadline = Instant::now() + self.admission.login_grace();
+        let login_deadline = Instant::now() + peer.admission.login_grace();
         let mut local = tcp.local_addr()?;
-        let (header, first) = match proxy {
-            ProxyProtocol::Off => (ProxyHeader::Local, Vec::new()),
-            ProxyProtocol::Required => self.admission.read_proxy(tcp, self.remote).await?,
+
+        let (header, first) = match (demanded, proxy) {
+            (Some(AddressHeader::ProxyProtocol), _) => peer.admission.read_header(tcp).await?,
+            (Some(AddressHeader::XForwardedFor), _) | (None, ProxyProtocol::Off) => (ProxyHeader::Local, Vec::new()),
+            (None, ProxyProtocol::Required) => peer.admission.read_proxy(tcp, peer.remote).await?,
         };
-        self.shares_bans =
-            matches!(header, ProxyHeader::Proxied { .. }) || !self.admission.is_trusted_proxy(self.remote.ip());
+        peer.shares_bans =
+            matches!(header, ProxyHeader::Proxied { .. }) || !peer.admission.is_trusted_proxy(peer.remote.ip());
         match header {
-            ProxyHeader::Proxied { source, destination } => (self.remote, local) = (source, destination),
-            ProxyHeader::Local => self.is_proxy = proxy == ProxyProtocol::Required,
+            ProxyHeader::Proxied { source, destination } => (peer.remote, local) = (source, destination),
+            ProxyHeader::Local => peer.is_proxy = proxy == ProxyProtocol::Required || demanded.is_some(),
         }
-        let connection = self.new_connection(local)?;
-        permit.set_source(self.remote.ip(), rand::random_range(0..100))?;
+
+        let connection = peer.new_connection(local)?;
+        // All clients of an HTTP proxy share its address, so the limit for one address would hold them all.
+        if demanded != Some(AddressHeader::XForwardedFor) {
+            permit.set_source(peer.remote.ip(), rand::random_range(0..100))?;
+        }
         Ok(Arrival { connection, first, permit, login_deadline })
+    }
+
+    pub fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    /// Waits until this connection has taken too long over its login for a node that is crowded with others.
+    pub async fn crowded_out(&self) {
+        self.peer.admission.startups.crowded_out(self.since).await;
+    }
+
+    /// See [`Peer::penalise`].
+    pub fn penalise(&self, offence: Option<Offence>, drain: &CancellationToken) {
+        self.peer.penalise(offence, drain);
+    }
+}
+
+impl Peer {
+    /// Returns the client that this peer, a trusted HTTP proxy, names in one request.
+    pub fn forwarded(&self, client: SocketAddr) -> Peer {
+        Peer { remote: client, is_proxy: false, shares_bans: true, ..self.clone() }
     }
 
     /// Applies the present lists and bans to an admitted client, and returns the state for one more login. Each HTTP
@@ -230,11 +278,6 @@ impl OpenConnection {
             AddressVerdict::Banned => Err(DropReason::Penalised),
             verdict => Ok(verdict == AddressVerdict::SharedBan),
         }
-    }
-
-    /// Waits until this connection has taken too long over its login for a node that is crowded with others.
-    pub async fn crowded_out(&self) {
-        self.admission.startups.crowded_out(self.since).await;
     }
 
     fn is_listed(&self) -> bool {
@@ -265,8 +308,8 @@ impl OpenConnection {
 
 impl Drop for OpenConnection {
     fn drop(&mut self) {
-        self.admission.open.fetch_sub(1, Ordering::AcqRel);
-        telemetry::connections(self.protocol).decrement(1.0);
+        self.peer.admission.open.fetch_sub(1, Ordering::AcqRel);
+        telemetry::connections(self.peer.protocol).decrement(1.0);
     }
 }
 

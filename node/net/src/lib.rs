@@ -19,8 +19,9 @@ pub mod stream;
 mod tcp_info;
 mod telemetry;
 pub mod throttle;
+pub mod trusted_proxies;
 
-pub use admission::{Admission, AdmissionConfig, Arrival, OpenConnection, ReloadableConfig};
+pub use admission::{Admission, AdmissionConfig, Arrival, OpenConnection, Peer, ReloadableConfig};
 pub use refusal::Refusal;
 pub use shutdown::Shutdown;
 pub use socket::GatedSocket;

@@ -1,4 +1,4 @@
-// The portal's only script: uploads with progress and retries, and local times. Pages work without it.
+// The portal's only script: uploads with progress and retries, selections, and local times. Pages work without it.
 
 /**
  * @typedef {object} Item One file, or an empty folder, that waits for its upload.
@@ -9,7 +9,7 @@
  * @property {string} [tag] A hash of the content.
  * @property {HTMLElement} row
  * @property {AbortController} cancel
- * @property {boolean} replaces Whether the person has agreed to replace a file.
+ * @property {"ask" | "replace" | "skip"} ifTaken What the person wants if a file has its name.
  */
 /** @typedef {{status: number, body: string, header: (name: string) => string}} Answer */
 
@@ -45,6 +45,12 @@ const waiting = [];
 /** The card of the uploads, once it has a row. It moves from page to page. @type {HTMLElement | undefined} */
 let queue;
 let isRunning = false;
+/** The upload that runs now. @type {Item | undefined} */
+let current;
+/** The uploads whose names are taken, and that wait for the person's decision. @type {Set<Item>} */
+const conflicts = new Set();
+/** The tags of the files that a guest has stored, by path. @type {Map<string, string>} */
+const guestsFiles = new Map();
 
 /** @param {Array<[File | null, string[]]>} files @param {HTMLElement} form */
 function add(files, form) {
@@ -61,7 +67,7 @@ function add(files, form) {
       csrf,
       row,
       cancel: new AbortController(),
-      replaces: false,
+      ifTaken: /** @type {const} */ ("ask"),
     };
     one("bdi", row).textContent = names.join("/");
     one(".no", row).onclick = () => {
@@ -76,6 +82,8 @@ function add(files, form) {
 /** Sends one file at a time, so that the page needs only one of the user's sessions. @param {Item} item */
 async function enqueue(item) {
   item.row.className = "";
+  conflicts.delete(item);
+  showConflicts();
   one(".yes", item.row).hidden = true;
   say(item, "Waiting");
   waiting.push(item);
@@ -83,7 +91,7 @@ async function enqueue(item) {
   isRunning = true;
   const summary = one("header small", queue);
   summary.textContent = "Keep this page open";
-  for (let next = waiting.shift(); next; next = waiting.shift()) await upload(next);
+  for (current = waiting.shift(); current; current = waiting.shift()) await upload(current);
   isRunning = false;
   summary.textContent = `${all(".stored-file", queue).length} of ${all("ul > li", queue).length} stored`;
   if (one(".portal #upload")) await load(location.href, { isRefresh: true });
@@ -98,9 +106,65 @@ function say(item, text) {
 function fail(item, text, retry = "") {
   item.row.className = "failed";
   say(item, text);
-  const onclick = () =>
-    enqueue(Object.assign(item, { cancel: new AbortController(), replaces: item.replaces || retry === "Replace" }));
+
+  const onclick = () => {
+    if (retry === "Replace") item.ifTaken = "replace";
+    if (retry === "Keep both") numberName(item);
+    item.cancel = new AbortController();
+    enqueue(item);
+  };
   Object.assign(one(".yes", item.row), { hidden: !retry, textContent: retry, onclick });
+}
+
+// Names that are taken
+
+/** Leaves an upload to the person, or skips it. @param {Item} item @param {string} verdict */
+function meetConflict(item, verdict) {
+  if (item.ifTaken === "skip") {
+    fail(item, "Skipped: a file of this name exists.", "Replace");
+    return;
+  }
+
+  fail(item, `${verdict}: a file of this name exists.`, "Replace");
+  conflicts.add(item);
+  showConflicts();
+}
+
+function showConflicts() {
+  if (!queue) return;
+  const bar = one(".conflicts", queue);
+  bar.hidden = conflicts.size === 0 || conflicts.size + waiting.length < 2;
+  one("small", bar).textContent = conflicts.size === 1 ? "1 file exists." : `${conflicts.size} files exist.`;
+}
+
+/** Decides for the files that were chosen so far. Later ones ask again. @param {"replace" | "skip"} decision */
+function decideForAll(decision) {
+  const undecided = Array.from(conflicts);
+  conflicts.clear();
+  for (const item of [...undecided, ...waiting, ...(current ? [current] : [])]) {
+    if (item.ifTaken === "ask") item.ifTaken = decision;
+  }
+
+  for (const item of undecided) {
+    if (decision === "replace") enqueue(item);
+    else meetConflict(item, "");
+  }
+  showConflicts();
+}
+
+/** Turns `image.jpg` into `image (2).jpg`, and that into `image (3).jpg`. @param {Item} item */
+function numberName(item) {
+  const [, stem, number, rest] = /^(.+?)(?: \((\d+)\))?(\..*)?$/s.exec(item.names.at(-1) ?? "") ?? [];
+  item.names = [...item.names.slice(0, -1), `${stem} (${Number(number ?? 1) + 1})${rest ?? ""}`];
+  one("bdi", item.row).textContent = item.names.join("/");
+}
+
+/** Says why an answer is no success. @param {Answer} answer */
+function reasonOf(answer) {
+  const reason = answer.header("flotilla-error");
+  if (reason) return decodeURIComponent(reason);
+  if (answer.status === 413) return "a proxy before the server takes no file of this size";
+  return answer.status === 0 ? "the connection was lost" : `a proxy has answered with status ${answer.status}`;
 }
 
 // One upload
@@ -111,8 +175,9 @@ async function upload(item) {
   // The server may have stored the file, if all of it was sent and no answer came.
   let isInDoubt = false;
   for (let pause = 250; !item.cancel.signal.aborted; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {
+    const wish = item.ifTaken;
     const answer = await attempt(item, progress);
-    const why = decodeURIComponent(answer.header("flotilla-error")) || "the connection was lost";
+    const why = reasonOf(answer);
     // The earlier request may still hold the kept part.
     const isHeld = answer.status === 409 && (answer.header("upload-offset") !== "" || why.includes("being written"));
     if (answer.status === 201) return succeed(item, answer);
@@ -120,9 +185,10 @@ async function upload(item) {
     const isPassing = isHeld || PASSING.includes(answer.status);
     isInDoubt ||= isPassing && progress.wasWhole;
     const verdict = isInDoubt ? "It may be stored, but that is not confirmed" : "Not stored";
-    if (answer.status === 412 && one(".guest"))
-      return fail(item, `${verdict}: you have sent this name. Rename the file.`);
-    if (answer.status === 412) return fail(item, `${verdict}: a file of this name exists.`, "Replace");
+    if (answer.status === 412 && one(".guest")) return fail(item, `${verdict}: you have sent this name.`, "Keep both");
+    // The person may have agreed while the request ran.
+    if (answer.status === 412 && item.ifTaken === "replace" && wish !== "replace") continue;
+    if (answer.status === 412) return meetConflict(item, verdict);
     if (answer.status === 401) return fail(item, `${verdict}: your login has ended. Log in again.`);
     if (!isPassing || Date.now() - progress.at > PATIENCE_MS) return fail(item, `${verdict}: ${why}.`, "Try again");
     say(item, `Trying again: ${why}.`);
@@ -148,10 +214,15 @@ async function attempt(item, progress) {
     .then(Boolean, () => false);
   if (!item.tag || !isReadable)
     return { status: 400, body: "", header: () => "the file has changed, or cannot be read" };
+
+  // A phone gives each new photo the same name.
+  while ((guestsFiles.get(item.names.join("/")) ?? item.tag) !== item.tag) numberName(item);
+
+  const replaces = item.ifTaken === "replace";
   const tag = { "upload-tag": item.tag };
-  const plan = await request(item, "HEAD", address(names), { ...tag, "upload-length": String(file.size) });
+  const plan = await request(item, "HEAD", address(item.names), { ...tag, "upload-length": String(file.size) });
   if (plan.status !== 204) return plan;
-  if (plan.header("upload-replaces") === "true" && !item.replaces) return { ...plan, status: 412 };
+  if (plan.header("upload-replaces") === "true" && !replaces) return { ...plan, status: 412 };
 
   // A part that has all bytes cannot be continued.
   const [kept, begun] = [Number(plan.header("upload-offset")), Date.now()];
@@ -162,10 +233,10 @@ async function attempt(item, progress) {
   }
   const headers = {
     ...tag,
-    ...(item.replaces ? {} : { "if-none-match": "*" }),
+    ...(replaces ? {} : { "if-none-match": "*" }),
     ...(kept < file.size ? { "content-range": `bytes ${offset}-${file.size - 1}/${file.size}` } : {}),
   };
-  return request(item, "PUT", address(names), headers, file.slice(offset), (loaded) => {
+  return request(item, "PUT", address(item.names), headers, file.slice(offset), (loaded) => {
     const [sent, rate] = [offset + loaded, (1000 * loaded) / Math.max(1, Date.now() - begun)];
     if (sent > progress.sent) Object.assign(progress, { sent, at: Date.now(), wasWhole: sent === file.size });
     one("rect", item.row).setAttribute("width", `${(100 * sent) / Math.max(1, file.size)}%`);
@@ -223,7 +294,10 @@ function succeed(item, answer) {
   one(".sum span", item.row).textContent = proof?.sha256 ?? "";
   one(".sum", item.row).hidden = !proof;
   const left = one("#left");
-  if (left) left.textContent = String(Number(left.textContent?.replaceAll(",", "")) - 1);
+  if (!left || !proof) return;
+
+  left.textContent = String(Number(left.textContent?.replaceAll(",", "")) - 1);
+  guestsFiles.set(item.names.join("/"), item.tag ?? "");
 }
 
 // Dropping
@@ -287,6 +361,7 @@ async function load(address, { isRefresh = false, body } = {}) {
   if (queue && one("#queue")) one("#queue").replaceWith(queue);
   else if (queue && isRunning) one("main").append(queue);
   showLocalTimes();
+  showSelection();
   if (!isRefresh) one("[autofocus]")?.focus();
 }
 
@@ -296,6 +371,8 @@ async function onClick(event) {
   for (const menu of all(".menu[open]")) if (!menu.contains(target)) menu.removeAttribute("open");
   const [link, button] = [target.closest("a"), target.closest("button")];
   if (button?.hasAttribute("data-choose")) one("#chosen").click();
+  if (button?.matches(".replace-all")) decideForAll("replace");
+  if (button?.matches(".skip-all")) decideForAll("skip");
   if (button?.dataset.copy) {
     const copied = navigator.clipboard.writeText(one(`#${button.dataset.copy}`).textContent ?? "");
     button.textContent = await copied.then(
@@ -314,6 +391,11 @@ async function onClick(event) {
 function onSubmit(event) {
   const form = /** @type {HTMLFormElement} */ (event.target);
   if (!isRunning) return;
+
+  // The page of a refused archive must not replace this one.
+  form.target = event.submitter?.matches('[value="zip"]') ? "_blank" : "";
+  if (form.target) return;
+
   event.preventDefault();
   const fields = new URLSearchParams(
     Array.from(new FormData(form, event.submitter), ([name, value]) => [name, String(value)]),
@@ -325,12 +407,29 @@ function onSubmit(event) {
 /** @param {Event} event */
 function onChange(event) {
   const input = /** @type {HTMLInputElement} */ (event.target);
+  if (input.type === "checkbox") showSelection(input);
   if (input.id !== "chosen") return;
   add(
     Array.from(input.files ?? [], (file) => [file, [file.name]]),
     one("#upload"),
   );
   input.value = "";
+}
+
+/** Counts the selected entries, and enables the buttons for them. @param {HTMLInputElement} [changed] */
+function showSelection(changed) {
+  const form = one("#selection");
+  if (!form) return;
+
+  const boxes = /** @type {HTMLInputElement[]} */ (all('[form="selection"]'));
+  const head = /** @type {HTMLInputElement} */ (one("#select-all"));
+  if (changed === head) for (const box of boxes) box.checked = head.checked;
+
+  const count = boxes.filter((box) => box.checked).length;
+  head.checked = count === boxes.length;
+  head.indeterminate = count > 0 && !head.checked;
+  one("small", form).textContent = `${count} selected`;
+  for (const button of all("button", form)) button.toggleAttribute("disabled", count === 0);
 }
 
 function showLocalTimes() {
@@ -352,5 +451,6 @@ document.addEventListener("dragover", (event) => {
 document.addEventListener("dragleave", () => document.body.classList.remove("dragging"));
 document.addEventListener("keydown", (event) => event.key === "Escape" && one(".menu[open]")?.removeAttribute("open"));
 addEventListener("popstate", () => queue && location.hash === "" && load(location.href));
+addEventListener("pageshow", () => showSelection());
 addEventListener("beforeunload", (event) => isRunning && event.preventDefault());
 showLocalTimes();

@@ -7,10 +7,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use flotilla_auth::Secret;
 use flotilla_html::{CSRF, Fields};
-use flotilla_model::{PortalRight, WallTime};
+use flotilla_model::{PortalRight, Setup, WallTime};
 use flotilla_net::penalties::Offence;
 use flotilla_session::login::filters::check_portal_right;
-use flotilla_session::login::portal::{Holder, PasswordLogin, PortalRefusal, digest_of};
+use flotilla_session::login::portal::{Holder, PasswordLogin, PortalRefusal, TicketKind, digest_of};
 use http::StatusCode;
 
 use crate::call::Call;
@@ -23,7 +23,7 @@ impl Call {
     /// Converts a refusal, and counts a wrong password against the client's address.
     pub fn refused(&self, refusal: PortalRefusal) -> Failure {
         let is_guess = matches!(refusal, PortalRefusal::Wrong { is_guess: true });
-        self.client.open.penalise(is_guess.then_some(Offence::AuthFailed), &self.portal.shutdown.drain);
+        self.peer.penalise(is_guess.then_some(Offence::AuthFailed), &self.portal.shutdown.drain);
         refusal.into()
     }
 
@@ -48,8 +48,8 @@ impl Call {
     }
 
     /// Logs a user in, and returns the ticket's token with its expiry.
-    pub async fn log_in(&self, given: PasswordLogin) -> Outcome<(String, WallTime)> {
-        let issued = self.core().issue_ticket(&self.connection, given, self.portal.config.login_time).await;
+    pub async fn log_in(&self, given: PasswordLogin, kind: TicketKind) -> Outcome<(String, WallTime)> {
+        let issued = self.core().issue_ticket(&self.connection, given, kind, self.portal.config.login_time).await;
         issued.inspect(|_| self.client.note_login()).map_err(|why| self.refused(why))
     }
 
@@ -77,6 +77,13 @@ impl Call {
     /// Returns the user whom the browser's cookie names. The caller must change nothing for it.
     pub async fn visitor(&self) -> Outcome<Holder> {
         self.holder_of(self.cookies.token()).await
+    }
+
+    /// Like [`Self::visitor`], also for a user who must first finish its setup.
+    pub async fn visitor_in_setup(&self) -> Outcome<(Holder, Option<Arc<Setup>>)> {
+        let found = self.core().check_setup_ticket(&self.connection, self.cookies.token()).await?;
+        self.client.note_login();
+        Ok(found)
     }
 
     /// Returns the browser's user with the form that it has posted.

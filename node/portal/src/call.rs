@@ -6,15 +6,20 @@ use std::time::Duration;
 use axum::body::Body;
 use bytes::Bytes;
 use flotilla_html::{Cookies, Fields};
+use flotilla_net::Peer;
 use flotilla_session::{Connection, Core};
+use futures::{Stream, TryStreamExt};
 use http::request::Parts;
 use http::{Request, StatusCode};
+use http_body_util::BodyStream;
 use hyper::body::Incoming;
 use parking_lot::Mutex;
 
 use crate::client::Client;
 use crate::failure::{Failure, Outcome, require};
+use crate::forwarding::{self, Sender};
 use crate::server::Portal;
+use crate::transfer::digests::{self, Digests};
 
 const MAX_FORM_BYTES: usize = 64 << 10;
 const FORM_TIME: Duration = Duration::from_secs(30);
@@ -23,6 +28,9 @@ const MAX_AGENT_BYTES: usize = 200;
 pub(crate) struct Call {
     pub portal: Arc<Portal>,
     pub client: Arc<Client>,
+    /// The client, to which bans apply. An HTTP proxy may have named it.
+    pub peer: Peer,
+    has_tls: bool,
     /// The state of this request's login. It becomes the session's, if the request opens one.
     pub connection: Arc<Connection>,
     pub head: Parts,
@@ -34,12 +42,18 @@ pub(crate) struct Call {
 impl Call {
     /// Fails if the client's address has been banned since its last request, or if the query is not UTF-8.
     pub fn new(client: Arc<Client>, request: Request<Incoming>) -> Outcome<Call> {
+        let (head, body) = request.into_parts();
+        let Sender { peer, has_tls } = forwarding::sender_of(&client, &head.headers)?;
+
         let refused = |why| Failure::forbidden(why).with_header("connection", "close");
-        let connection = client.open.admit_again(client.socket.connection().local()).map_err(refused)?;
-        let ((head, body), portal) = (request.into_parts(), Arc::clone(&client.portal));
-        let (query, body) = (read_fields(head.uri.query().unwrap_or_default().as_bytes())?, Body::new(body).into());
-        let cookies = read_cookies(&portal, &head, "flotilla-portal");
-        let call = Call { portal, client, connection, head, query, cookies, body };
+        let connection = peer.admit_again(client.socket.connection().local()).map_err(refused)?;
+
+        let portal = Arc::clone(&client.portal);
+        let query = read_fields(head.uri.query().unwrap_or_default().as_bytes())?;
+        let cookies = read_cookies(&portal, &head, has_tls, "flotilla-portal");
+        let body = Body::new(body).into();
+
+        let call = Call { portal, client, peer, has_tls, connection, head, query, cookies, body };
         let agent = call.header("user-agent");
         call.connection.set_client_version(agent[..agent.len().min(MAX_AGENT_BYTES)].to_owned());
         Ok(call)
@@ -58,18 +72,22 @@ impl Call {
         self.head.headers.get(name).map_or("", |value| value.to_str().unwrap_or("?"))
     }
 
+    /// Returns whether a browser asks for a page. Java and other programs accept `text/html` by default, but only
+    /// browsers send `Sec-Fetch-Site`. Older ones show themselves by asking for XHTML.
     pub fn wants_page(&self) -> bool {
-        self.header("accept").contains("text/html")
+        let accepted = self.header("accept");
+        let is_browser = !self.header("sec-fetch-site").is_empty() || accepted.contains("application/xhtml+xml");
+        is_browser && accepted.contains("text/html") && !self.head.uri.path().starts_with("/api/")
     }
 
     pub fn cookies_of(&self, site: &str) -> Cookies {
-        read_cookies(&self.portal, &self.head, site)
+        read_cookies(&self.portal, &self.head, self.has_tls, site)
     }
 
     /// Returns the address under which people reach the portal, without a final slash.
     pub fn public_url(&self) -> String {
         match self.portal.config.public_url.trim_end_matches('/') {
-            "" => format!("{}://{}", if self.portal.tls.is_some() { "https" } else { "http" }, self.header("host")),
+            "" => format!("{}://{}", if self.has_tls { "https" } else { "http" }, self.header("host")),
             configured => configured.to_owned(),
         }
     }
@@ -81,8 +99,20 @@ impl Call {
     }
 
     /// Returns the body. The first read sends `100 Continue`.
-    pub fn body(&self) -> Body {
+    fn body(&self) -> Body {
         std::mem::take(&mut self.body.lock())
+    }
+
+    /// Returns the body's content as it arrives. It fails at a digest that follows the content, which comes too late to
+    /// be computed.
+    pub fn content(&self) -> impl Stream<Item = Outcome<Bytes>> + Send + use<> {
+        let frames = BodyStream::new(self.body()).map_err(|_| Failure::invalid("the body is incomplete"));
+
+        frames.try_filter_map(async |frame| {
+            let has_digest = frame.trailers_ref().is_some_and(digests::has_any);
+            require(!has_digest, "a digest must be in the head of the request, not in its trailer")?;
+            Ok(frame.into_data().ok())
+        })
     }
 
     pub async fn small_body(&self) -> Outcome<Bytes> {
@@ -92,7 +122,10 @@ impl Call {
         }
         let late = |_| Failure::new(StatusCode::REQUEST_TIMEOUT, "the form did not arrive in time");
         let read = tokio::time::timeout(FORM_TIME, axum::body::to_bytes(self.body(), MAX_FORM_BYTES));
-        read.await.map_err(late)?.map_err(|_| too_large())
+        let body = read.await.map_err(late)?.map_err(|_| too_large())?;
+
+        Digests::check(&self.head.headers, &body)?;
+        Ok(body)
     }
 
     /// Reads a form, if it came from this origin.
@@ -108,8 +141,7 @@ fn read_fields(encoded: &[u8]) -> Outcome<Fields> {
     require(is_text, "a field is not in UTF-8").map(|()| Fields::decode(encoded))
 }
 
-fn read_cookies(portal: &Portal, head: &Parts, site: &str) -> Cookies {
-    let (state, is_secure) =
-        (portal.core.state(), portal.tls.is_some() || portal.config.public_url.starts_with("https:"));
+fn read_cookies(portal: &Portal, head: &Parts, has_tls: bool, site: &str) -> Cookies {
+    let (state, is_secure) = (portal.core.state(), has_tls || portal.config.public_url.starts_with("https:"));
     Cookies::read(&head.headers, site, state.settings().map_or("", |settings| &settings.cluster_id), is_secure)
 }

@@ -13,6 +13,7 @@ use axum::response::Response;
 use flotilla_net::listener::ProxyProtocol;
 use flotilla_net::startups::StartupPermit;
 use flotilla_net::stream::{CHUNK, Route, Stream};
+use flotilla_net::trusted_proxies::AddressHeader;
 use flotilla_net::{GatedSocket, OpenConnection};
 use flotilla_session::{EndReason, Protocol, RefusalCause};
 use http::{Request, StatusCode};
@@ -47,6 +48,8 @@ const DELIVERY_PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duratio
 pub(crate) struct Client {
     pub portal: Arc<Portal>,
     pub open: OpenConnection,
+    /// The header in which the peer names its clients, if it is in `portal.trusted_proxies`.
+    pub proxy_header: Option<AddressHeader>,
     /// The socket under a gate of its own, which belongs to no session.
     pub socket: Arc<GatedSocket>,
     /// Cancelled when the socket is closed, or the node drains.
@@ -79,12 +82,20 @@ impl Drop for Answer {
     }
 }
 
-pub(crate) async fn serve(portal: Arc<Portal>, proxy: ProxyProtocol, mut tcp: TcpStream, mut open: OpenConnection) {
-    let Some(Ok(arrival)) = portal.shutdown.stop.run_until_cancelled(open.admit(&mut tcp, proxy)).await else { return };
+pub(crate) async fn serve(
+    portal: Arc<Portal>,
+    proxy: ProxyProtocol,
+    proxy_header: Option<AddressHeader>,
+    mut tcp: TcpStream,
+    mut open: OpenConnection,
+) {
+    let admitted = open.admit_behind(&mut tcp, proxy, proxy_header);
+    let Some(Ok(arrival)) = portal.shutdown.stop.run_until_cancelled(admitted).await else { return };
     let (span, socket) = (arrival.span(), GatedSocket::new(tcp, arrival.connection));
     let (route, closed) = (Route::new(&socket, None), portal.shutdown.drain.child_token());
     let client = Arc::new(Client {
         open,
+        proxy_header,
         socket,
         permit: Mutex::new(Some(arrival.permit)),
         phase: Mutex::new(Phase::Waiting(Instant::now())),

@@ -2,11 +2,13 @@
 
 use axum::Json;
 use axum::response::{IntoResponse, Response};
-use flotilla_session::FileError;
 use flotilla_session::login::portal::PortalRefusal;
+use flotilla_session::{FileError, VPath};
 use flotilla_vfs::VfsError;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+
+use crate::path;
 
 pub(crate) type Outcome<T = Response> = Result<T, Failure>;
 
@@ -17,12 +19,14 @@ const ESCAPED_IN_HEADERS: &AsciiSet = &CONTROLS.add(b'%');
 pub(crate) struct Failure {
     pub status: StatusCode,
     pub text: String,
+    /// Whether a browser should go to the user's setup.
+    pub needs_setup: bool,
     headers: Vec<(&'static str, String)>,
 }
 
 impl Failure {
     pub fn new(status: StatusCode, text: impl ToString) -> Failure {
-        Failure { status, text: text.to_string(), headers: Vec::new() }
+        Failure { status, text: text.to_string(), needs_setup: false, headers: Vec::new() }
     }
 
     pub fn invalid(text: impl ToString) -> Failure {
@@ -31,6 +35,17 @@ impl Failure {
 
     pub fn forbidden(text: impl ToString) -> Failure {
         Failure::new(StatusCode::FORBIDDEN, text)
+    }
+
+    /// Names the one of several entries that has failed.
+    pub fn at(path: &VPath, cause: impl Into<Failure>) -> Failure {
+        let cause = cause.into();
+        Failure { text: format!("{}: {}", path::shown(&path.absolute()), cause.text), ..cause }
+    }
+
+    /// Names the folder that could not be made. It leaves out the path, which a guest must not learn.
+    pub fn in_folder(folder: &VPath, cause: Failure) -> Failure {
+        Failure { text: format!("the folder {} cannot be made: {}", path::shown(folder.name()), cause.text), ..cause }
     }
 
     pub fn with_header(mut self, name: &'static str, value: impl ToString) -> Failure {
@@ -42,7 +57,8 @@ impl Failure {
     pub fn headers(&self) -> HeaderMap {
         let text = utf8_percent_encode(&self.text[..self.text.floor_char_boundary(600)], ESCAPED_IN_HEADERS);
         let mut headers = HeaderMap::new();
-        for (name, value) in self.headers.iter().chain([&("flotilla-error", text.to_string())]) {
+        let error = (!self.text.is_empty()).then(|| ("flotilla-error", text.to_string()));
+        for (name, value) in self.headers.iter().chain(&error) {
             HeaderValue::from_str(value).into_iter().for_each(|value| _ = headers.insert(*name, value));
         }
         if matches!(self.status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE) {
@@ -65,12 +81,12 @@ impl From<PortalRefusal> for Failure {
     fn from(refusal: PortalRefusal) -> Failure {
         let status = match refusal {
             PortalRefusal::Wrong { .. } | PortalRefusal::Unknown => StatusCode::UNAUTHORIZED,
-            PortalRefusal::Forbidden(_) => StatusCode::FORBIDDEN,
+            PortalRefusal::Forbidden(_) | PortalRefusal::SetupNeeded => StatusCode::FORBIDDEN,
             PortalRefusal::Invalid(_) => StatusCode::BAD_REQUEST,
             PortalRefusal::Full(_) => StatusCode::TOO_MANY_REQUESTS,
             PortalRefusal::Unavailable(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
-        Failure::new(status, refusal)
+        Failure { needs_setup: matches!(refusal, PortalRefusal::SetupNeeded), ..Failure::new(status, refusal) }
     }
 }
 

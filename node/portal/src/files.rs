@@ -1,15 +1,19 @@
 //! The file API below `/files/`.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use axum::response::IntoResponse;
-use flotilla_session::{FileError, FileKind, Files, Session, SetStat, VPath};
+use flotilla_session::{FileKind, Files, Session, VPath};
 use http::{HeaderValue, StatusCode};
 
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
 use crate::sessions::Turn;
-use crate::transfer::download;
 use crate::transfer::upload::Upload;
-use crate::{listing, path};
+use crate::transfer::{download, zip};
+use crate::tree::Tree;
+use crate::{conditions, folders, listing, path};
 
 pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
     let path = path::from_url(rest)?;
@@ -21,20 +25,15 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
     Ok(response)
 }
 
-async fn run(call: &Call, turn: &Turn, path: &VPath, is_folder: bool) -> Outcome {
+async fn run(call: &Call, turn: &Arc<Turn>, path: &VPath, is_folder: bool) -> Outcome {
     let session = turn.session();
     match call.method() {
-        "GET" | "HEAD" if is_folder => listing::json(session, path, |_| true).await,
+        "GET" if is_folder && call.query.get("zip") == "true" => send_zip(call, turn, path).await,
+        "GET" | "HEAD" if is_folder => listing::json(call, session, path, |_| true).await,
         "HEAD" if !call.header("upload-tag").is_empty() => Upload::planned(call, path)?.plan(session).await,
-        "HEAD" => download::describe(session, path).await,
+        "HEAD" => download::describe(call, session, path).await,
         "GET" => download::open(call, turn, path).await.map(|download| download.send()),
-        "PUT" if is_folder => {
-            let has_body =
-                !matches!(call.header("content-length"), "" | "0") || !call.header("transfer-encoding").is_empty();
-            require(!has_body, "an address that ends in a slash makes a folder, and takes no body")?;
-            make_folder(session, path, call.query.get("parents") == "true").await?;
-            Ok(StatusCode::CREATED.into_response())
-        }
+        "PUT" if is_folder => make_folder(call, session, path).await.map(|()| StatusCode::CREATED.into_response()),
         "PUT" => Upload::of(call, path)?.store_body(call, turn, None).await,
         "DELETE" => remove(session, path, is_folder).await.map(|()| StatusCode::NO_CONTENT.into_response()),
         "POST" => {
@@ -49,21 +48,31 @@ async fn run(call: &Call, turn: &Turn, path: &VPath, is_folder: bool) -> Outcome
     }
 }
 
-/// Makes a folder. `with_parents` makes all that are missing, and accepts one that exists.
-pub(crate) async fn make_folder(session: &Session, path: &VPath, with_parents: bool) -> Outcome<()> {
-    if !with_parents {
-        return Ok(session.make_dir(&path.absolute(), SetStat::default()).await?);
+async fn make_folder(call: &Call, session: &Session, path: &VPath) -> Outcome<()> {
+    let accepts_existing = folders::read_request(call)?;
+    if call.query.get("parents") != "true" {
+        return folders::make(session, path, &call.head.headers).await;
     }
-    let mut folder = VPath::root();
-    for name in path.as_bytes().split(|byte| *byte == b'/').filter(|name| !name.is_empty()) {
-        folder = folder.join(name);
-        // A user may upload to folders that it cannot see.
-        if let Err(FileError::NotFound) = session.stat(&folder.absolute()).await {
-            let made = session.make_dir(&folder.absolute(), SetStat::default()).await;
-            made.or_else(|error| if let FileError::Exists = error { Ok(()) } else { Err(error) })?;
-        }
+    if accepts_existing {
+        return folders::make_with_parents(session, path, None).await;
     }
-    Ok(())
+
+    folders::make_with_parents(session, &path.parent(), None).await?;
+    folders::make(session, path, &call.head.headers).await
+}
+
+/// Sends a folder as a ZIP archive, or those of its entries that the query names.
+async fn send_zip(call: &Call, turn: &Arc<Turn>, folder: &VPath) -> Outcome {
+    conditions::check_read(&call.head.headers, None)?;
+
+    let mut chosen = BTreeSet::new();
+    for name in call.query.all("name") {
+        chosen.insert(folder.join(path::name(name.as_bytes())?));
+    }
+
+    let session = turn.session();
+    let tree = if chosen.is_empty() { Tree::below(session, folder).await } else { Tree::of(session, &chosen).await };
+    zip::send(call, turn, folder, tree?).await
 }
 
 /// Removes a file or an empty folder.

@@ -1,35 +1,30 @@
-//! Serves the guests of links, below `/link/SECRET` (protocol rules 24.9 and 24.10).
+//! Admits the guests of links, below `/link/SECRET` (protocol rules 24.9 and 24.10).
 
-use std::collections::HashMap;
+mod drop;
+mod fetch;
+mod pace;
+mod uses;
+
 use std::sync::Arc;
-use std::time::Duration;
 
+use axum::Json;
 use axum::response::{IntoResponse, Redirect};
 use flotilla_auth::Secret;
 use flotilla_auth::secret::random_text;
 use flotilla_html::{Cookies, SetCookie};
-use flotilla_model::{LinkId, LinkKind, SecretDigest};
+use flotilla_model::LinkKind;
+use flotilla_session::VPath;
 use flotilla_session::login::portal::{Guest, PortalRefusal, digest_of};
-use flotilla_session::rules::guest::dropped_name;
-use flotilla_session::{DirEntry, FileKind, FileStat, Files, VPath};
 use http::StatusCode;
-use parking_lot::Mutex;
+use serde_json::json;
 use subtle::ConstantTimeEq;
-use tokio::time::Instant;
 
+pub(crate) use self::pace::Pace;
+pub(crate) use self::uses::Use;
 use crate::call::Call;
-use crate::failure::{Failure, Outcome, require};
+use crate::failure::{Failure, Outcome};
 use crate::sessions::{Key, Turn};
-use crate::transfer::upload::Upload;
-use crate::transfer::{download, form};
-use crate::{listing, pages, path};
-
-/// The time between two requests of one link on one node, and the longest wait for a turn.
-const PACE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(3));
-
-/// The time of each busy link's next request.
-#[derive(Default)]
-pub(crate) struct Pace(Mutex<HashMap<LinkId, Instant>>);
+use crate::{links, pages, path};
 
 /// A guest's request, with a valid link.
 pub(crate) struct Visit<'a> {
@@ -41,10 +36,9 @@ pub(crate) struct Visit<'a> {
     cookies: Cookies,
     /// A random text that stays the same for one browser.
     id: String,
+    /// Whether the request has brought its id in a cookie.
+    is_known: bool,
 }
-
-/// The use of a link that one transfer spends.
-pub(crate) struct Use<'a>(&'a Visit<'a>, SecretDigest);
 
 /// Returns the address of the link to which an address belongs.
 pub(crate) fn page_of(address: &str) -> String {
@@ -52,8 +46,12 @@ pub(crate) fn page_of(address: &str) -> String {
 }
 
 /// Unknown, expired and spent links look alike.
-pub(crate) fn ended() -> Failure {
+fn ended() -> Failure {
     Failure::new(StatusCode::NOT_FOUND, "this link does not work, or has ended")
+}
+
+fn busy() -> Failure {
+    Failure::new(StatusCode::TOO_MANY_REQUESTS, "the link is busy: try again in a moment")
 }
 
 fn refused(refusal: PortalRefusal) -> Failure {
@@ -63,7 +61,7 @@ fn refused(refusal: PortalRefusal) -> Failure {
 /// Replaces the texts that tell about the owner's account.
 fn for_guest(failure: Failure) -> Failure {
     match failure.status {
-        StatusCode::TOO_MANY_REQUESTS => Failure::new(failure.status, "the link is busy: try again in a moment"),
+        StatusCode::TOO_MANY_REQUESTS => busy(),
         StatusCode::INSUFFICIENT_STORAGE => Failure::new(failure.status, "the link's owner has reached a limit"),
         StatusCode::SERVICE_UNAVAILABLE => {
             Failure::new(failure.status, "the service is not available: try again in a moment")
@@ -73,34 +71,52 @@ fn for_guest(failure: Failure) -> Failure {
 }
 
 pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
-    let (secret, name) = rest.split_once('/').unwrap_or((rest, ""));
+    let (secret, below) = rest.split_once('/').unwrap_or((rest, ""));
     let guest = call.core().find_link(&call.connection, secret).await.map_err(refused).map_err(for_guest)?;
     call.portal.pace.wait(guest.link.id()).await?;
-    let (path, cookies) =
-        (VPath::parse(&guest.link.spec.path)?, call.cookies_of(&format!("flotilla-link-{}", guest.link.id())));
-    let id = cookies.token().split('.').next().unwrap_or_default().to_owned();
-    let mut visit = Visit { call, guest, address: format!("/link/{secret}"), path, cookies, id };
-    let is_known = bool::from(visit.token().as_bytes().ct_eq(visit.cookies.token().as_bytes()));
-    if !is_known {
-        visit.id = random_text(16);
+
+    let visit = Visit::new(call, guest, secret)?;
+    let link = &visit.guest.link;
+    let names_file = !below.is_empty() && !below.ends_with('/');
+
+    // A guest may still finish the transfer that has spent the last use.
+    let may_go_on = visit.holder().has_any(link) || names_file && visit.address_holder().has_any(link);
+    if link.uses_left() == Some(0) && !may_go_on {
+        return Err(visit.spent());
     }
-    // A known guest may still finish the transfer that has spent the last use.
-    if visit.guest.link.uses_left() == Some(0) && (!is_known || name.is_empty()) {
-        return Err(ended());
-    }
-    if !is_known && visit.guest.link.spec.password_hash.is_some() {
-        match (call.basic()?, call.method(), name) {
+
+    if !visit.is_known && link.spec.password_hash.is_some() {
+        match (call.basic()?, call.method(), below) {
             (Some(given), ..) => visit.check_password(&given.password).await?,
             (None, "POST", "") => return visit.unlock().await,
             (None, "GET", "") if call.wants_page() => return Ok(pages::guest::password(&visit, None)),
             _ => return Err(Failure::new(StatusCode::UNAUTHORIZED, "this link needs its password")),
         }
     }
-    let served = if name.is_empty() { visit.serve_link().await } else { visit.serve_file(name).await };
-    Ok(((!is_known).then(|| visit.set_cookie()), served.map_err(for_guest)?).into_response())
+
+    let sent = path::from_url(below)?;
+    let served = match link.spec.kind {
+        _ if sent.is_root() => visit.serve_link().await,
+        LinkKind::Drop => visit.serve_drop(&sent, !names_file).await,
+        LinkKind::File { .. } | LinkKind::Folder => visit.serve_fetch(&sent, !names_file).await,
+    };
+    Ok(((!visit.is_known).then(|| visit.set_cookie()), served.map_err(for_guest)?).into_response())
 }
 
-impl Visit<'_> {
+impl<'a> Visit<'a> {
+    fn new(call: &'a Call, guest: Guest, secret: &str) -> Outcome<Visit<'a>> {
+        let path = VPath::parse(&guest.link.spec.path)?;
+        let cookies = call.cookies_of(&format!("flotilla-link-{}", guest.link.id()));
+        let id = cookies.token().split('.').next().unwrap_or_default().to_owned();
+
+        let mut visit = Visit { call, guest, address: format!("/link/{secret}"), path, cookies, id, is_known: false };
+        visit.is_known = visit.token().as_bytes().ct_eq(visit.cookies.token().as_bytes()).into();
+        if !visit.is_known {
+            visit.id = random_text(16);
+        }
+        Ok(visit)
+    }
+
     /// Returns the cookie's value. Only the server knows the password's hash, so the value proves the password.
     fn token(&self) -> String {
         let spec = &self.guest.link.spec;
@@ -128,123 +144,38 @@ impl Visit<'_> {
         }
     }
 
+    /// Enters the link's session. Fails if another folder has taken the name of the link's own.
     pub async fn enter(&self) -> Outcome<Arc<Turn>> {
         let Call { portal, connection, client, .. } = self.call;
+        let link = &self.guest.link;
+
         let open = async { portal.core.open_by_link(connection, &self.guest).await.map_err(refused) };
-        let key = Key::Link(self.guest.link.id(), connection.remote().ip());
-        portal.sessions.enter(key, &portal.shutdown.drain, open).await.inspect(|turn| client.join(turn))
+        let key = Key::Link(link.id(), connection.remote().ip());
+        let turn = portal.sessions.enter(key, &portal.shutdown.drain, open).await?;
+        client.join(&turn);
+
+        if !link.spec.options.folder.is_empty() && links::has_lost_folder(turn.session(), link).await? {
+            return Err(ended());
+        }
+        Ok(turn)
     }
 
     /// Serves the link's own address. That spends no use unless a form brings files, because mail scanners open links.
     async fn serve_link(&self) -> Outcome {
-        match (self.call.method(), &self.guest.link.spec.kind) {
+        let link = &self.guest.link;
+
+        match (self.call.method(), &link.spec.kind) {
             ("POST", LinkKind::Drop) => self.take_form().await,
-            ("GET", LinkKind::Folder) if !self.call.wants_page() => {
-                listing::json(self.enter().await?.session(), &self.path, is_offered).await
+            ("GET" | "HEAD", _) if self.call.wants_page() => pages::guest::show(self, &VPath::root(), &[]).await,
+            ("GET" | "HEAD", LinkKind::Folder) => self.list(&VPath::root()).await,
+            ("GET" | "HEAD", LinkKind::File { .. }) => self.point_to_file().await,
+            ("GET" | "HEAD", LinkKind::Drop) => {
+                let message = "this link takes files: send each with PUT, below its address";
+                let about =
+                    json!({ "message": message, "uses_left": link.uses_left(), "max_size": link.spec.max_size });
+                Ok(Json(about).into_response())
             }
-            ("GET" | "HEAD", _) => pages::guest::show(self, &[]).await,
             _ => Err(Failure::invalid("the address needs the file's name: end it with a slash, or with /NAME")),
         }
-    }
-
-    async fn serve_file(&self, encoded: &str) -> Outcome {
-        let (call, name) = (self.call, path::from_url(encoded)?);
-        require(name.parent().is_root() && !name.is_root(), "a link has no folders")?;
-        match (call.method(), &self.guest.link.spec.kind) {
-            ("PUT", LinkKind::Drop) => {
-                let (upload, spent) = self.dropping(Upload::of(call, &name)?)?;
-                upload.store_body(call, &*self.enter().await?, Some(spent)).await
-            }
-            ("HEAD", LinkKind::Drop) => {
-                self.dropping(Upload::planned(call, &name)?)?.0.plan(self.enter().await?.session()).await
-            }
-            ("GET" | "HEAD", LinkKind::File { .. }) => {
-                let fetched = self.fetch(&self.path.parent().join(name.name())).await;
-                fetched.map_err(|failure| if failure.status == StatusCode::NOT_FOUND { ended() } else { failure })
-            }
-            ("GET" | "HEAD", LinkKind::Folder) => self.fetch(&self.path.join(name.name())).await,
-            _ => Err(Failure::forbidden("this link does not allow that")),
-        }
-    }
-
-    /// Gives an upload this visit's name in the link's folder.
-    fn dropping(&self, mut upload: Upload) -> Outcome<(Upload, Use<'_>)> {
-        upload.path = self.path.join(&dropped_name(upload.path.name(), &digest_of(self.id.as_bytes())));
-        upload.is_exclusive = true;
-        let spent = self.use_for(&upload.path, &upload.identity())?;
-        Ok((upload, spent))
-    }
-
-    async fn take_form(&self) -> Outcome {
-        self.call.check_origin()?;
-        let (turn, mut files, mut stored) = (self.enter().await?, form::Files::of(self.call)?, Vec::new());
-        let all = async {
-            while let Some((name, content)) = files.next().await? {
-                let (upload, spent) = self.dropping(Upload::new(VPath::root().join(&name)))?;
-                stored.push((name, upload.store(&turn, Some(spent), content).await?));
-            }
-            files.count()
-        };
-        all.await.map_err(|failure| pages::after_files(for_guest(failure), stored.len()))?;
-        pages::guest::show(self, &stored).await
-    }
-
-    /// Fails if the link is for another version of the file.
-    pub fn check_version(&self, stat: &FileStat) -> Outcome<()> {
-        match &self.guest.link.spec.kind {
-            LinkKind::File { version } if *version != download::version(stat) => Err(ended()),
-            _ => Ok(()),
-        }
-    }
-
-    async fn fetch(&self, path: &VPath) -> Outcome {
-        let turn = self.enter().await?;
-        if self.call.method() == "HEAD" {
-            let stat = turn.session().stat(&path.absolute()).await?;
-            self.check_version(&stat).and(self.use_for(path, download::version(&stat).as_bytes()))?;
-            return download::describe(turn.session(), path).await;
-        }
-        let download = download::open(self.call, &turn, path).await?;
-        self.check_version(&download.stat)?;
-        self.use_for(path, download::version(&download.stat).as_bytes())?.begin().await?;
-        Ok(download.send())
-    }
-
-    /// Names the transfer of this content by this visit. Fails if it surely gets no use.
-    fn use_for(&self, path: &VPath, content: &[u8]) -> Outcome<Use<'_>> {
-        let transfer = digest_of(&[self.id.as_bytes(), path.as_bytes(), content].join(&0));
-        self.guest.link.admits(&transfer).then_some(Use(self, transfer)).ok_or_else(ended)
-    }
-}
-
-/// Returns whether a link to a folder lists this entry.
-pub(crate) fn is_offered(entry: &DirEntry) -> bool {
-    entry.stat.kind == FileKind::File
-}
-
-impl Use<'_> {
-    /// Must succeed before the first byte moves.
-    pub async fn begin(&self) -> Outcome<()> {
-        self.0.call.core().begin_transfer(&self.0.call.connection, &self.0.guest, self.1).await.map_err(refused)
-    }
-
-    /// Must succeed before a dropped file is published.
-    pub async fn end(&self) -> Outcome<()> {
-        self.0.call.core().end_transfer(&self.0.call.connection, &self.0.guest, self.1).await.map_err(refused)
-    }
-}
-
-impl Pace {
-    async fn wait(&self, link: LinkId) -> Outcome<()> {
-        let turn = self.reserve(link).ok_or_else(|| for_guest(Failure::new(StatusCode::TOO_MANY_REQUESTS, "")))?;
-        tokio::time::sleep_until(turn).await;
-        Ok(())
-    }
-
-    fn reserve(&self, link: LinkId) -> Option<Instant> {
-        let (mut links, now) = (self.0.lock(), Instant::now());
-        links.retain(|_, next| *next > now);
-        let next = links.entry(link).or_insert(now);
-        (*next <= now + PACE.1).then(|| std::mem::replace(next, *next + PACE.0))
     }
 }

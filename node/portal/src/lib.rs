@@ -6,9 +6,13 @@
 mod access;
 mod call;
 mod client;
+mod conditions;
 mod failure;
 mod files;
+mod folders;
+mod forwarding;
 mod guest;
+mod links;
 mod listing;
 mod pages;
 mod path;
@@ -17,5 +21,6 @@ mod server;
 mod sessions;
 mod sftpgo;
 mod transfer;
+mod tree;
 
 pub use server::{BindError, Config, PortalServer};

@@ -7,15 +7,23 @@ use flotilla_session::{DirEntry, FileKind, Session, StatView, VPath};
 use http::header;
 use serde_json::json;
 
+use crate::call::Call;
 use crate::failure::{Failure, Outcome};
-use crate::path;
+use crate::{conditions, path};
 
 pub(crate) const BATCH: usize = 1_000;
 
-pub(crate) async fn json(session: &Session, folder: &VPath, is_shown: fn(&DirEntry) -> bool) -> Outcome {
+pub(crate) async fn json(
+    call: &Call,
+    session: &Session,
+    folder: &VPath,
+    is_shown: impl Fn(&DirEntry) -> bool + Send + Sync + 'static,
+) -> Outcome {
     let entries = session.open_dir_as(&folder.absolute(), StatView::Stored).await?;
-    let parts = futures::stream::try_unfold(Some((entries, "[")), move |state| async move {
-        let Some((mut entries, mut before)) = state else { return Ok::<_, Failure>(None) };
+    conditions::check_read(&call.head.headers, None)?;
+
+    let parts = futures::stream::try_unfold(Some((entries, "[", is_shown)), move |state| async move {
+        let Some((mut entries, mut before, is_shown)) = state else { return Ok::<_, Failure>(None) };
         let (batch, mut text) = (entries.next(BATCH).await?, String::new());
         if batch.is_empty() {
             return Ok(Some((if before == "[" { "[]\n" } else { "\n]\n" }.into(), None)));
@@ -23,7 +31,7 @@ pub(crate) async fn json(session: &Session, folder: &VPath, is_shown: fn(&DirEnt
         for entry in batch.iter().filter(|entry| is_shown(entry)) {
             text.extend([std::mem::replace(&mut before, ","), "\n", &describe(entry)]);
         }
-        Ok(Some((text, Some((entries, before)))))
+        Ok(Some((text, Some((entries, before, is_shown)))))
     });
     Ok(([(header::CONTENT_TYPE, "application/json")], Body::from_stream(parts)).into_response())
 }

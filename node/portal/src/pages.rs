@@ -7,18 +7,24 @@ pub mod guest;
 pub mod links;
 pub mod login;
 pub mod receipts;
+mod selection;
+pub mod setup;
+pub mod share;
 
 use std::sync::LazyLock;
 
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use flotilla_html::{self as ui, CSRF, Field, Fields, Icon, Site, Tone};
-use flotilla_model::PortalRight;
+use flotilla_model::{PortalRight, User};
+use flotilla_session::VPath;
 use flotilla_session::login::portal::Holder;
+use flotilla_session::rules::patterns::Patterns;
 use http::StatusCode;
 use maud::{Markup, html};
 
 use crate::call::Call;
 use crate::failure::Failure;
+use crate::path;
 
 pub(crate) static SITE: LazyLock<Site> = LazyLock::new(|| {
     Site::new("", "portal", include_str!("../assets/portal.css"), include_str!("../assets/portal.js"))
@@ -145,6 +151,37 @@ fn upload_form(action: &str, target: &str, tokens: Markup, hint: Markup) -> Mark
     }
 }
 
+/// Renders a folder's name, behind links to the folders above it. Their addresses begin with `base` and end in `end`.
+fn trail(base: &str, top: &str, folder: &VPath, end: &str) -> Markup {
+    let name = |path: &VPath| ui::text(if path.is_root() { top.to_owned() } else { path::shown(path.name()) });
+    let above = Vec::from_iter(path::ancestors(folder).skip(1));
+
+    html! {
+        @for parent in above.iter().rev() {
+            a href={ (path::url(base, parent)) @if !parent.is_root() { (end) } } { (name(parent)) }
+            span aria-hidden="true" { " / " }
+        }
+        (name(folder))
+    }
+}
+
+/// Renders the patterns of the names that a folder takes, or else of those that it does not take. Patterns that hide
+/// names stay hidden too.
+fn taken_names(user: &User, folder: &VPath) -> Markup {
+    let entry = Patterns::new(user, false).entry_in(folder).filter(|entry| !entry.hides);
+    let (text, patterns) = match entry {
+        Some(entry) if !entry.allowed.is_empty() => ("This folder takes", &entry.allowed),
+        Some(entry) if !entry.denied.is_empty() => ("This folder does not take", &entry.denied),
+        _ => return Markup::default(),
+    };
+    html! {
+        (text) @for (at, pattern) in patterns.iter().enumerate() {
+            (if at > 0 { ", " } else { " " }) (ui::code(pattern))
+        }
+        ". "
+    }
+}
+
 /// Renders a checksum.
 fn sum(sha256: &str) -> Markup {
     html! { code.sum { b { "SHA-256" } " " (sha256) } }
@@ -155,6 +192,11 @@ fn queue() -> Markup {
     html! {
         section #queue .card hidden aria-label="Uploads" {
             header { h2 { "Uploads" } small role="status" {} }
+            div.row.conflicts hidden {
+                small {}
+                button.button.slim.replace-all { "Replace all" }
+                button.button.slim.skip-all { "Skip all" }
+            }
             ul.list.queue {}
             template { li {
                 span.mark.lead { (Icon::Up) } (ui::mark(Tone::Good, Icon::Ok)) (ui::mark(Tone::Bad, Icon::Bad))

@@ -26,6 +26,11 @@ pub(crate) fn from_field(folder: &VPath, text: &str) -> Outcome<VPath> {
     Ok(VPath::parse_from(folder, text.as_bytes())?)
 }
 
+/// Returns a path and the folders above it, up to the root.
+pub(crate) fn ancestors(path: &VPath) -> impl Iterator<Item = VPath> + use<> {
+    std::iter::successors(Some(path.clone()), |path| (!path.is_root()).then(|| path.parent()))
+}
+
 pub(crate) fn encode(name: &[u8]) -> String {
     percent_encode(name, RESERVED).to_string()
 }

@@ -9,8 +9,8 @@ use hyper::body::Incoming;
 use crate::call::Call;
 use crate::client::Client;
 use crate::failure::{Failure, Outcome};
-use crate::pages::{self, account, browse, links, login, receipts};
-use crate::{files, guest, path, sftpgo};
+use crate::pages::{self, account, browse, links, login, receipts, setup, share};
+use crate::{conditions, files, guest, path, sftpgo};
 
 pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Response {
     let call = match Call::new(client, request) {
@@ -19,11 +19,16 @@ pub(crate) async fn serve(client: Arc<Client>, request: Request<Incoming>) -> Re
     };
     let mut response = route(&call).await.unwrap_or_else(|failure| explain(&call, failure));
     response.headers_mut().insert("cross-origin-resource-policy", HeaderValue::from_static("same-origin"));
+    // nginx would else hold a download, and serve it after a revocation.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
 }
 
 async fn route(call: &Call) -> Outcome {
-    refuse_conditional_change(call)?;
+    if !call.head.method.is_safe() {
+        conditions::check_change(&call.head.headers, creates(call))?;
+    }
+
     let address = call.head.uri.path();
     let below = address.strip_prefix('/').unwrap_or("?");
     let (first, rest) = below.split_once('/').unwrap_or((below, ""));
@@ -42,22 +47,24 @@ async fn route(call: &Call) -> Outcome {
         ("GET", "receipts.csv", "") => receipts::export(call).await,
         ("GET", "links", "") => links::list(call).await,
         ("POST", "links", "") => links::revoke(call).await,
-        ("GET", "share", _) => links::ask(call, &path::from_url(rest)?).await,
-        ("POST", "share", _) => links::create(call, &path::from_url(rest)?).await,
+        ("GET", "share", _) => share::ask(call, &path::from_url(rest)?).await,
+        ("POST", "share", _) => share::create(call, &path::from_url(rest)?).await,
+        ("GET", "setup", "") => setup::show(call).await,
+        ("POST", "setup", "") => setup::finish(call).await,
         ("GET", "account", "") => account::show(call).await,
         ("POST", "account", "") => account::change(call).await,
         _ => Err(not_found()),
     }
 }
 
-/// Refuses a change that depends on the stored file's version. No route can check that and write in one step.
-fn refuse_conditional_change(call: &Call) -> Outcome<()> {
-    let has_condition = ["if-match", "if-unmodified-since"].iter().any(|name| call.head.headers.contains_key(*name));
-    if has_condition && !call.head.method.is_safe() {
-        let why = "a change cannot have If-Match or If-Unmodified-Since, so nothing was changed";
-        return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, why));
+/// Returns whether a request uploads a file or makes a folder.
+fn creates(call: &Call) -> bool {
+    let address = call.head.uri.path();
+    match call.method() {
+        "PUT" => address.starts_with("/files/") || address.starts_with("/link/"),
+        "POST" => matches!(address.strip_prefix("/api/v2/user/"), Some("files" | "files/upload" | "dirs")),
+        _ => false,
     }
-    Ok(())
 }
 
 fn not_found() -> Failure {
@@ -65,6 +72,10 @@ fn not_found() -> Failure {
 }
 
 fn explain(call: &Call, failure: Failure) -> Response {
+    if failure.status == StatusCode::NOT_MODIFIED {
+        return (failure.status, failure.headers()).into_response();
+    }
+
     let (is_unauthorized, is_browser) =
         (failure.status == StatusCode::UNAUTHORIZED, !call.header("sec-fetch-site").is_empty());
     if !call.wants_page() || call.head.headers.contains_key("authorization") && !is_browser {
@@ -77,6 +88,7 @@ fn explain(call: &Call, failure: Failure) -> Response {
         .into_json();
     }
     match call.head.uri.path() {
+        _ if failure.needs_setup => Redirect::to("/setup").into_response(),
         address if !is_unauthorized => pages::failure(call, &failure, !address.starts_with("/link/")),
         // A guest has no login. The link's own page asks for its password.
         address if address.starts_with("/link/") => Redirect::to(&guest::page_of(address)).into_response(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flotilla_net::listener::{self, Listen};
+use flotilla_net::trusted_proxies::TrustedProxies;
 use flotilla_net::{Admission, Shutdown, accept};
 use flotilla_session::{Core, Protocol};
 use rustls::ServerConfig;
@@ -17,6 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use crate::client;
+use crate::forwarding::ProxyWarning;
 use crate::guest::Pace;
 use crate::sessions::Sessions;
 
@@ -26,6 +28,7 @@ pub struct Config {
     pub certificate: Option<Arc<dyn ResolvesServerCert>>,
     /// The start of links' addresses. If it is empty, the address of the request applies.
     pub public_url: String,
+    pub proxies: TrustedProxies,
     pub title: String,
     pub login_time: Duration,
     pub max_link_days: u32,
@@ -49,6 +52,7 @@ pub(crate) struct Portal {
     pub shutdown: Shutdown,
     pub sessions: Sessions,
     pub pace: Pace,
+    pub proxy_warning: ProxyWarning,
     /// Lets one new password be hashed at a time.
     pub hashing: Arc<Semaphore>,
 }
@@ -65,8 +69,9 @@ impl PortalServer {
         let bind = |&Listen { address, .. }| listener::bind(address).map_err(|error| BindError { address, error });
         let listeners = config.listen.iter().map(bind).collect::<Result<_, _>>()?;
         let (tls, hashing) = (config.certificate.clone().map(acceptor), Arc::new(Semaphore::new(1)));
-        let (shutdown, sessions, pace) = Default::default();
-        let portal = Arc::new(Portal { config, core, admission, tls, shutdown, sessions, pace, hashing });
+        let (shutdown, sessions, pace, proxy_warning) = Default::default();
+        let portal =
+            Arc::new(Portal { config, core, admission, tls, shutdown, sessions, pace, proxy_warning, hashing });
         Ok(PortalServer { portal, listeners })
     }
 
@@ -77,7 +82,8 @@ impl PortalServer {
             let (portal, proxy) = (Arc::clone(&self.portal), listen.proxy_protocol);
             loops.spawn(accept::run(Protocol::Http, listener, drain.clone(), move |tcp, peer| {
                 if let Ok(open) = portal.admission.enter(Protocol::Http, peer) {
-                    portal.shutdown.tasks.spawn(client::serve(Arc::clone(&portal), proxy, tcp, open));
+                    let header = portal.config.proxies.header_from(peer.ip());
+                    portal.shutdown.tasks.spawn(client::serve(Arc::clone(&portal), proxy, header, tcp, open));
                 }
             }));
         }

@@ -3,13 +3,14 @@
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use flotilla_model::{LinkId, SecretDigest};
 use flotilla_net::GatedSocket;
 use flotilla_net::stream::{Meter, Route};
-use flotilla_session::{AdmittedSession, OpenFile, Session};
+use flotilla_session::{AdmittedSession, Session};
+use futures::future::BoxFuture;
 use http::StatusCode;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -47,13 +48,15 @@ struct Shared {
     _place: Arc<Place>,
 }
 
+type Ending = Box<dyn FnOnce(bool) -> BoxFuture<'static, ()> + Send>;
+
 /// One request's use of a session.
 pub(crate) struct Turn {
     shared: Arc<Shared>,
     has_slot: AtomicBool,
     has_ended: AtomicBool,
-    /// The file of a download, and whether the response has taken all the bytes that it has promised.
-    download: OnceLock<(Arc<dyn OpenFile>, Arc<AtomicBool>)>,
+    /// What must follow the response, before the turn gives up its slot.
+    endings: Mutex<Vec<Ending>>,
     is_delivered: AtomicBool,
 }
 
@@ -73,8 +76,8 @@ impl Sessions {
             None => Shared::start(open.await?, Arc::clone(&place), ends.child_token()),
         };
         *current = Arc::downgrade(&shared);
-        let (has_slot, has_ended, download, is_delivered) = Default::default();
-        Ok(Arc::new(Turn { shared, has_slot, has_ended, download, is_delivered }))
+        let (has_slot, has_ended, endings, is_delivered) = Default::default();
+        Ok(Arc::new(Turn { shared, has_slot, has_ended, endings, is_delivered }))
     }
 
     fn place_of(&self, key: Key) -> Arc<Place> {
@@ -171,10 +174,13 @@ impl Turn {
         Ok(())
     }
 
-    /// Takes over a file that the response reads. It counts as downloaded if the returned flag is set, and the client
-    /// has acknowledged the last byte.
-    pub fn hold_download(&self, file: &Arc<dyn OpenFile>) -> Arc<AtomicBool> {
-        Arc::clone(&self.download.get_or_init(|| (Arc::clone(file), Arc::default())).1)
+    /// Runs `ending` when the turn is over, with whether the peer has acknowledged all that was written. The turn must
+    /// have a slot.
+    pub fn after_response<F>(&self, ending: impl FnOnce(bool) -> F + Send + 'static)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.endings.lock().push(Box::new(move |is_delivered| Box::pin(ending(is_delivered))));
     }
 
     pub fn note_delivery(&self) {
@@ -199,16 +205,16 @@ impl Drop for Turn {
         if !*self.has_slot.get_mut() {
             return;
         }
-        let Some((file, is_sent)) = self.download.take() else { return self.session().close_channel() };
-        let (shared, is_whole) =
-            (Arc::clone(&self.shared), *self.is_delivered.get_mut() && is_sent.load(Ordering::Acquire));
+
+        let endings = std::mem::take(self.endings.get_mut());
+        if endings.is_empty() {
+            return self.session().close_channel();
+        }
+
+        let shared = Arc::clone(&self.shared);
+        let is_delivered = *self.is_delivered.get_mut();
         tokio::spawn(async move {
-            if is_whole {
-                let _ = file.close().await;
-            } else {
-                file.note_interruption("the client has not received the whole response");
-                file.abandon().await;
-            }
+            futures::future::join_all(endings.into_iter().map(|ending| ending(is_delivered))).await;
             shared.admitted.session().close_channel();
         });
     }

@@ -1,9 +1,13 @@
 //! SFTPGo's routes for users, below `/api/v2/user/`. They call the same functions as the file API.
 
+mod shares;
+
+use std::collections::BTreeSet;
+
 use axum::Json;
 use axum::response::IntoResponse;
 use flotilla_auth::Secret;
-use flotilla_session::login::portal::PasswordLogin;
+use flotilla_session::login::portal::{PasswordLogin, TicketKind};
 use flotilla_session::{Files, VPath};
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -14,8 +18,9 @@ use crate::failure::{Failure, Outcome, require};
 use crate::pages::{account, after_files};
 use crate::sessions::Turn;
 use crate::transfer::upload::Upload;
-use crate::transfer::{download, form};
-use crate::{files, listing, path};
+use crate::transfer::{download, form, zip};
+use crate::tree::Tree;
+use crate::{files, folders, listing, path};
 
 pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
     let only_users = || Failure::new(StatusCode::NOT_FOUND, "the portal serves only the routes below /api/v2/user/");
@@ -23,7 +28,7 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
     match (call.method(), route) {
         ("GET", "token") => {
             let given = call.basic()?.ok_or_else(|| Failure::new(StatusCode::UNAUTHORIZED, "a login is needed"))?;
-            let (token, expires) = call.log_in(PasswordLogin { code: otp, ..given }).await?;
+            let (token, expires) = call.log_in(PasswordLogin { code: otp, ..given }, TicketKind::Script).await?;
             let expires_at = listing::rfc3339((expires.0 / 1_000).cast_signed());
             Ok(Json(json!({ "access_token": token, "expires_at": expires_at })).into_response())
         }
@@ -42,8 +47,28 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
         ("GET" | "POST" | "DELETE" | "PATCH", "dirs" | "files") | ("POST", "files/upload" | "file-actions/move") => {
             serve_files(call, route).await
         }
+        ("POST", "streamzip") => send_zip(call).await,
+        ("POST", "shares") => shares::create(call).await,
+        ("GET", "shares") => shares::show(call, None).await,
+        ("GET", _) if let Some(id) = route.strip_prefix("shares/") => shares::show(call, Some(id)).await,
+        ("DELETE", _) if let Some(id) = route.strip_prefix("shares/") => shares::revoke(call, id).await,
         _ => Err(Failure::new(StatusCode::NOT_IMPLEMENTED, "this route of SFTPGo is not served")),
     }
+}
+
+async fn send_zip(call: &Call) -> Outcome {
+    let holder = call.bearer().await?;
+    let paths: Vec<String> = serde_json::from_slice(&call.small_body().await?).map_err(Failure::invalid)?;
+    require(!paths.is_empty(), "the list of paths is empty")?;
+
+    let root = VPath::root();
+    let chosen = paths.iter().map(|path| path::from_field(&root, path)).collect::<Outcome<BTreeSet<_>>>()?;
+
+    let turn = call.enter_as(&holder).await?;
+    let session = turn.session();
+    let tree =
+        if chosen.contains(&root) { Tree::below(session, &root).await } else { Tree::of(session, &chosen).await };
+    zip::send(call, &turn, &root, tree?).await
 }
 
 async fn serve_files(call: &Call, route: &str) -> Outcome {
@@ -54,12 +79,14 @@ async fn serve_files(call: &Call, route: &str) -> Outcome {
     let has_default = matches!((call.method(), route), ("GET", "dirs") | ("POST", "files"));
     require(has_default || call.query.has("path"), "the parameter path is missing")?;
     if with_parents && call.method() == "POST" {
-        files::make_folder(session, &if route == "files" { path.clone() } else { path.parent() }, true).await?;
+        folders::make_with_parents(session, &if route == "files" { path.clone() } else { path.parent() }, None).await?;
     }
     match (call.method(), route) {
-        ("GET", "dirs") => listing::json(session, &path, |_| true).await,
+        ("GET", "dirs") => listing::json(call, session, &path, |_| true).await,
         ("GET", _) => download::open(call, &turn, &path).await.map(|download| download.send()),
-        ("POST", "dirs") => files::make_folder(session, &path, false).await.and(done(StatusCode::CREATED, "made")),
+        ("POST", "dirs") => {
+            folders::make(session, &path, &call.head.headers).await.and(done(StatusCode::CREATED, "made"))
+        }
         ("POST", "files") => store_form(call, &turn, &path).await,
         ("POST", "files/upload") => Upload::of(call, &path)?.store_body(call, &turn, None).await,
         ("DELETE", "dirs") => files::remove(session, &path, true).await.and(done(StatusCode::OK, "removed")),
@@ -75,8 +102,8 @@ async fn serve_files(call: &Call, route: &str) -> Outcome {
 async fn store_form(call: &Call, turn: &Turn, folder: &VPath) -> Outcome {
     let (mut form, mut stored) = (form::Files::of(call)?, 0);
     let all = async {
-        while let Some((name, content)) = form.next().await? {
-            Upload::in_form(call, folder.join(&name))?.store(turn, None, content).await?;
+        while let Some(file) = form.next().await? {
+            Upload::in_form(call, folder.join(&file.name), file.digests)?.store(turn, None, file.content).await?;
             stored += 1;
         }
         form.count()

@@ -225,6 +225,11 @@ pub trait OpenFile: Send + Sync + 'static {
     ///
     /// Call it exactly once, after all writes have returned.
     async fn close(&self) -> Result<(), FileError>;
+    /// Closes a stored file that was read from its start, and leaves the event of its download to the caller. Returns
+    /// `None` and does nothing for any other handle.
+    async fn close_unreported(&self) -> Option<Box<dyn SentFile>> {
+        None
+    }
     /// Returns the SHA-256 of an upload's content so far, if that is known.
     fn checksum(&self) -> Option<[u8; 32]> {
         None
@@ -249,6 +254,13 @@ pub trait OpenFile: Send + Sync + 'static {
     /// Ends a handle whose connection ended without a CLOSE. An unpublished upload is either kept for resuming, or
     /// discarded and its quota released.
     async fn abandon(&self);
+}
+
+/// A download that is a part of a larger response, and counts only if all of that was sent.
+#[async_trait]
+pub trait SentFile: Send + Sync {
+    /// Reports the download to the history and the hooks. Call it exactly once.
+    async fn report(&self, failure: Option<&str>);
 }
 
 /// An open directory. The front end adds `.` and `..` if it needs them.

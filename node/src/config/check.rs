@@ -108,7 +108,9 @@ fn storages(config: &Config, found: &mut ProblemCollector<'_>) {
 }
 
 fn address_ranges(config: &Config, found: &mut ProblemCollector<'_>) {
+    let of_portal = config.portal.as_ref().map(|portal| portal.trusted_proxies.clone()).unwrap_or_default();
     let ranges = [
+        ("portal.trusted_proxies", &of_portal),
         ("sftp.trusted_proxies", &config.sftp.trusted_proxies),
         ("sftp.penalties.exempt", &config.sftp.penalties.exempt),
         ("admin.trusted_proxies", &config.admin.trusted_proxies),
@@ -236,6 +238,10 @@ pub fn warnings(config: &Config, layers: &Layers) -> Vec<Problem> {
     if cover_all_addresses(&config.sftp.trusted_proxies) {
         let what = "every address is trusted as a proxy: any client can forge its source address";
         found.note("sftp.trusted_proxies", what, "list only the balancers");
+    }
+    if config.portal.as_ref().is_some_and(|portal| cover_all_addresses(&portal.trusted_proxies)) {
+        let what = "every address is trusted as a proxy: any client can forge its source address";
+        found.note("portal.trusted_proxies", what, "list only the proxies");
     }
     if cover_all_addresses(&config.sftp.penalties.exempt) {
         let what = "every address is exempt: password guessing is not slowed down";

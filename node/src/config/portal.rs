@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 
+use flotilla_api::{AddressHeader, TrustedProxies};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Listen;
 use super::check::ProblemCollector;
 
-/// The portal for partners. Timeouts, penalties, trusted proxies and connection limits are those of `[sftp]`.
+/// The portal for partners. Timeouts, penalties and connection limits are those of `[sftp]`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PortalSection {
@@ -18,6 +19,10 @@ pub struct PortalSection {
     pub tls: Option<PortalTlsSection>,
     /// The address that partners and guests open, such as `https://files.example.com`. Default: that of the request.
     pub public_url: String,
+    /// The addresses or ranges of proxies that must name each client, in `proxy_header`.
+    pub trusted_proxies: Vec<String>,
+    /// `proxy-protocol` for proxies that pass TCP through, or `x-forwarded-for` for HTTP proxies.
+    pub proxy_header: AddressHeader,
     /// The name on every page.
     pub title: String,
     /// How long a login lasts.
@@ -40,11 +45,24 @@ pub struct PortalTlsSection {
 impl Default for PortalSection {
     fn default() -> Self {
         let (public_url, title) = (String::new(), "File exchange".to_owned());
-        PortalSection { listen: Vec::new(), tls: None, public_url, title, login_hours: 12, max_link_days: 30 }
+        PortalSection {
+            listen: Vec::new(),
+            tls: None,
+            public_url,
+            trusted_proxies: Vec::new(),
+            proxy_header: AddressHeader::default(),
+            title,
+            login_hours: 12,
+            max_link_days: 30,
+        }
     }
 }
 
 impl PortalSection {
+    pub fn proxies(&self) -> anyhow::Result<TrustedProxies> {
+        Ok(TrustedProxies { addresses: super::sftp::ranges(&self.trusted_proxies)?, header: self.proxy_header })
+    }
+
     pub(super) fn check(&self, found: &mut ProblemCollector<'_>) {
         if let Some(open) = self.listen.iter().find(|listen| self.tls.is_none() && !listen.address.ip().is_loopback()) {
             let what = format!("missing, but {} is not on loopback", open.address);

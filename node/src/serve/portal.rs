@@ -24,6 +24,7 @@ pub(super) fn start(
         listen: portal.listen.clone(),
         certificate: certificates.of(Section::Portal),
         public_url: portal.public_url.clone(),
+        proxies: portal.proxies()?,
         title: portal.title.clone(),
         login_time: Duration::from_secs(u64::from(portal.login_hours) * 3_600),
         max_link_days: portal.max_link_days,

@@ -34,6 +34,7 @@ pub fn user(state: &model::State, user: &model::User, spec: model::UserSpec, hom
         virtual_folders: mounts(state, &spec.rules.mounts),
         has_password: user.password_hash.is_some(),
         has_totp: totp.is_some(),
+        pending_setup: state.setup(&user.username).map(|setup| setup.task().to_owned()).unwrap_or_default(),
         warnings: Vec::new(),
         totp_protocols: totp.map(|totp| totp.protocols.clone()).unwrap_or_default(),
         incarnation: user.incarnation,

@@ -1696,6 +1696,7 @@ pub struct AccountRules {
     #[prost(string, repeated, tag = "15")]
     pub ftp_data_addresses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// What the user may do in the portal: files, links, password, keys and codes. Empty means no access.
+    /// guests-anywhere frees the guests of new links from the user's address rules.
     #[prost(string, repeated, tag = "16")]
     pub portal: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// SFTPGo's denials, such as shares-disabled. They take from portal.
@@ -1861,6 +1862,9 @@ pub struct User {
     /// The settings that have no effect or can match nothing. Only GetUser fills it.
     #[prost(string, repeated, tag = "47")]
     pub warnings: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What the user must first do in the portal, in words. See Credentials.SetUserSetup.
+    #[prost(string, tag = "48")]
+    pub pending_setup: ::prost::alloc::string::String,
 }
 /// A value in force that comes from a group.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6778,6 +6782,30 @@ pub struct SetUserTotpResponse {
     pub result: ::core::option::Option<ChangeResult>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetUserSetupRequest {
+    #[prost(string, tag = "1")]
+    pub username: ::prost::alloc::string::String,
+    /// The user must change its password. Until then, the password opens nothing else over any protocol.
+    #[prost(bool, tag = "2")]
+    pub password: bool,
+    /// The user must set up one-time codes.
+    #[prost(bool, tag = "3")]
+    pub codes: bool,
+    /// The time that the user has, from 1 to 720 hours. 0 stands for 168.
+    #[prost(uint32, tag = "4")]
+    pub hours: u32,
+    /// Withdraws the demand. The three fields above must then be empty.
+    #[prost(bool, tag = "5")]
+    pub cancel: bool,
+    #[prost(string, tag = "6")]
+    pub request_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetUserSetupResponse {
+    #[prost(message, optional, tag = "1")]
+    pub result: ::core::option::Option<ChangeResult>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetAdminTotpRequest {
     #[prost(string, tag = "1")]
     pub username: ::prost::alloc::string::String,
@@ -6995,6 +7023,33 @@ pub mod credentials_client {
                 .insert(GrpcMethod::new("flotilla.admin.v1.Credentials", "SetUserTotp"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes a user change its password or set up codes in the portal, or cancels that. Permission edit_users.
+        pub async fn set_user_setup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetUserSetupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetUserSetupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/flotilla.admin.v1.Credentials/SetUserSetup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(
+                    GrpcMethod::new("flotilla.admin.v1.Credentials", "SetUserSetup"),
+                );
+            self.inner.unary(req, path, codec).await
+        }
         /// Sets or removes an admin's secret, and revokes the admin's login tokens. Tokens.Login then needs a code in the
         /// metadata `x-sftpgo-otp`. Permission \*.
         pub async fn set_admin_totp(
@@ -7182,6 +7237,14 @@ pub mod credentials_server {
             tonic::Response<super::SetUserTotpResponse>,
             tonic::Status,
         >;
+        /// Makes a user change its password or set up codes in the portal, or cancels that. Permission edit_users.
+        async fn set_user_setup(
+            &self,
+            request: tonic::Request<super::SetUserSetupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetUserSetupResponse>,
+            tonic::Status,
+        >;
         /// Sets or removes an admin's secret, and revokes the admin's login tokens. Tokens.Login then needs a code in the
         /// metadata `x-sftpgo-otp`. Permission \*.
         async fn set_admin_totp(
@@ -7338,6 +7401,51 @@ pub mod credentials_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetUserTotpSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/flotilla.admin.v1.Credentials/SetUserSetup" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetUserSetupSvc<T: Credentials>(pub Arc<T>);
+                    impl<
+                        T: Credentials,
+                    > tonic::server::UnaryService<super::SetUserSetupRequest>
+                    for SetUserSetupSvc<T> {
+                        type Response = super::SetUserSetupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetUserSetupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Credentials>::set_user_setup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetUserSetupSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -12478,14 +12586,35 @@ pub struct Link {
     pub max_size: u64,
     #[prost(bool, tag = "9")]
     pub has_password: bool,
-    /// Why the link does not work now. Its file and its owner's address rules are not checked.
+    /// Why the link works for no guest now. Its file or folder is not checked.
     #[prost(string, tag = "10")]
     pub ended: ::prost::alloc::string::String,
+    #[prost(string, tag = "11")]
+    pub username: ::prost::alloc::string::String,
+    /// The owner's note.
+    #[prost(string, tag = "12")]
+    pub label: ::prost::alloc::string::String,
+    /// Whether guests reach the folders below the path.
+    #[prost(bool, tag = "13")]
+    pub has_subfolders: bool,
+    /// The owner's address rules and hours that bind the guests, in words.
+    #[prost(string, repeated, tag = "14")]
+    pub restrictions: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListLinksRequest {
+    /// It must be empty with `all_users`.
     #[prost(string, tag = "1")]
     pub username: ::prost::alloc::string::String,
+    /// Lists the links of all users, by user and id.
+    #[prost(bool, tag = "2")]
+    pub all_users: bool,
+    /// For `all_users`: at most 1000. The default is 100.
+    #[prost(uint32, tag = "3")]
+    pub page_size: u32,
+    /// The next_page_token of the previous response. Empty for the first page.
+    #[prost(string, tag = "4")]
+    pub page_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListLinksResponse {
@@ -12493,6 +12622,9 @@ pub struct ListLinksResponse {
     pub links: ::prost::alloc::vec::Vec<Link>,
     #[prost(uint64, tag = "2")]
     pub log_index: u64,
+    /// Empty on the last page.
+    #[prost(string, tag = "3")]
+    pub next_page_token: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeLinkRequest {
@@ -12599,7 +12731,7 @@ pub mod links_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Lists a user's links, oldest first. A user has at most 256. Permission view_users.
+        /// Lists a user's links, oldest first, or those of all users in pages. A user has at most 256. Permission view_users.
         pub async fn list_links(
             &mut self,
             request: impl tonic::IntoRequest<super::ListLinksRequest>,
@@ -12664,7 +12796,7 @@ pub mod links_server {
     /// Generated trait containing gRPC methods that should be implemented for use with LinksServer.
     #[async_trait]
     pub trait Links: std::marker::Send + std::marker::Sync + 'static {
-        /// Lists a user's links, oldest first. A user has at most 256. Permission view_users.
+        /// Lists a user's links, oldest first, or those of all users in pages. A user has at most 256. Permission view_users.
         async fn list_links(
             &self,
             request: tonic::Request<super::ListLinksRequest>,

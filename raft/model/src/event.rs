@@ -77,9 +77,19 @@ pub enum Detail {
     FoundFor(Option<Name>),
     /// An upload has written only a part of its file.
     Partial,
+    /// A download has reached the end of its file, but was not sent all bytes before that.
+    Skipped,
+    /// Earlier downloads were sent the bytes that this one has skipped.
+    Resumed,
 }
 
 impl Detail {
+    /// Returns whether a download with these details was sent the whole file, alone or with earlier ones.
+    pub fn completes_download(details: &[Detail]) -> bool {
+        let is_look = details.contains(&Detail::Skipped) && !details.contains(&Detail::Resumed);
+        details.contains(&Detail::ReachedEnd(true)) && !is_look
+    }
+
     /// Creates a [`Detail::Reason`] of at most 512 bytes.
     pub fn reason(error: impl ToString) -> Detail {
         let text = error.to_string();

@@ -71,6 +71,8 @@ pub struct Indices {
     pub limited_folder_roots: OrdMap<Root, u32>,
     /// The records that reference each group, folder and role.
     pub referrers: OrdSet<(RecordKind, Name, Referrer)>,
+    /// The links to folders, by the storage's name and the folder's path there.
+    pub folder_links: OrdSet<(crate::StorageName, Vec<u8>, crate::LinkId)>,
     pub tokens_by_hash: OrdMap<[u8; 32], String>,
     /// Each admin's tokens, by expiry.
     pub tokens_by_admin: OrdSet<(Name, u64, String)>,

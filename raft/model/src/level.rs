@@ -111,3 +111,8 @@ pub const LAST_SCANS: u32 = 14;
 pub const ORDERED_JOBS: u32 = 14;
 /// The state records the jumps of the leader's clock, and a login or a link from the future does not count.
 pub const CLOCK_JUMPS: u32 = 14;
+/// Links have options, end with their folders, and get uses back. Scripts' tokens count apart from browsers' logins, and
+/// an admin can demand a user's setup.
+pub const GUIDED_PORTAL: u32 = 14;
+/// The event of a download says whether it has skipped bytes, and whether it continues an earlier one.
+pub const RESUMED_DOWNLOADS: u32 = 14;

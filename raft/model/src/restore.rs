@@ -41,6 +41,7 @@ impl State {
         state.stop_automations();
         state.bans = self.bans.rewritten(|row| row.automatic.is_none().then(|| row.clone()));
         state.indices.bans_by_end.clear();
+        state.indices.folder_links.clear();
         let has_full_history = self.feature_level() >= level::FULL_HISTORY;
         if has_full_history {
             state.action_blocks = self.action_blocks.rewritten(|row| (row.set == ActionSet::GivenUp).then_some(*row));
@@ -80,6 +81,7 @@ impl State {
             retention_runs: Table::default(),
             last_batches: Table::default(),
             portal_users: Table::default(),
+            script_tokens: Table::default(),
             links: Table::default(),
             storages: Table::default(),
             dead_epochs: Table::default(),
@@ -127,6 +129,7 @@ impl State {
             directory_users: self.directory_users.clone(),
             directory_links: self.directory_links.clone(),
             totps: self.totps.clone(),
+            setups: self.setups.clone(),
             ssh_authorities: self.ssh_authorities.clone(),
             transfer_usages: self.transfer_usages.clone(),
             record_origins: self.record_origins.clone(),

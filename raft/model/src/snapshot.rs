@@ -92,6 +92,8 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::LastScan>(),
     section::<crate::PendingFile>(),
     section::<crate::LeaderClock>(),
+    section::<crate::record::portal::ScriptTokens>(),
+    section::<crate::Setup>(),
 ];
 
 /// An error in reading a snapshot.

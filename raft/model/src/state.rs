@@ -66,6 +66,8 @@ pub struct State {
     pub(crate) pending_files: Table<crate::PendingFile>,
     pub(crate) leader_clock: Table<crate::LeaderClock>,
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
+    pub(crate) script_tokens: Table<crate::record::portal::ScriptTokens>,
+    pub(crate) setups: Table<crate::Setup>,
     pub(crate) links: Table<crate::Link>,
     pub(crate) reserved_names: Table<crate::record::tenancy::ReservedName>,
     pub(crate) former_deliveries: Table<crate::record::tenancy::FormerDelivery>,

@@ -7,6 +7,7 @@ mod partner;
 mod password;
 mod rule_status;
 mod settings;
+mod setup;
 pub mod usage;
 
 use std::sync::Arc;
@@ -32,6 +33,8 @@ pub fn routes() -> Vec<Route> {
         Route::get("/user/sheet", Verb::GetUser, partner::sheet),
         Route::get("/user/password", Verb::ResetPassword, password::show),
         Route::post("/user/password", Verb::ResetPassword, password::reset),
+        Route::get("/user/setup", Verb::SetUserSetup, setup::show),
+        Route::post("/user/setup", Verb::SetUserSetup, setup::change),
         Route::post("/user/enable", Verb::UpdateUser, actions::enable),
         Route::post("/user/disable", Verb::UpdateUser, actions::disable),
         Route::post("/user/delete", Verb::DeleteUser, actions::delete),
@@ -56,6 +59,7 @@ async fn show(cx: Arc<Context>) -> Outcome {
     let content = html! {
         (cx.live("heading", heading))
         (cx.live("problem", activity.problem(&cx, &state, user, &last_used)))
+        (cx.live("setup", setup::notice(&state, user)))
         (cx.live("flaws", ui::warnings(&flaws_of_user(&state, user, cx.service.storage_folders()), "")))
         (cx.live("usage", usage.figures(&cx, user)))
         div.loose.split[cx.may(Verb::ListSessions) || cx.may(Verb::ReadEvents)] {
@@ -119,6 +123,9 @@ fn buttons(cx: &Context, user: &User) -> Markup {
             a href=(ui::url("/user/password", &[("name", name)])) { "Reset password" }
         }
         @if cx.may(Verb::UpdateUser) { a href=(ui::url("/user/totp", &[("name", name)])) { "One-time codes" } }
+        @if cx.may(Verb::SetUserSetup) && user.rules.portal_rights().next().is_some() {
+            a href=(ui::url("/user/setup", &[("name", name)])) { "Guided setup" }
+        }
         @if user.spec().status == Status::Enabled { (cx.post_button("/user/disable", &fields, "", "Disable…")) }
         (cx.post_button("/user/delete", &fields, "danger", "Delete…"))
     };

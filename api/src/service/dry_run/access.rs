@@ -8,7 +8,7 @@ use flotilla_model::command::OpenSession;
 use flotilla_model::{
     Amount, Cidr, Command, CommandId, Filters, LogIndex, LoginMethods, Permission, PortalRight, Refusal, State, User,
 };
-use flotilla_session::login::filters::{LoginAttempt, address_allowed, check_portal_right, login_ruling};
+use flotilla_session::login::filters::{LoginAttempt, address_allowed, check_portal_right, login_ruling, setup_ruling};
 use flotilla_session::rules::{LocalTime, Operation, Ruling, Source, TimeZone};
 use flotilla_session::{HomeStorage, Protocol, VPath};
 use schemars::JsonSchema;
@@ -152,7 +152,15 @@ impl Service {
         let local_time = self.core.as_ref().map_or_else(|| LocalTime::now(&TimeZone::UTC), |core| core.local_time());
         let (address, protocol) = (question.address(&user.filters)?, question.protocol()?);
         let has_tls = !question.no_tls && self.ftp.is_none_or(|offer| offer.with_tls);
-        let attempt = |method| LoginAttempt { address, protocol, method, wall_ms: wall_ms(), local_time, has_tls };
+        let attempt = |method| LoginAttempt {
+            address,
+            protocol,
+            method,
+            wall_ms: wall_ms(),
+            local_time,
+            has_tls,
+            is_free_of_address_rules: false,
+        };
         let login_by = |method| login_ruling(state, user, attempt(method));
         let merit = |method: &&'static str| (credential(user, method, home).allows, login_by(*method).allows);
         let method = question.methods(protocol).max_by_key(merit);
@@ -165,6 +173,7 @@ impl Service {
             ("login", Some(login_by(method))),
             ("credential", Some(credential(user, method, home))),
             ("credential", store_in_portal(user, protocol, home)),
+            ("credential", unfinished_setup(state, user, protocol, method)),
             ("credential", later_steps(state, user, protocol, home)),
             ("session", session(state, user, protocol, method)),
             ("storage", home.is_refused.then(refused_storage)),
@@ -241,7 +250,15 @@ pub(in crate::service) fn obstacle_to_all_logins(state: &State, user: &User) -> 
     let local_time = user.rules.access_times.first().map(LocalTime::start_of).unwrap_or_default();
     let (home, wall_ms) = (HomeStorage::default(), wall_ms());
     let obstacle = |(protocol, method)| {
-        let attempt = LoginAttempt { address, protocol, method, wall_ms, local_time, has_tls: true };
+        let attempt = LoginAttempt {
+            address,
+            protocol,
+            method,
+            wall_ms,
+            local_time,
+            has_tls: true,
+            is_free_of_address_rules: false,
+        };
         let rulings = [credential(user, method, home), login_ruling(state, user, attempt)];
         let mut rulings = rulings.into_iter().chain(later_steps(state, user, protocol, home)).enumerate();
         rulings.find(|(_, ruling)| !ruling.allows)
@@ -259,6 +276,14 @@ pub(in crate::service) fn obstacle_to_all_logins(state: &State, user: &User) -> 
 fn files_in_portal(state: &State, user: &User, protocol: Protocol) -> Option<Ruling> {
     let may_log_in = protocol == Protocol::Http && user.rules.portal_rights().next().is_some();
     check_portal_right(user, PortalRight::Files).err().filter(|_| may_log_in).map(|why| why.ruling(state, user))
+}
+
+/// Refuses a login that needs a password which may only begin a setup.
+fn unfinished_setup(state: &State, user: &User, protocol: Protocol, method: &str) -> Option<Ruling> {
+    let methods = LoginMethods::over_ssh(&user.filters);
+    let code_suffices = state.needs_code(user, protocol.filter_name()) && methods.key_then_prompt;
+    let needs_password = method == "password" || methods.has_two_steps() && !code_suffices;
+    setup_ruling(state, user, protocol == Protocol::Http).filter(|_| needs_password)
 }
 
 fn store_in_portal(user: &User, protocol: Protocol, home: HomeStorage) -> Option<Ruling> {
@@ -312,7 +337,7 @@ fn session(state: &State, user: &User, protocol: Protocol, method: &str) -> Opti
     let source = Source::of(state, user, |spec| spec.max_sessions);
     match apply_to_clone(state, id, Command::OpenSession(open)) {
         Ok(_) => Some(source.allows(usage)),
-        Err(Refusal::UserDisabled { .. } | Refusal::UserExpired { .. }) => None,
+        Err(Refusal::UserDisabled { .. } | Refusal::UserExpired { .. } | Refusal::UserChanged { .. }) => None,
         Err(Refusal::SessionLimitReached { .. }) => Some(source.refuses(usage)),
         Err(refusal) => Some(Source::Cluster.refuses(refusal.to_string())),
     }

@@ -69,11 +69,12 @@ fn wider_rule(rule: &Rule, old: &Rules, new: &Rules) -> Vec<String> {
             outside(ranges, &old.ftp_data_addresses).map(|range| format!("{range} may open data connections")).collect()
         }
         // This arm also covers the rights that `web_client` no longer denies.
-        Rule::Portal(_) => new
-            .portal_rights()
-            .filter(|right| !old.portal_allows(*right))
-            .map(|right| format!("it allows {}", right.name()))
-            .collect(),
+        Rule::Portal(_) => {
+            let gained = new.portal_rights().filter(|right| !old.portal_allows(*right));
+            let is_lifted = new.admits_guests_anywhere() && !old.admits_guests_anywhere();
+            let guests = only_if(is_lifted, "the guests of new links may come from any address");
+            gained.map(|right| format!("it allows {}", right.name())).chain(guests).collect()
+        }
         Rule::WebClient(_) => {
             let is_lifted = old.web_client_has(NO_OPEN_LINKS) && !new.web_client_has(NO_OPEN_LINKS);
             only_if(is_lifted && new.portal_allows(PortalRight::Links), "links no longer need a password")

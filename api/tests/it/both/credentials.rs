@@ -25,6 +25,11 @@ pub async fn say(server: &Server, verb: Verb, name: &str, once: &str) -> Result<
             let request = v1::SetUserTotpRequest { username: name, secret, request_id, ..Default::default() };
             client.set_user_totp(with(request, &bearer)).await?.into_inner().result
         }
+        Verb::SetUserSetup => {
+            let username = super::moving(&name).into();
+            let request = v1::SetUserSetupRequest { username, password: true, request_id, ..Default::default() };
+            client.set_user_setup(with(request, &bearer)).await?.into_inner().result
+        }
         Verb::SetAdminTotp => {
             let request = v1::SetAdminTotpRequest { username: name, secret, request_id, remove: false };
             client.set_admin_totp(with(request, &bearer)).await?.into_inner().result

@@ -204,7 +204,7 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             let request = v1::ChangeActionsRequest { ids: Vec::new(), all: name == THERE, request_id: once.into() };
             server.actions().dismiss_actions(request).await.map(|answer| done(answer.into_inner().result))
         }
-        SetUserTotp | SetAdminTotp | SetOwnTotp | ListAuthorities | AddAuthority | RemoveAuthority
+        SetUserSetup | SetUserTotp | SetAdminTotp | SetOwnTotp | ListAuthorities | AddAuthority | RemoveAuthority
         | RevokeCertificates => super::credentials::say(server, verb, name, once).await,
         CheckDirectories => super::accounts::check(server, name).await,
         ResetDirectoryUser => super::accounts::reset(server, name, once).await,
@@ -214,7 +214,10 @@ pub async fn say(server: &Server, verb: Verb, name: &str, id: &str, once: &str) 
             answer.map(|answer| answer.into_inner().uploads.iter().map(upload).collect())
         }
         ListLinks => {
-            let answer = server.links().list_links(v1::ListLinksRequest { username: super::moving(name).into() }).await;
+            let answer = server
+                .links()
+                .list_links(v1::ListLinksRequest { username: super::moving(name).into(), ..Default::default() })
+                .await;
             let link = |row: &v1::Link| row!(row; id, kind, path, expires_at, uses, max_uses, has_password, ended);
             answer.map(|answer| answer.into_inner().links.iter().map(link).collect())
         }

@@ -29,6 +29,10 @@ data:
     listen = [{ address = "0.0.0.0:8443", proxy_protocol = {{ .Values.portal.proxyProtocol | quote }} }]
     tls = { certificate_file = "/etc/flotilla-portal-tls/tls.crt", key_file = "/etc/flotilla-portal-tls/tls.key" }
     public_url = {{ .Values.portal.publicUrl | quote }}
+    {{- if .Values.portal.httpProxies }}
+    trusted_proxies = {{ .Values.portal.httpProxies | toJson }}
+    proxy_header = "x-forwarded-for"
+    {{- end }}
     {{- end }}
 
     [admin]

@@ -11,6 +11,7 @@ const KINDS: &str = "
     folder_created folder_updated folder_deleted role_created role_updated role_deleted
     token_created token_updated token_deleted api_key_created api_key_updated api_key_deleted
     ip_list_entry_created ip_list_entry_updated ip_list_entry_deleted
+    setup_opened setup_finished setup_cancelled
     totp_set totp_removed authority_added authority_removed certificates_revoked
     action_given_up actions_resent actions_dismissed upload_removed link_created link_revoked
     automation_created automation_updated automation_deleted

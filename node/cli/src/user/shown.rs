@@ -70,6 +70,9 @@ fn record(user: &v1::User, values: &v1::User) -> Value {
         "keys_last_used": user.keys_last_used,
         "revision": user.revision,
     });
+    if !user.pending_setup.is_empty() {
+        value["pending_setup"] = json!(user.pending_setup);
+    }
     if !user.lockout.is_empty() {
         value["lockout"] = json!(user.lockout);
     }

@@ -3,7 +3,7 @@
 use axum::response::Response;
 use flotilla_auth::{PublicKey, Secret};
 use flotilla_html::{self as ui, Fields, Icon, Tone};
-use flotilla_model::command::OwnCredential;
+use flotilla_model::command::{NewTotp, OwnCredential};
 use flotilla_model::{HTTP, OWN_KEY_COMMENT, PortalRight, TotpOwner, User};
 use flotilla_session::login::portal::Holder;
 use maud::{Markup, html};
@@ -78,14 +78,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
 
 fn question(call: &Call, holder: &Holder, values: &Fields, failure: Option<&Failure>) -> Response {
     let (title, fields): (_, Markup) = match call.query.get("do") {
-        "password" => (
-            "Change your password",
-            html! {
-                (secret_field("new_password", "New password").hint(format!("At least {MIN_PASSWORD_CHARS} characters."))
-                    .required().password())
-                (secret_field("again", "New password again").required().password())
-            },
-        ),
+        "password" => ("Change your password", new_password_fields()),
         "add-key" => (
             "Add a key",
             secret_field("public_keys", "Public key")
@@ -99,8 +92,7 @@ fn question(call: &Call, holder: &Holder, values: &Fields, failure: Option<&Fail
         _ => (
             "Set up one-time codes",
             html! {
-                (ui::new_secret(holder.user.username.as_str(), values.get("secret")))
-                (secret_field("new_code", "Code from the app").autocomplete("off").required().text())
+                (new_code_fields(holder, values))
                 (field(values, "protocols", "Where logins need a code")
                     .hint("Scripts cannot give one. Only the operator can take this back.").select(&SCOPES))
             },
@@ -117,6 +109,32 @@ fn question(call: &Call, holder: &Holder, values: &Fields, failure: Option<&Fail
         }
     };
     with_status(failure, framed(call, holder, title, content))
+}
+
+pub(super) fn new_password_fields() -> Markup {
+    html! {
+        (secret_field("new_password", "New password").hint(format!("At least {MIN_PASSWORD_CHARS} characters."))
+            .required().password())
+        (secret_field("again", "New password again").required().password())
+    }
+}
+
+pub(super) fn new_code_fields(holder: &Holder, values: &Fields) -> Markup {
+    html! {
+        (ui::new_secret(holder.user.username.as_str(), values.get("secret")))
+        (secret_field("new_code", "Code from the app").autocomplete("off").required().text())
+    }
+}
+
+pub(super) fn check_new_password(new: &str) -> Outcome<()> {
+    let why = format!("a password needs at least {MIN_PASSWORD_CHARS} characters");
+    require(new.chars().count() >= MIN_PASSWORD_CHARS, &why)
+}
+
+pub(super) fn new_enrolment(call: &Call, holder: &Holder, form: &Fields) -> Outcome<NewTotp> {
+    let protocols = form.get("protocols").split_whitespace().chain([HTTP]).map(String::from).collect();
+    let new_code = form.get("new_code").replace(char::is_whitespace, "");
+    Ok(call.core().new_enrolment(&holder.user, form.get("secret"), &new_code, protocols)?)
 }
 
 pub(crate) async fn change(call: &Call) -> Outcome {
@@ -148,9 +166,7 @@ pub(crate) async fn change(call: &Call) -> Outcome {
                     .map(|()| done(call, "The key is removed.", "/account"))
             }
             _ => {
-                let protocols = form.get("protocols").split_whitespace().chain([HTTP]).map(String::from).collect();
-                let new_code = form.get("new_code").replace(char::is_whitespace, "");
-                let new = call.core().new_enrolment(&holder.user, form.get("secret"), &new_code, protocols)?;
+                let new = new_enrolment(call, &holder, &form)?;
                 store(call, &holder, PortalRight::Codes, proof, |_| OwnCredential::Totp(new)).await?;
                 Ok(done(call, "Codes are set up. Log in with the app's next code.", "/login"))
             }
@@ -162,10 +178,7 @@ pub(crate) async fn change(call: &Call) -> Outcome {
 /// Stores the hash of a new password. Text that looks like a hash is a password too.
 pub(crate) async fn change_password(call: &Call, holder: &Holder, proof: Proof, new: &str) -> Outcome<()> {
     require_right(holder, PortalRight::Password)?;
-    require(
-        new.chars().count() >= MIN_PASSWORD_CHARS,
-        &format!("a password needs at least {MIN_PASSWORD_CHARS} characters"),
-    )?;
+    check_new_password(new)?;
     let hash = call.hash(new).await?;
     store(call, holder, PortalRight::Password, proof, |_| OwnCredential::PasswordHash(hash)).await
 }

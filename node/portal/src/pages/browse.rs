@@ -3,23 +3,27 @@
 use axum::response::{IntoResponse, Redirect, Response};
 use flotilla_auth::size;
 use flotilla_html::{self as ui, CSRF, Fields, Icon};
-use flotilla_model::{Permission, PortalRight};
+use flotilla_model::{Permission, PortalRight, User};
 use flotilla_session::login::portal::Holder;
-use flotilla_session::rules::patterns::Patterns;
 use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
 use maud::{Markup, html};
 
-use super::folder::{Folder, facts};
-use super::{after_files, csrf, done, field, framed, problem, queue, upload_form, with_status};
+use super::folder::{Folder, cells};
+use super::{
+    after_files, csrf, done, field, framed, problem, queue, selection, taken_names, trail, upload_form, with_status,
+};
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
 use crate::transfer::form;
 use crate::transfer::upload::Upload;
-use crate::{files, path};
+use crate::{files, folders, path};
 
 pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
     let holder = call.visitor().await?;
+    if call.query.get("do") == "selected" {
+        return selection::ask(call, holder, folder).await;
+    }
     if call.query.has("do") {
         let name = if call.query.get("do") == "rename" { String::from_utf8_lossy(folder.name()) } else { "".into() };
         return Ok(question(call, &holder, folder, &Fields::from_iter([("name", name)]), None));
@@ -46,26 +50,33 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
         @if may(Permission::CreateDirs) { a.button href={ (here) "?do=folder" } { (Icon::Plus) "New folder" } }
         @if may(Permission::Upload) { button.button.main.scripted data-choose { (Icon::Up) "Upload" } }
     };
+    let has_rows = listed.as_ref().is_some_and(|listed| !listed.rows.is_empty());
+    let toolbar = selection::toolbar(call, folder, &may).filter(|_| has_rows);
+    let rules = html! { (taken_names(&holder.user, folder)) (retention(&holder.user, folder)) };
+
     let content = html! {
-        (ui::heading(trail(folder), taken_names(&holder, folder), buttons))
+        (ui::heading(trail("/browse", "Home", folder, ""), rules, buttons))
         div.split {
             section.card.tall aria-label="Files" {
                 @if let Some(listed) = &listed {
-                    (listed.header(&call.query))
-                    @if !listed.rows.is_empty() || !kept.is_empty() {
+                    (listed.header())
+                    @if let Some(toolbar) = &toolbar { (toolbar) }
+                    @if has_rows || !kept.is_empty() {
                         table.files {
-                            thead {
-                                tr {
-                                    th { "Name" } th.n { "Size" } th.wide { "Changed" } th { span.unseen { "Actions" } }
+                            thead { tr {
+                                @if toolbar.is_some() {
+                                    td.pick { label.scripted { input #select-all type="checkbox" aria-label="Select all on this page"; } }
                                 }
-                            }
+                                (listed.column_heads())
+                                th { span.unseen { "Actions" } }
+                            } }
                             tbody {
-                                @for entry in &listed.rows { (row(folder, entry, &may, has_links)) }
-                                @for entry in &kept { (kept_row(entry)) }
+                                @for entry in &listed.rows { (row(folder, entry, &may, has_links, toolbar.is_some())) }
+                                @for entry in &kept { (kept_row(entry, toolbar.is_some())) }
                             }
                         }
                     }
-                    (listed.footer(&call.query))
+                    (listed.footer())
                 } @else {
                     header { h2 { "This folder takes files, but does not show them" } }
                 }
@@ -84,34 +95,28 @@ fn name_of(path: &VPath) -> String {
     if path.is_root() { "Home".into() } else { path::shown(path.name()) }
 }
 
-/// Renders a folder's name, behind links to the folders above it.
-fn trail(folder: &VPath) -> Markup {
-    let above = std::iter::successors(Some(folder.clone()), |folder| (!folder.is_root()).then(|| folder.parent()));
-    html! {
-        @for parent in Vec::from_iter(above.skip(1)).iter().rev() {
-            a href=(path::url("/browse", parent)) { (ui::text(name_of(parent))) } span aria-hidden="true" { " / " }
-        }
-        (ui::text(name_of(folder)))
-    }
-}
+/// Says how long a folder's files stay, by the nearest of the user's rules in the same mount.
+fn retention(user: &User, folder: &VPath) -> Markup {
+    let mount_at = |path: &[u8]| user.rules.mount_of(path).map(|(mount, _)| mount);
+    let rule_at = |above: VPath| user.rules.retention.iter().find(|rule| rule.path.as_bytes() == above.absolute());
 
-/// Says which names a folder takes. Patterns that hide names stay hidden too.
-fn taken_names(holder: &Holder, folder: &VPath) -> Markup {
-    let entry = Patterns::new(&holder.user, false).entry_in(folder).filter(|entry| !entry.hides);
-    let (text, patterns) = match entry {
-        Some(entry) if !entry.allowed.is_empty() => ("This folder takes", &entry.allowed),
-        Some(entry) if !entry.denied.is_empty() => ("This folder does not take", &entry.denied),
-        _ => return Markup::default(),
+    let nearest = path::ancestors(folder).find_map(rule_at);
+    let rule = nearest.filter(|rule| mount_at(rule.path.as_bytes()) == mount_at(&folder.absolute()));
+    let time = match rule.map_or(0, |rule| rule.hours) {
+        0 => return Markup::default(),
+        hours if hours % 24 == 0 => ui::plural(hours / 24, "day"),
+        hours => ui::plural(hours, "hour"),
     };
-    html! {
-        (text) @for (at, pattern) in patterns.iter().enumerate() {
-            (if at > 0 { ", " } else { " " }) (ui::code(pattern))
-        }
-        "."
-    }
+    html! { "Files are removed after " (time) "." }
 }
 
-fn row(folder: &VPath, entry: &DirEntry, may: &impl Fn(Permission) -> bool, has_links: bool) -> Markup {
+fn row(
+    folder: &VPath,
+    entry: &DirEntry,
+    may: &impl Fn(Permission) -> bool,
+    has_links: bool,
+    is_selectable: bool,
+) -> Markup {
     let (path, name, kind) = (folder.join(&entry.name), path::shown(&entry.name), entry.stat.kind);
     let (page, is_folder) = (path::url("/browse", &path), kind == FileKind::Directory);
     let [rename, delete] = match is_folder {
@@ -120,26 +125,31 @@ fn row(folder: &VPath, entry: &DirEntry, may: &impl Fn(Permission) -> bool, has_
     };
     let can_open = kind != FileKind::File || may(Permission::Download);
     let share = format!("{}?kind={}", path::url("/share", &path), if is_folder { "folder" } else { "file" });
+    let zip = format!("{}/?zip=true", path::url("/files", &path));
+    let remove = if is_folder { selection::address_of(&path, "remove") } else { format!("{page}?do=remove") };
     let actions = [
+        (is_folder && may(Permission::Download), zip.clone(), "Download as ZIP"),
         (has_links && can_open && kind != FileKind::Symlink, share, "Share by link"),
         (may(rename), format!("{page}?do=rename"), "Rename"),
-        (may(delete), format!("{page}?do=remove"), "Remove"),
+        (may(rename), selection::address_of(&path, "move"), "Move"),
+        (may(delete), remove, "Remove"),
     ];
     let label = html! { (if is_folder { Icon::Folder } else { Icon::File }) (ui::text(&name)) };
+    let link = html! {
+        @if !can_open { (label) }
+        @else if kind == FileKind::File { a.name href=(path::url("/files", &path)) data-file { (label) } }
+        @else { a.name href=(page) { (label) } }
+    };
     html! { tr.dir[is_folder] {
-        td {
-            @if !can_open { (label) }
-            @else if kind == FileKind::File { a.name href=(path::url("/files", &path)) data-file { (label) } }
-            @else { a.name href=(page) { (label) } }
-        }
-        (facts(entry))
+        @if is_selectable { td.pick { (selection::check_box(entry)) } }
+        (cells(entry, link))
         td.n {
             @if actions.iter().any(|action| action.0) {
                 details.menu {
                     summary aria-label={ "Actions for " (name) } { (Icon::More) }
                     div.card {
                         @for (_, address, text)
-                        in actions.iter().filter(|action| action.0) { a href=(address) { (text) } }
+                        in actions.iter().filter(|action| action.0) { a href=(address) data-file[*address == zip] { (text) } }
                     }
                 }
             }
@@ -147,9 +157,10 @@ fn row(folder: &VPath, entry: &DirEntry, may: &impl Fn(Permission) -> bool, has_
     } }
 }
 
-fn kept_row(entry: &DirEntry) -> Markup {
+fn kept_row(entry: &DirEntry, has_check_boxes: bool) -> Markup {
     html! { tr.kept.soft {
-        td { (Icon::Pause) (ui::text(path::shown(&entry.name))) span.pill.warn { "Interrupted" } }
+        @if has_check_boxes { td.pick {} }
+        td.name { (Icon::Pause) (ui::text(path::shown(&entry.name))) span.pill.warn { "Interrupted" } }
         td.n { (size::display(entry.stat.size)) " so far" }
         td.wide { "Upload the same file to go on" }
         td.n { button.button.slim.scripted data-choose { "Resume" } }
@@ -196,15 +207,17 @@ fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure
 }
 
 pub(crate) async fn change(call: &Call, path: &VPath) -> Outcome {
-    if call.query.get("do") == "upload" {
-        return upload(call, path).await;
+    match call.query.get("do") {
+        "upload" => return upload(call, path).await,
+        "selected" => return selection::act(call, path).await,
+        _ => {}
     }
     let (holder, form) = call.visitors_form().await?;
     let changed = async {
         let (turn, name) = (call.enter_as(&holder).await?, path::name(form.get("name").trim().as_bytes()));
         let (session, parent) = (turn.session(), path.parent());
         match call.query.get("do") {
-            "folder" => files::make_folder(session, &path.join(name?), false)
+            "folder" => folders::make(session, &path.join(name?), &call.head.headers)
                 .await
                 .map(|()| ("The folder is made.", path.clone())),
             "rename" => Ok(session
@@ -228,10 +241,10 @@ async fn upload(call: &Call, folder: &VPath) -> Outcome {
     call.check_csrf(&files.text(CSRF).await?)?;
     let turn = call.enter_as(&holder).await?;
     let all = async {
-        while let Some((name, content)) = files.next().await? {
-            let mut upload = Upload::new(folder.join(&name));
+        while let Some(file) = files.next().await? {
+            let mut upload = Upload::in_form(call, folder.join(&file.name), file.digests)?;
             upload.is_exclusive = true;
-            upload.store(&turn, None, content).await?;
+            upload.store(&turn, None, file.content).await?;
             stored += 1;
         }
         files.count()

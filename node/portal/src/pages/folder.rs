@@ -1,8 +1,9 @@
-//! Reads one page of a folder, in the order of its names. A folder of any size takes the same memory.
+//! Reads one page of a folder, in the order that the query asks for. A folder of any size takes the same memory.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use flotilla_html::{self as ui, Fields};
+use flotilla_html::{self as ui, Fields, Icon};
 use flotilla_session::{DirEntry, FileKind, Session, StatView, VPath};
 use maud::{Markup, html};
 use percent_encoding::percent_decode_str;
@@ -18,11 +19,81 @@ pub(super) struct Folder {
     folders: usize,
     files: usize,
     has_more: bool,
+    order: Order,
+    /// The text that the names contain.
+    search: String,
 }
 
-/// Sorts folders before files, and ignores case.
-fn place(is_file: bool, name: &[u8]) -> (bool, String, Vec<u8>) {
-    (is_file, String::from_utf8_lossy(name).to_lowercase(), name.to_vec())
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Column {
+    Name,
+    Size,
+    Date,
+}
+
+#[derive(Clone, Copy)]
+struct Order {
+    column: Column,
+    is_descending: bool,
+}
+
+/// The column's number, the name in lower case, and the name.
+type SortKey = (i64, String, Vec<u8>);
+
+/// An entry's place. Folders come before files in both directions.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Ascending { is_file: bool, key: SortKey },
+    Descending { is_file: bool, key: Reverse<SortKey> },
+}
+
+impl Column {
+    fn word(self) -> &'static str {
+        match self {
+            Column::Name => "name",
+            Column::Size => "size",
+            Column::Date => "date",
+        }
+    }
+
+    fn number(self, entry: &DirEntry) -> i64 {
+        match self {
+            Column::Size if entry.stat.kind == FileKind::File => entry.stat.size.cast_signed(),
+            Column::Date => entry.stat.mtime.0,
+            Column::Name | Column::Size => 0,
+        }
+    }
+}
+
+impl Order {
+    fn of(query: &Fields) -> Order {
+        let column = [Column::Size, Column::Date].into_iter().find(|column| column.word() == query.get("sort"));
+        Order { column: column.unwrap_or(Column::Name), is_descending: query.get("order") == "desc" }
+    }
+
+    fn place(self, is_file: bool, number: i64, name: &[u8]) -> Place {
+        let key = (number, lowercase(name), name.to_vec());
+        if self.is_descending {
+            Place::Descending { is_file, key: Reverse(key) }
+        } else {
+            Place::Ascending { is_file, key }
+        }
+    }
+
+    /// Returns the place of the previous page's last entry.
+    fn last_place(self, query: &Fields) -> Option<Place> {
+        let (kind, name) = query.get("after").split_once('/')?;
+        let number = query.get("at").parse().unwrap_or(0);
+        Some(self.place(kind == "file", number, &Vec::from_iter(percent_decode_str(name))))
+    }
+
+    fn fields(self) -> Fields {
+        Fields::from_iter([("sort", self.column.word()), ("order", if self.is_descending { "desc" } else { "asc" })])
+    }
+}
+
+fn lowercase(name: &[u8]) -> String {
+    String::from_utf8_lossy(name).to_lowercase()
 }
 
 fn is_file(entry: &DirEntry) -> bool {
@@ -35,63 +106,108 @@ impl Folder {
         session: &Session,
         path: &VPath,
         query: &Fields,
-        is_shown: fn(&DirEntry) -> bool,
+        is_shown: impl Fn(&DirEntry) -> bool,
     ) -> Outcome<Folder> {
-        let after = query.get("after").split_once('/');
-        let after = after.map(|(kind, name)| place(kind == "file", &Vec::from_iter(percent_decode_str(name))));
-        let (part, mut rows) = (query.get("q").trim().to_lowercase(), BTreeMap::new());
-        let (mut entries, mut counts) = (session.open_dir_as(&path.absolute(), StatView::Stored).await?, [0, 0]);
+        let order = Order::of(query);
+        let after = order.last_place(query);
+        let search = query.get("q").trim().to_owned();
+        let part = search.to_lowercase();
+
+        let mut entries = session.open_dir_as(&path.absolute(), StatView::Stored).await?;
+        let mut rows = BTreeMap::new();
+        let mut counts = [0, 0];
+
         while let batch = entries.next(BATCH).await?
             && !batch.is_empty()
         {
-            for entry in batch.into_iter().filter(is_shown) {
-                let place = place(is_file(&entry), &entry.name);
-                if place.1.contains(&part) {
-                    counts[usize::from(place.0)] += 1;
-                    rows.extend(after.as_ref().is_none_or(|after| place > *after).then_some((place, entry)));
+            for entry in batch {
+                if !is_shown(&entry) || !part.is_empty() && !lowercase(&entry.name).contains(&part) {
+                    continue;
+                }
+                counts[usize::from(is_file(&entry))] += 1;
+
+                let place = order.place(is_file(&entry), order.column.number(&entry), &entry.name);
+                if after.as_ref().is_none_or(|after| place > *after) {
+                    rows.insert(place, entry);
                 }
                 if rows.len() > ROWS + 1 {
                     rows.pop_last();
                 }
             }
         }
+
         let has_more = rows.len() > ROWS;
-        Ok(Folder { rows: rows.into_values().take(ROWS).collect(), folders: counts[0], files: counts[1], has_more })
+        let rows = rows.into_values().take(ROWS).collect();
+        Ok(Folder { rows, folders: counts[0], files: counts[1], has_more, order, search })
     }
 
     /// Renders the numbers of entries, and the search among them.
-    pub fn header(&self, query: &Fields) -> Markup {
+    pub fn header(&self) -> Markup {
         html! { header {
             h2 { @if self.folders > 0 { (ui::plural(self.folders, "folder")) ", " } (ui::plural(self.files, "file")) }
-            @if self.folders + self.files > 20 || query.has("q") {
+            @if self.folders + self.files > 20 || !self.search.is_empty() {
                 form role="search" {
-                    input type="search" name="q" value=(query.get("q")) placeholder="Find a name"
-                    aria-label="Find a name";
+                    (ui::hidden(self.order.fields().iter()))
+                    input type="search" name="q" value=(self.search) placeholder="Find a name" aria-label="Find a name";
                 }
             }
         } }
     }
 
-    /// Renders the link to the next page, if there is one.
-    pub fn footer(&self, query: &Fields) -> Markup {
+    /// Renders the heads of the columns for name, size and date. On a phone, the date stands below the name.
+    pub fn column_heads(&self) -> Markup {
         html! {
-            @if let Some(last) = self.rows.last().filter(|_| self.has_more) {
-                @let after = format!("{}/{}", if is_file(last) { "file" } else { "folder" }, path::encode(&last.name));
-                footer {
-                    a href={ "?" (Fields::from_iter([("q", query.get("q")), ("after", &after)])
-                        .encode()) } { "Next page" }
-                }
+            th.name aria-sort=[self.direction(Column::Name)] {
+                (self.sort_link(Column::Name, "Name")) span.slender { (self.sort_link(Column::Date, "Changed")) }
+            }
+            th.n aria-sort=[self.direction(Column::Size)] { (self.sort_link(Column::Size, "Size")) }
+            th.wide aria-sort=[self.direction(Column::Date)] { (self.sort_link(Column::Date, "Changed")) }
+        }
+    }
+
+    fn direction(&self, column: Column) -> Option<&'static str> {
+        (self.order.column == column).then_some(if self.order.is_descending { "descending" } else { "ascending" })
+    }
+
+    /// The first click brings the newest or the largest to the top, and the next one turns the order round.
+    fn sort_link(&self, column: Column, label: &str) -> Markup {
+        let is_current = self.order.column == column;
+        let is_descending = if is_current { !self.order.is_descending } else { column != Column::Name };
+
+        html! {
+            a.sort href=(self.address(Order { column, is_descending }.fields())) {
+                (label) @if is_current { (if self.order.is_descending { Icon::Down } else { Icon::Up }) }
             }
         }
     }
+
+    /// Renders the link to the next page, if there is one.
+    pub fn footer(&self) -> Markup {
+        let Some(last) = self.rows.last().filter(|_| self.has_more) else { return Markup::default() };
+        let kind = if is_file(last) { "file" } else { "folder" };
+
+        let mut query = self.order.fields();
+        query.push("after", format!("{kind}/{}", path::encode(&last.name)));
+        query.push("at", self.order.column.number(last));
+        html! { footer { a href=(self.address(query)) { "Next page" } } }
+    }
+
+    fn address(&self, mut query: Fields) -> String {
+        if !self.search.is_empty() {
+            query.push("q", &self.search);
+        }
+        format!("?{}", query.encode())
+    }
 }
 
-/// Renders the cells for an entry's size and time.
-pub(super) fn facts(entry: &DirEntry) -> Markup {
+/// Renders the cells for an entry's name, size and date.
+pub(super) fn cells(entry: &DirEntry, name: Markup) -> Markup {
+    let seconds = entry.stat.mtime.0;
+    let date = html! { @if seconds > 0 { (ui::time(seconds.unsigned_abs().saturating_mul(1_000))) } };
+
     html! {
+        td.name { (name) small.slender { (date) } }
         td.n { @if entry.stat.kind == FileKind::File { (ui::bytes(entry.stat.size)) } }
-        td.wide.soft {
-            @if entry.stat.mtime.0 > 0 { (ui::time(entry.stat.mtime.0.unsigned_abs().saturating_mul(1_000))) }
-        }
+        td.wide.soft { (date) }
     }
 }

@@ -4,13 +4,13 @@ use axum::response::Response;
 use flotilla_auth::size;
 use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::LinkKind;
-use flotilla_session::{DirEntry, FileError, Files};
+use flotilla_session::{DirEntry, FileKind, VPath};
 use maud::{Markup, html};
 
-use super::folder::{Folder, facts};
-use super::{bare, problem, queue, secret_field, sum, upload_form, with_status};
+use super::folder::{Folder, cells};
+use super::{bare, problem, queue, secret_field, sum, taken_names, trail, upload_form, with_status};
 use crate::failure::{Failure, Outcome};
-use crate::guest::{Visit, is_offered};
+use crate::guest::Visit;
 use crate::path;
 use crate::transfer::upload::Stored;
 
@@ -26,10 +26,12 @@ pub(crate) fn password(visit: &Visit<'_>, failure: Option<&Failure>) -> Response
     with_status(failure, bare(visit.call, "Password", "", content))
 }
 
-/// Renders the page, with the files that a form has just brought.
-pub(crate) async fn show(visit: &Visit<'_>, stored: &[(Vec<u8>, Stored)]) -> Outcome {
+/// Renders the page, with the files that a form has just brought. `below` is the guest's subfolder.
+pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, Stored)]) -> Outcome {
     let (link, spec) = (&visit.guest.link, &visit.guest.link.spec);
-    let left = link.uses_left().map(|left| (left as usize).saturating_sub(stored.len()));
+    // A running upload is mostly the guest's own, which a reload has just broken off.
+    let returning = if link.has_running_upload() { link.transfers().len() } else { 0 };
+    let left = link.uses_left().map(|left| (left as usize + returning).saturating_sub(stored.len()));
     let title = format!("{} {}", if spec.kind == LinkKind::Drop { "Send files to" } else { "Files from" }, spec.name);
     let content = html! {
         section.card aria-labelledby="title" {
@@ -44,7 +46,9 @@ pub(crate) async fn show(visit: &Visit<'_>, stored: &[(Vec<u8>, Stored)]) -> Out
                 }
                 @if spec.kind == LinkKind::Drop && let Some(left @ 1..) = left {
                     @let hint = html! {
-                        "Up to " span #left { (ui::count(left)) } " more, of " (size::display(spec.max_size)) " each"
+                        "Up to " span #left { (ui::count(left)) } " more, of " (size::display(spec.max_size)) " each. "
+                        (taken_names(&visit.guest.owner, &visit.path))
+                        @if spec.options.has_subfolders { span.scripted { "You can also drop folders." } }
                     };
                     (upload_form(&visit.address, &visit.address, Markup::default(), hint))
                 }
@@ -54,7 +58,7 @@ pub(crate) async fn show(visit: &Visit<'_>, stored: &[(Vec<u8>, Stored)]) -> Out
                 (queue())
                 footer { small { "This link only takes files. Nobody can list, fetch or replace a file through it." } }
             } @else {
-                (files(visit).await?)
+                (files(visit, below).await?)
                 @if let Some(left) = left {
                     footer { small { "The link allows " (ui::plural(left, "more download")) "." } }
                 }
@@ -74,27 +78,45 @@ fn stored_row(name: &[u8], Stored { size, sha256 }: &Stored) -> Markup {
     }
 }
 
-async fn files(visit: &Visit<'_>) -> Outcome<Markup> {
-    let (turn, query) = (visit.enter().await?, &visit.call.query);
-    if visit.guest.link.spec.kind == LinkKind::Folder {
-        let folder = Folder::read(turn.session(), &visit.path, query, is_offered).await?;
-        return Ok(html! { (folder.header(query)) (table(visit, &folder.rows)) (folder.footer(query)) });
+async fn files(visit: &Visit<'_>, below: &VPath) -> Outcome<Markup> {
+    let turn = visit.enter().await?;
+    let spec = &visit.guest.link.spec;
+
+    if spec.kind != LinkKind::Folder {
+        let file = DirEntry { name: visit.path.name().into(), stat: visit.stat_file(&turn).await? };
+        let heads = html! { th.name { "Name" } th.n { "Size" } th.wide { "Changed" } };
+        return Ok(table(visit, below, heads, &[file]));
     }
-    let stat = match turn.session().stat(&visit.path.absolute()).await {
-        Err(FileError::NotFound | FileError::Denied | FileError::NotAllowed(_)) => return Err(crate::guest::ended()),
-        stat => stat?,
-    };
-    visit.check_version(&stat).map(|()| table(visit, &[DirEntry { name: visit.path.name().into(), stat }]))
+
+    let path = visit.path.join(below.as_bytes());
+    let folder = Folder::read(turn.session(), &path, &visit.call.query, visit.offered_in(&path)).await?;
+    Ok(html! {
+        @if !below.is_root() { nav.trail aria-label="Folders" { (trail(&visit.address, "All files", below, "/")) } }
+        (folder.header())
+        (table(visit, below, folder.column_heads(), &folder.rows))
+        (folder.footer())
+        @if !spec.options.has_subfolders && folder.rows.is_empty() {
+            footer { small { "This link does not include subfolders." } }
+        }
+    })
 }
 
-fn table(visit: &Visit<'_>, entries: &[DirEntry]) -> Markup {
+fn table(visit: &Visit<'_>, below: &VPath, heads: Markup, entries: &[DirEntry]) -> Markup {
     html! { table.files {
-        thead { tr { th { "Name" } th.n { "Size" } th.wide { "Changed" } th { span.unseen { "Actions" } } } }
+        thead { tr { (heads) th { span.unseen { "Actions" } } } }
         tbody {
-            @for entry in entries { tr {
-                td { (Icon::File) (ui::text(path::shown(&entry.name))) } (facts(entry))
-                td.n { a.button.slim href={ (visit.address) "/" (path::encode(&entry.name)) } data-file { "Download" } }
-            } }
+            @for entry in entries {
+                @let name = ui::text(path::shown(&entry.name));
+                @let address = path::url(&visit.address, &below.join(&entry.name));
+                @if entry.stat.kind == FileKind::Directory {
+                    tr.dir { (cells(entry, html! { a.name href={ (address) "/" } { (Icon::Folder) (name) } })) td {} }
+                } @else {
+                    tr {
+                        (cells(entry, html! { (Icon::File) (name) }))
+                        td.n { a.button.slim href=(address) data-file { "Download" } }
+                    }
+                }
+            }
         }
     } }
 }

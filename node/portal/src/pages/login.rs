@@ -5,7 +5,7 @@ use flotilla_auth::Secret;
 use flotilla_html::{self as ui, CSRF, Fields};
 use flotilla_model::PortalRight;
 use flotilla_session::VPath;
-use flotilla_session::login::portal::PasswordLogin;
+use flotilla_session::login::portal::{PasswordLogin, TicketKind};
 use http::StatusCode;
 use maud::html;
 
@@ -32,13 +32,16 @@ pub(crate) fn show(call: &Call) -> Response {
 pub(crate) async fn log_in(call: &Call) -> Outcome {
     let form = call.form().await?;
     let (username, password) = (form.get("username").trim().to_owned(), Secret::new(form.get("password")));
-    Ok(match call.log_in(PasswordLogin { username, password, code: code(form.get("code")) }).await {
-        Ok((token, _)) => {
-            let cookie = call.cookies.set_token(&token, call.portal.config.login_time.as_secs());
-            (cookie, Redirect::to(next_page(&form))).into_response()
-        }
-        Err(failure) => page(call, &form, Some(&failure)),
-    })
+    Ok(
+        match call.log_in(PasswordLogin { username, password, code: code(form.get("code")) }, TicketKind::Browser).await
+        {
+            Ok((token, _)) => {
+                let cookie = call.cookies.set_token(&token, call.portal.config.login_time.as_secs());
+                (cookie, Redirect::to(next_page(&form))).into_response()
+            }
+            Err(failure) => page(call, &form, Some(&failure)),
+        },
+    )
 }
 
 pub(crate) async fn log_out(call: &Call) -> Outcome {

@@ -6,7 +6,7 @@ use axum::response::IntoResponse;
 use flotilla_archive::text::csv_rows;
 use flotilla_html::{self as ui, Icon, Tone};
 use flotilla_model::event::{Detail, Event};
-use flotilla_model::{FileEvent, FileStatus, FileVerb, PortalRight};
+use flotilla_model::{FileEvent, FileStatus, FileVerb, HTTP, PortalRight};
 use flotilla_session::login::portal::{Holder, Receipts};
 use maud::html;
 
@@ -46,7 +46,10 @@ fn result(event: &Event, file: &FileEvent) -> (Tone, &'static str) {
         (FileStatus::Failed, _) if event.details.contains(&Detail::Refused) => (Tone::Bad, "Refused"),
         (FileStatus::Failed, _) => (Tone::Bad, "Failed"),
         _ if event.details.contains(&Detail::ReachedEnd(false)) => (Tone::Warn, "In part"),
+        _ if event.details.contains(&Detail::Skipped) => (Tone::Soft, "Last part"),
         (_, FileVerb::Upload) => (Tone::Good, "Stored"),
+        // These clients confirm no download, and a balancer acknowledges bytes that it has not passed on yet.
+        (_, FileVerb::Download) if matches!(file.protocol().name, HTTP | "FTP") => (Tone::Good, "Sent"),
         _ => (Tone::Good, "Done"),
     }
 }

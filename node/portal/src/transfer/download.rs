@@ -7,23 +7,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use flotilla_model::Permission;
 use flotilla_net::stream::CHUNK;
 use flotilla_session::login::portal::digest_of;
-use flotilla_session::{FileKind, FileStat, Files, OpenFile, OpenFlags, Session, SetStat, VPath};
+use flotilla_session::{FileKind, FileStat, Files, OpenFile, OpenFlags, Session, SetStat, StatView, VPath};
 use flotilla_vfs::VfsError;
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 
 use super::headers;
 use crate::call::Call;
 use crate::failure::{Failure, Outcome};
-use crate::path;
 use crate::sessions::Turn;
+use crate::{conditions, path};
 
 /// An open file of which nothing is sent yet.
 pub(crate) struct Download {
     pub stat: FileStat,
     file: Arc<dyn OpenFile>,
-    path: VPath,
+    pub path: VPath,
     part: Option<Range<u64>>,
     is_sent: Arc<AtomicBool>,
 }
@@ -35,13 +36,17 @@ pub(crate) fn version(stat: &FileStat) -> String {
     hex::encode(digest_of(facts.as_bytes()))
 }
 
-fn etag(stat: &FileStat) -> String {
+pub(crate) fn etag(stat: &FileStat) -> String {
     format!("\"{}\"", version(stat))
+}
+
+pub(crate) fn last_modified(stat: &FileStat) -> String {
+    let modified = chrono::DateTime::from_timestamp(stat.mtime.0, 0).unwrap_or_default();
+    modified.format("%a, %d %b %Y %T GMT").to_string()
 }
 
 /// Returns the headers of a file of which `length` bytes follow.
 fn headers_of(path: &VPath, stat: &FileStat, length: u64) -> [(&'static str, String); 7] {
-    let modified = chrono::DateTime::from_timestamp(stat.mtime.0, 0).unwrap_or_default();
     [
         ("content-type", "application/octet-stream".into()),
         ("content-disposition", path::attachment(path.name())),
@@ -49,32 +54,36 @@ fn headers_of(path: &VPath, stat: &FileStat, length: u64) -> [(&'static str, Str
         ("content-length", length.to_string()),
         ("accept-ranges", "bytes".into()),
         ("etag", etag(stat)),
-        ("last-modified", modified.format("%a, %d %b %Y %T GMT").to_string()),
+        ("last-modified", last_modified(stat)),
     ]
 }
 
 /// Answers HEAD.
-pub(crate) async fn describe(session: &Session, path: &VPath) -> Outcome {
+pub(crate) async fn describe(call: &Call, session: &Session, path: &VPath) -> Outcome {
     let stat = session.stat(&path.absolute()).await?;
     if stat.kind == FileKind::Directory {
         return Err(VfsError::IsDirectory.into());
     }
+    conditions::check_read(&call.head.headers, Some(&stat))?;
     Ok((headers_of(path, &stat, stat.size), Body::empty()).into_response())
 }
 
 pub(crate) async fn open(call: &Call, turn: &Turn, path: &VPath) -> Outcome<Download> {
+    let headers = &call.head.headers;
+    refuse_if_unchanged(headers, turn.session(), path).await?;
+
     turn.take_slot().await?;
     let flags = OpenFlags { read: true, ..OpenFlags::default() };
     let file = turn.session().open(&path.absolute(), flags, SetStat::default()).await?;
-    let is_sent = turn.hold_download(&file);
+    let is_sent = close_after_response(turn, Arc::clone(&file));
+
     let stat = file.stat().await?;
-    let (tag, wanted) = (etag(&stat), call.header("if-match"));
-    if !matches!(wanted, "" | "*") && !wanted.split(',').any(|one| one.trim() == tag) {
+    if let Err(failure) = conditions::check_read(headers, Some(&stat)) {
         file.note_interruption("the file is not the one that the client means");
-        return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "the file has changed"));
+        return Err(failure);
     }
-    let is_same = ["", &tag].contains(&call.header("if-range"));
-    let part = headers::range(call.header("range"), stat.size).filter(|_| is_same);
+
+    let part = headers::range(call.header("range"), stat.size).filter(|_| conditions::allows_range(headers, &stat));
     if part.as_ref().is_some_and(Range::is_empty) {
         file.note_interruption("the range begins beyond the end of the file");
         let failure = Failure::new(StatusCode::RANGE_NOT_SATISFIABLE, "the range begins beyond the end of the file");
@@ -83,7 +92,51 @@ pub(crate) async fn open(call: &Call, turn: &Turn, path: &VPath) -> Outcome<Down
     Ok(Download { stat, file, path: path.clone(), part, is_sent })
 }
 
+/// Answers 304 before the file is opened, so that no hook, event or automation takes the request for a download.
+async fn refuse_if_unchanged(headers: &HeaderMap, session: &Session, path: &VPath) -> Outcome<()> {
+    if !conditions::asks_for_changes(headers)
+        || session.check_use(&path.absolute(), Permission::Download).await.is_err()
+    {
+        return Ok(());
+    }
+
+    // Opening the file reports all other failures.
+    let Ok(found) = session.stat_for_download(&path.absolute(), StatView::NoSize).await else { return Ok(()) };
+    match conditions::check_read(headers, Some(&found.stat)) {
+        Err(answer) if answer.status == StatusCode::NOT_MODIFIED && found.stat.kind == FileKind::File => Err(answer),
+        _ => Ok(()),
+    }
+}
+
+/// Leaves a file to the turn. It counts as downloaded if the returned flag is set, and the peer has acknowledged the
+/// last byte.
+fn close_after_response(turn: &Turn, file: Arc<dyn OpenFile>) -> Arc<AtomicBool> {
+    let is_sent = Arc::new(AtomicBool::new(false));
+    let flag = Arc::clone(&is_sent);
+
+    turn.after_response(async move |is_delivered| {
+        if is_delivered && flag.load(Ordering::Acquire) {
+            let _ = file.close().await;
+        } else {
+            file.note_interruption("the client has not received the whole response");
+            file.abandon().await;
+        }
+    });
+    is_sent
+}
+
 impl Download {
+    /// Runs `remedy` after the response, unless all of it was sent.
+    pub fn if_broken(&self, turn: &Turn, remedy: impl Future<Output = ()> + Send + 'static) {
+        let is_sent = Arc::clone(&self.is_sent);
+
+        turn.after_response(async move |is_delivered| {
+            if !is_delivered || !is_sent.load(Ordering::Acquire) {
+                remedy.await;
+            }
+        });
+    }
+
     pub fn send(self) -> Response {
         let Download { stat, file, path, part, is_sent } = self;
         let range = part.clone().unwrap_or(0..stat.size);
@@ -105,7 +158,8 @@ impl Download {
     }
 }
 
-async fn read(file: &dyn OpenFile, range: &Range<u64>) -> Outcome<Bytes> {
+/// Reads the next part of `range`.
+pub(super) async fn read(file: &dyn OpenFile, range: &Range<u64>) -> Outcome<Bytes> {
     // A fast client must not keep other tasks from this thread.
     tokio::task::yield_now().await;
     let (wanted, mut cached) = ((range.end - range.start).min(CHUNK as u64) as usize, Vec::new());

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt};
 use http::StatusCode;
 
+use super::digests::Digests;
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
 use crate::path;
@@ -23,9 +24,16 @@ pub(crate) struct Files {
     names: HashSet<Vec<u8>>,
 }
 
+/// One file of a form.
+pub(crate) struct File<C> {
+    pub name: Vec<u8>,
+    pub digests: Digests,
+    pub content: C,
+}
+
 impl Files {
     pub fn of(call: &Call) -> Outcome<Files> {
-        Files::new(call.header("content-type"), call.body().into_data_stream().map_err(Failure::invalid))
+        Files::new(call.header("content-type"), call.content())
     }
 
     fn new(content_type: &str, body: impl Stream<Item = Outcome<Bytes>> + Send + 'static) -> Outcome<Files> {
@@ -54,16 +62,17 @@ impl Files {
         }
     }
 
-    /// Returns the name and the content of the next file. No part is skipped, unless it is an input without a choice.
-    pub async fn next(&mut self) -> Outcome<Option<(Vec<u8>, impl Stream<Item = Outcome<Bytes>> + use<>)>> {
+    /// Returns the next file. No part is skipped, unless it is an input without a choice.
+    pub async fn next(&mut self) -> Outcome<Option<File<impl Stream<Item = Outcome<Bytes>> + use<>>>> {
         while let Some(mut field) = self.parts.next_field().await.map_err(unreadable)? {
             match field.file_name() {
                 None => return Err(Failure::invalid(NAMELESS)),
                 Some("") => require(field.chunk().await.map_err(unreadable)?.is_none_or(|it| it.is_empty()), NAMELESS)?,
                 Some(name) => {
                     let (name, unread) = (self.take_name(name)?, Arc::clone(&self.unread));
+                    let digests = Digests::of(field.headers(), true)?;
                     let content = field.map_err(unreadable).inspect(move |_| unread.store(0, Ordering::Relaxed));
-                    return Ok(Some((name, content)));
+                    return Ok(Some(File { name, digests, content }));
                 }
             }
         }
@@ -102,7 +111,7 @@ mod tests {
         let mut files = Files::new("multipart/form-data; boundary=edge", futures::stream::iter(chunks)).unwrap();
         let mut whole = Vec::new();
         let all = async {
-            while let Some((_, content)) = files.next().await? {
+            while let Some(File { content, .. }) = files.next().await? {
                 whole.push(content.try_collect::<Vec<_>>().await?.concat());
             }
             Outcome::Ok(())

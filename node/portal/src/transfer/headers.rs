@@ -1,9 +1,6 @@
-//! Parses the headers that name a range of bytes or a digest (RFC 9110 and 9530).
+//! Parses the headers that name a range of bytes (RFC 9110).
 
 use std::ops::Range;
-
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 
 /// Parses digits without a sign.
 pub(super) fn number(text: &str) -> Option<u64> {
@@ -30,12 +27,6 @@ pub(super) fn content_range(header: &str) -> Option<(u64, u64)> {
     number(first).filter(|first| *first < total && number(last) == Some(total - 1)).map(|first| (first, total))
 }
 
-/// Returns the SHA-256 in a `Content-Digest` or a `Repr-Digest`.
-pub(super) fn sha256(header: &str) -> Option<[u8; 32]> {
-    let value = header.split(',').find_map(|item| item.trim().strip_prefix("sha-256=:")?.strip_suffix(':'))?;
-    STANDARD.decode(value).ok()?.try_into().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -56,7 +47,7 @@ mod tests {
         #[test]
         fn no_text_gives_bytes_outside_the_file(text in "(bytes[= ])?([0-9]{1,20}|[-/,*+ ]){0,6}", size: u64) {
             assert!(range(&text, size).is_none_or(|range| range.start <= range.end && range.end <= size));
-            assert!(content_range(&text).is_none_or(|(first, total)| first < total) && sha256(&text).is_none());
+            assert!(content_range(&text).is_none_or(|(first, total)| first < total));
         }
     }
 }

@@ -10,12 +10,14 @@ use flotilla_model::SecretDigest;
 use flotilla_session::login::portal::digest_of;
 use flotilla_session::{Continuation, FileError, Files, OpenFile, OpenFlags, Session, SetStat, VPath, WholeUpload};
 use flotilla_vfs::VfsError;
-use futures::{Stream, StreamExt, TryStreamExt};
-use http::StatusCode;
+use futures::{Stream, StreamExt};
+use http::{HeaderValue, StatusCode};
 use serde_json::json;
 
+use super::digests::{self, Digests};
 use super::headers;
 use crate::call::Call;
+use crate::conditions;
 use crate::failure::{Failure, Outcome, require};
 use crate::guest::Use;
 use crate::sessions::Turn;
@@ -27,13 +29,13 @@ const TAGGED_STALL: Duration = Duration::from_secs(30);
 pub(crate) struct Upload {
     pub path: VPath,
     pub is_exclusive: bool,
-    /// The client's name for the content, or "".
-    tag: String,
+    /// The client's name for the content, or nothing.
+    tag: Vec<u8>,
     offset: u64,
     /// Whether the client has named the offset.
     has_range: bool,
     total: Option<u64>,
-    sha256: Option<[u8; 32]>,
+    digests: Digests,
     /// The time of the last change, in seconds.
     modified: Option<i64>,
 }
@@ -46,31 +48,35 @@ pub(crate) struct Stored {
 
 impl Upload {
     /// Describes an upload of which nothing is known beforehand.
-    pub fn new(path: VPath) -> Upload {
+    fn new(path: VPath) -> Upload {
         Upload {
             path,
             is_exclusive: false,
-            tag: String::new(),
+            tag: Vec::new(),
             offset: 0,
             has_range: false,
             total: None,
-            sha256: None,
+            digests: Digests::default(),
             modified: None,
         }
     }
 
-    /// Describes one file of a form. A header that restricts it is either honoured or refused.
-    pub fn in_form(call: &Call, path: VPath) -> Outcome<Upload> {
+    /// Describes one file of a form, with the digests of its part. A header that restricts it is either honoured or
+    /// refused.
+    pub fn in_form(call: &Call, path: VPath, digests: Digests) -> Outcome<Upload> {
+        let headers = &call.head.headers;
+        let is_plain = !headers.contains_key("content-range") && !digests::has_any(headers);
+        require(is_plain, "a form cannot have a range or a digest, but each of its parts can have a digest")?;
+
         let whole = Upload::of(call, &path)?;
-        require(!whole.has_range && whole.sha256.is_none(), "a form cannot have a range or a digest")?;
-        Ok(Upload { is_exclusive: whole.is_exclusive, ..Upload::new(path) })
+        Ok(Upload { is_exclusive: whole.is_exclusive, digests, ..Upload::new(path) })
     }
 
     /// Reads a HEAD that asks about an upload.
     pub fn planned(call: &Call, path: &VPath) -> Outcome<Upload> {
         let total = headers::number(call.header("upload-length"));
         require(total.is_some(), "Upload-Tag needs Upload-Length, the size of the whole file")?;
-        Ok(Upload { tag: call.header("upload-tag").into(), total, ..Upload::new(path.clone()) })
+        Ok(Upload { tag: tag_of(call), total, ..Upload::new(path.clone()) })
     }
 
     /// Reads the head of an upload. A header that restricts it is either honoured or refused.
@@ -82,7 +88,6 @@ impl Upload {
         let is_plain = matches!(call.header("content-encoding"), "" | "identity")
             && ["", "chunked"].contains(&&*call.header("transfer-encoding").to_ascii_lowercase());
         require(is_plain, "an upload cannot be compressed on its way")?;
-        require(matches!(call.header("if-none-match"), "" | "*"), "If-None-Match can only be *")?;
         let (offset, total) = match call.header("content-range") {
             "" => (0, length),
             range => {
@@ -92,29 +97,28 @@ impl Upload {
                 range.map(|(first, total)| (first, Some(total))).ok_or_else(|| Failure::invalid(why))?
             }
         };
-        let (content, whole) = (call.header("content-digest"), call.header("repr-digest"));
-        require(offset == 0 || content.is_empty(), "a resumed upload needs Repr-Digest, which covers the whole file")?;
-        let mut digests = [content, whole].into_iter().filter(|text| !text.is_empty()).map(headers::sha256);
-        let sha256 = digests.next();
-        require(
-            sha256 != Some(None) && digests.all(|other| Some(other) == sha256),
-            "a digest must be sha-256=:BASE64:",
-        )?;
+
+        let tag = tag_of(call);
+        let digests = Digests::of(&call.head.headers, offset == 0)?;
+        // Without either, the rest of another file of that size would be joined to the kept part.
+        let why = "a resumed upload needs the Upload-Tag of its first request, or a Repr-Digest with sha-256";
+        require(offset == 0 || !tag.is_empty() || digests.cover_file(), why)?;
+
         Ok(Upload {
             path: path.clone(),
-            is_exclusive: call.header("if-none-match") == "*",
-            tag: call.header("upload-tag").into(),
+            is_exclusive: conditions::is_exclusive(&call.head.headers)?,
+            tag,
             offset,
             has_range: !call.header("content-range").is_empty(),
             total,
-            sha256: sha256.flatten(),
+            digests,
             modified: call.header("x-sftpgo-mtime").parse().ok().map(|ms: i64| ms / 1_000),
         })
     }
 
     /// Returns what a later request must repeat to continue this upload.
     pub fn identity(&self) -> SecretDigest {
-        digest_of(format!("{:?} {}", self.total, self.tag).as_bytes())
+        digest_of(&[format!("{:?} ", self.total).as_bytes(), &self.tag].concat())
     }
 
     /// Answers whether the upload can begin, and where.
@@ -124,17 +128,16 @@ impl Upload {
         Ok((StatusCode::NO_CONTENT, headers).into_response())
     }
 
-    pub async fn store_body(&self, call: &Call, turn: &Turn, guest: Option<Use<'_>>) -> Outcome {
-        let body = call.body().into_data_stream().map_err(|_| Failure::invalid("the body is incomplete"));
-        let Stored { size, sha256 } = self.store(turn, guest, body).await?;
-        let name = String::from_utf8_lossy(self.path.name());
+    pub async fn store_body(self, call: &Call, turn: &Turn, guest: Option<Use<'_>>) -> Outcome {
+        let name = String::from_utf8_lossy(self.path.name()).into_owned();
+        let Stored { size, sha256 } = self.store(turn, guest, call.content()).await?;
         let proof = json!({ "message": "stored", "name": name, "size": size, "sha256": sha256 });
         Ok((StatusCode::CREATED, Json(proof)).into_response())
     }
 
     /// Opens the file before it reads `content`, and publishes it only after the last byte.
     pub async fn store(
-        &self,
+        mut self,
         turn: &Turn,
         guest: Option<Use<'_>>,
         content: impl Stream<Item = Outcome<Bytes>>,
@@ -155,30 +158,42 @@ impl Upload {
             Ok(file) => file,
             Err(error) => return Err(self.explain(session, error).await),
         };
-        match self.receive(&*file, guest, content).await {
+
+        let digests = std::mem::take(&mut self.digests);
+        let (failure, has_ended) = match self.receive(&*file, guest.as_ref(), digests, content).await {
             Ok(stored) => match file.close().await {
-                Ok(()) => Ok(stored),
-                Err(error) => Err(self.explain(session, error).await),
+                Ok(()) => return Ok(stored),
+                // After any other failure, the file may stand.
+                Err(error @ (FileError::RefusedByHook | FileError::QuotaExceeded(_) | FileError::Exists)) => {
+                    (self.explain(session, error).await, true)
+                }
+                Err(error) => return Err(self.explain(session, error).await),
             },
             Err(Unfinished::Interrupted(failure)) => {
                 file.note_interruption(&failure.text);
                 file.abandon().await;
-                Err(failure)
+                (failure, false)
             }
             Err(Unfinished::Wrong(why)) => {
                 file.reject(why).await;
-                Err(Failure::invalid(why))
+                (Failure::invalid(why), false)
             }
+        };
+
+        if let Some(guest) = &guest {
+            guest.give_back(has_ended).await;
         }
+        Err(failure)
     }
 
     async fn receive(
         &self,
         file: &dyn OpenFile,
-        guest: Option<Use<'_>>,
+        guest: Option<&Use<'_>>,
+        mut digests: Digests,
         content: impl Stream<Item = Outcome<Bytes>>,
     ) -> Result<Stored, Unfinished> {
-        if let Some(guest) = &guest {
+        if let Some(guest) = guest {
             guest.begin().await?;
         }
         let (mut content, mut size) = (pin!(content), self.offset);
@@ -190,20 +205,21 @@ impl Upload {
                 return Err(Unfinished::Wrong("the body is longer than announced"));
             }
             if end > size {
+                digests.update(&chunk);
                 file.write(size, chunk).await.map_err(Failure::from)?;
             }
             size = end;
         }
         require(self.total.is_none_or(|total| size == total), "the body is incomplete")?;
         let sha256 = file.checksum().ok_or(Unfinished::Wrong("the kept part has changed: upload the whole file"))?;
-        if self.sha256.is_some_and(|wanted| wanted != sha256) {
-            return Err(Unfinished::Wrong("the content does not match its digest"));
+        if !digests.hold(&sha256) {
+            return Err(Unfinished::Wrong(digests::MISMATCH));
         }
         if let Some(time) = self.modified {
             // SFTPGo stores the file even if the user may not set times.
             let _ = file.set_stat(SetStat { times: Some((time, time)), ..SetStat::default() }).await;
         }
-        if let Some(guest) = &guest {
+        if let Some(guest) = guest {
             guest.end().await?;
         }
         Ok(Stored { size, sha256: hex::encode(sha256) })
@@ -228,6 +244,12 @@ impl Upload {
             other => other.into(),
         }
     }
+}
+
+/// Returns the bytes of `Upload-Tag`, which need not be ASCII.
+fn tag_of(call: &Call) -> Vec<u8> {
+    let lines = call.head.headers.get_all("upload-tag").iter().map(HeaderValue::as_bytes);
+    Vec::from_iter(lines).join(&b", "[..])
 }
 
 enum Unfinished {

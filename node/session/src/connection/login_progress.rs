@@ -56,6 +56,8 @@ impl Proof {
 pub struct LoginProgress {
     pub(crate) partial: Mutex<Option<(Proof, NextStep)>>,
     pub(crate) has_tls: AtomicBool,
+    /// Whether the login comes from the portal's page, which can guide a user through its setup.
+    pub(crate) is_browser: AtomicBool,
     has_data_tls: AtomicBool,
     pub(crate) requires_tls: AtomicBool,
     pub(crate) is_banned: AtomicBool,

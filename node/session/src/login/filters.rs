@@ -101,6 +101,8 @@ pub struct LoginAttempt {
     pub local_time: LocalTime,
     /// Whether an FTP client uses TLS.
     pub has_tls: bool,
+    /// Whether the client is the guest of a link for any address.
+    pub is_free_of_address_rules: bool,
 }
 
 /// Returns the result of [`check_login`] with the rule that decides it.
@@ -120,6 +122,12 @@ pub fn missing_secret(state: &State, user: &User, protocol: Protocol) -> Option<
     (state.needs_code(user, protocol.filter_name()) && !has_secret).then(|| {
         code_source(state, user, protocol).refuses("a one-time code must follow, but user has no secret for it")
     })
+}
+
+/// Returns the refusal of a login by password, if the user must first finish its setup.
+pub fn setup_ruling(state: &State, user: &User, is_portal: bool) -> Option<Ruling> {
+    state.setup(&user.username).filter(|setup| setup.stops_password(is_portal))?;
+    state.setup_summary(&user.username, crate::rules::wall_time()).map(|summary| Source::User.refuses(summary))
 }
 
 /// Returns who demands a one-time code.
@@ -161,7 +169,7 @@ pub fn check_login(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbid
 
 /// Checks the restrictions on a login's address, method and protocol.
 pub(crate) fn check_origin(user: &User, attempt: LoginAttempt) -> Result<(), LoginForbidden> {
-    if !address_allowed(&user.filters, attempt.address) {
+    if !attempt.is_free_of_address_rules && !address_allowed(&user.filters, attempt.address) {
         return Err(LoginForbidden::Address(attempt.address.to_canonical()));
     }
     if !method_allowed(&user.filters, attempt) {

@@ -3,8 +3,10 @@
 mod account;
 mod guests;
 mod receipts;
+mod setup;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use base64::Engine;
@@ -13,6 +15,7 @@ use flotilla_auth::secret::random_text;
 use flotilla_auth::{Secret, name};
 use flotilla_cluster::new_request_id;
 use flotilla_model::command::PortalStep;
+use flotilla_model::level::GUIDED_PORTAL;
 use flotilla_model::{CommandId, CommandOutput, Refusal, SecretDigest, State, Ticket, User, WallTime};
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
@@ -43,6 +46,9 @@ pub enum PortalRefusal {
     /// The ticket or the link is unknown, or has ended.
     #[error("the login has ended")]
     Unknown,
+    /// The ticket serves only to finish the user's setup.
+    #[error("the account must be set up first")]
+    SetupNeeded,
     #[error("{0}")]
     Forbidden(String),
     #[error("{0}")]
@@ -59,6 +65,13 @@ pub struct PasswordLogin {
     pub username: String,
     pub password: Secret,
     pub code: Option<Secret>,
+}
+
+/// Who asks for a ticket. Each kind has its own limit, and only a browser can finish a setup.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum TicketKind {
+    Browser,
+    Script,
 }
 
 /// A user who has shown a valid ticket.
@@ -107,18 +120,42 @@ impl Core {
         self: &Arc<Self>,
         connection: &Arc<Connection>,
         given: PasswordLogin,
+        kind: TicketKind,
         lifetime: Duration,
     ) -> Result<(String, WallTime), PortalRefusal> {
+        connection.login.is_browser.store(kind == TicketKind::Browser, Ordering::Relaxed);
         let (user, proof) = self.prove(connection, given).await?;
         let lifetime = self.recheck_policy(&user).ticket_lifetime.unwrap_or(lifetime).min(lifetime);
         let token = format!("{}.{}", URL_SAFE_NO_PAD.encode(user.username.as_str()), random_text(32));
         let expires = WallTime(wall_time().0.saturating_add(lifetime.as_millis() as u64));
         let ticket = Ticket { digest: digest_of(token.as_bytes()), enrolment: proof.enrolment, expires };
-        self.submit_for(connection, &user, PortalStep::IssueTicket(ticket)).await.map(|()| (token, expires))
+
+        let step = if kind == TicketKind::Script && self.has_guided_portal() {
+            PortalStep::IssueToken(ticket)
+        } else {
+            PortalStep::IssueTicket(ticket)
+        };
+        self.submit_for(connection, &user, step).await.map(|()| (token, expires))
+    }
+
+    /// Returns whether all nodes know the portal's steps of [`GUIDED_PORTAL`].
+    pub fn has_guided_portal(&self) -> bool {
+        self.state().feature_level() >= GUIDED_PORTAL
     }
 
     /// Returns the holder of a token, if it may use the portal from this address now.
     pub async fn check_ticket(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        token: &str,
+    ) -> Result<Holder, PortalRefusal> {
+        match self.check_setup_ticket(connection, token).await? {
+            (holder, None) => Ok(holder),
+            (_, Some(_)) => Err(PortalRefusal::SetupNeeded),
+        }
+    }
+
+    async fn check_holder(
         self: &Arc<Self>,
         connection: &Arc<Connection>,
         token: &str,

@@ -1,5 +1,7 @@
 //! Decides whether a right credential completes a login, or what must follow it (protocol rule 19.1).
 
+use std::sync::atomic::Ordering;
+
 use flotilla_auth::{PublicKey, Secret, totp};
 use flotilla_model::level::PRECISE_CUTS;
 use flotilla_model::{CERTIFICATE_METHOD, LogIndex, LoginMethods, TotpOwner, User, method_of_key};
@@ -44,6 +46,10 @@ impl Login<'_> {
             return Err(Decision::Rejected(RefusalCause::WrongCredential.because("user was changed during the login")));
         }
         self.add_step(&mut proof, user)?;
+        if self.check_setup(user).map_err(Decision::Rejected)? {
+            return Ok(proof);
+        }
+
         // The portal's forms offer a code to every user.
         let is_optional = self.connection.protocol() == Protocol::Http && !self.needs_code(user);
         if let Some(code) = self.code.filter(|_| !is_optional) {
@@ -57,7 +63,12 @@ impl Login<'_> {
                 *self.connection.login.partial.lock() = Some((proof, next));
                 Err(Decision::More)
             }
-            Some(_) => Err(Decision::Rejected(self.missing_code("the password lacks the one-time code"))),
+            Some(_) => {
+                // A script cannot give a code, and its right password is no guess.
+                let is_portal = self.connection.protocol() == Protocol::Http;
+                self.connection.login.has_right_password.store(is_portal, Ordering::Relaxed);
+                Err(Decision::Rejected(self.missing_code("the password lacks the one-time code")))
+            }
         }
     }
 

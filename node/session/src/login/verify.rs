@@ -53,12 +53,16 @@ impl Login<'_> {
             wall_ms: crate::rules::wall_time().0,
             local_time: self.core.local_time(),
             has_tls: self.connection.login.has_tls.load(Ordering::Relaxed),
+            is_free_of_address_rules: false,
         }
     }
 
     /// Checks the user's restrictions, including those that depend on the connection.
     pub fn check(&self, user: &User) -> Result<(), RefusalReason> {
-        let checked = filters::check_login(user, self.attempt()).and_then(|()| {
+        let is_free_of_address_rules = self.connection.link.get().is_some_and(|link| link.admits_any_address(user));
+        let attempt = LoginAttempt { is_free_of_address_rules, ..self.attempt() };
+
+        let checked = filters::check_login(user, attempt).and_then(|()| {
             let cannot_ask = matches!(self.credential, Credential::System) && self.needs_code(user);
             if cannot_ask { Err(LoginForbidden::CodeBehindSshd) } else { Ok(()) }
         });

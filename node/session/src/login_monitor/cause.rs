@@ -24,6 +24,8 @@ pub enum RefusalCause {
     NoKeyTaken,
     /// The client sent a username, and then left or timed out.
     NothingTried,
+    /// The password was right, but the user must first change it or set up codes in the portal.
+    SetupNeeded,
     SessionLimit,
     /// The credential was valid, but the session could not start.
     NoSession,
@@ -55,6 +57,7 @@ impl RefusalCause {
             RefusalCause::PasswordMissing => "password_missing",
             RefusalCause::NoKeyTaken => "no_key_taken",
             RefusalCause::NothingTried => "nothing_tried",
+            RefusalCause::SetupNeeded => "setup_needed",
             RefusalCause::SessionLimit => "session_limit",
             RefusalCause::NoSession => "no_session",
             RefusalCause::Unavailable => "unavailable",

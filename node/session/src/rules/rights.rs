@@ -14,7 +14,7 @@
 //! A symlink in the home can lead to what a mount point hides, and that may be the mounted folder itself. For a user
 //! with a read-only mount, all such places are read-only and pinned.
 //!
-//! A guest has those of its owner's permissions that its link allows, and only in the link's own folder.
+//! A guest has those of its owner's permissions that its link allows, and only in the link's folders.
 
 use std::borrow::Cow;
 use std::ops::Deref;
@@ -161,7 +161,7 @@ pub(crate) fn allows(user: &StorageUser, folder: &VPath, wanted: Permission) -> 
     if is_change(wanted) && user.is_read_only(folder) {
         return false;
     }
-    if user.link.as_ref().is_some_and(|link| !guest::allows(link, &user.client_path(folder), wanted)) {
+    if user.link.as_ref().is_some_and(|link| !guest::allows(link, &user.at, &user.client_path(folder), wanted)) {
         return false;
     }
     let (entries, folder) = user.normalized(folder);

@@ -5,6 +5,7 @@
 
 mod directory;
 mod in_place;
+mod sent;
 mod stored;
 mod transfer;
 mod upload;

@@ -12,6 +12,7 @@ mod events;
 pub(crate) mod file_search;
 mod folder;
 mod kept;
+mod links;
 mod name_state;
 mod notes;
 mod open_stored;

@@ -106,6 +106,11 @@ impl Session {
             return near.next().is_some();
         }
 
+        // A part of a download shows that a later one resumes it.
+        if verb == FileVerb::Download && self.has_download_automation() {
+            return true;
+        }
+
         // A deadline asks whether a file was taken back before anybody had fetched it.
         let has_deadline = near.any(|automation| matches!(automation.spec.trigger, Trigger::Missing(_)));
         has_deadline && matches!(verb, FileVerb::Delete | FileVerb::Download) || self.is_matched(report)

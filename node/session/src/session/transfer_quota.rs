@@ -89,7 +89,7 @@ impl Session {
     }
 
     /// Refuses an OPEN if the quota is used up.
-    pub(crate) async fn check_transfer_quota(&self, direction: Direction) -> Result<(), FileError> {
+    pub async fn check_transfer_quota(&self, direction: Direction) -> Result<(), FileError> {
         if self.has_transfer_quota { self.require_transfer_bytes(direction, 1).await.map(drop) } else { Ok(()) }
     }
 

@@ -4,7 +4,7 @@ mod authority;
 pub(super) mod totp;
 
 use super::{Scope, validate};
-use crate::command::{LoginCommand, SetTotp};
+use crate::command::{LoginCommand, NewTotp, SetTotp};
 use crate::{Refusal, Reply};
 
 /// The maximum number of revocations in one command. Its event lists them all.
@@ -24,13 +24,17 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &LoginCommand) -> Reply {
 
 pub(super) fn bounds(command: &LoginCommand) -> Result<(), Refusal> {
     match command {
-        LoginCommand::SetTotp(SetTotp { new: Some(new), .. }) => {
-            validate::sealed(&new.sealed).and(validate::list("protocols", &new.protocols, 4, 8))
-        }
+        LoginCommand::SetTotp(SetTotp { new: Some(new), .. }) => new.check_bounds(),
         LoginCommand::AddAuthority { public_key, .. } => validate::text("public_key", public_key, 1, 8_192),
         LoginCommand::Revoke { certificates, .. } if !(1..=MAX_REVOKED_AT_ONCE).contains(&certificates.len()) => {
             Err(validate::invalid("certificates", format_args!("name 1 to {MAX_REVOKED_AT_ONCE} serials or keys")))
         }
         _ => Ok(()),
+    }
+}
+
+impl NewTotp {
+    pub(super) fn check_bounds(&self) -> Result<(), Refusal> {
+        validate::sealed(&self.sealed).and(validate::list("protocols", &self.protocols, 4, 8))
     }
 }

@@ -122,7 +122,10 @@ fn narrows_rule(rule: &Rule, before: &Rules, after: &Rules) -> bool {
         Rule::CheckedBy(directory) => before.checked_by != *directory,
         Rule::FtpDataAddresses(ranges) => lacks(ranges, &before.ftp_data_addresses),
         // This arm also covers the rights that `web_client` denies.
-        Rule::Portal(_) => before.portal_rights().any(|right| !after.portal_allows(right)),
+        Rule::Portal(_) => {
+            before.portal_rights().any(|right| !after.portal_allows(right))
+                || before.admits_guests_anywhere() && !after.admits_guests_anywhere()
+        }
         Rule::WebClient(_) => {
             before.portal_allows(PortalRight::Links)
                 && !before.web_client_has(NO_OPEN_LINKS)

@@ -114,6 +114,9 @@ fn open(scope: &mut Scope<'_>, id: SessionId, command: &OpenSession, user: &User
     let mut details = [super::activity::logged_in(scope, user, &session), protocol_details(scope, command)].concat();
     details.extend(command.handshake.clone().map(Detail::Handshake));
     ssh_clients::logged_in(scope, &session);
+    if let Some(link) = session.link() {
+        super::portal::uses::guest_arrives(scope, link);
+    }
     scope.put(session);
     debug_assert!(user.max_sessions == 0 || scope.state.slots_in_use(&user.username) <= user.max_sessions);
     let (username, remote) = (command.username.clone(), command.remote.clone());

@@ -1,12 +1,14 @@
 //! Issues and ends tickets, and changes a user's own credentials (protocol section 24).
 
 mod links;
+pub(super) mod setup;
+pub(super) mod uses;
 
 use std::sync::Arc;
 
 use super::{Scope, change_user, cut, login, validate};
 use crate::command::{NewTotp, OpenSession, OwnCredential, PortalCommand, PortalStep, SetTotp};
-use crate::record::portal::PortalUser;
+use crate::record::portal::{PortalUser, ScriptTokens};
 use crate::{
     CommandOutput, CutReason, Effect, HTTP, Link, LogIndex, NodeId, PortalRight, Refusal, Reply, SecretDigest, Session,
     Status, StoredProtocol, Ticket, TotpOwner, User, UserSpec, Username,
@@ -19,22 +21,44 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PortalCommand) -> Reply {
     match &command.step {
         PortalStep::IssueTicket(ticket) => {
             check_proof(scope, user, command, ticket.enrolment)?;
-            issue(scope, user, ticket)
+            issue(scope, user, ticket, false)
+        }
+        PortalStep::IssueToken(ticket) => {
+            check_no_setup(scope, user)?;
+            check_proof(scope, user, command, ticket.enrolment)?;
+            issue(scope, user, ticket, true)
         }
         PortalStep::EndTicket(digest) => Ok(revoked(end_ticket(scope, user, digest), scope)),
         PortalStep::ChangeCredential { new, enrolment } => {
+            check_no_setup(scope, user)?;
             check_proof(scope, user, command, *enrolment)?;
             change_credential(scope, user, new)
         }
         PortalStep::CreateLink { spec, ticket } => {
+            check_no_setup(scope, user)?;
             scope.state.ticket(user, ticket, scope.wall).ok_or_else(|| changed(user))?;
             links::create(scope, user, spec)
         }
         PortalStep::RevokeLink(id) => links::revoke(scope, user, *id),
-        PortalStep::BeginTransfer { link, transfer } => links::begin_transfer(scope, user, *link, transfer),
-        PortalStep::EndTransfer { link, transfer } => links::end_transfer(scope, user, *link, transfer),
+        PortalStep::BeginTransfer { link, transfer } => uses::begin_transfer(scope, user, *link, transfer),
+        PortalStep::EndTransfer { link, transfer } => uses::end_transfer(scope, user, *link, transfer),
         PortalStep::MakeRoom => Ok(links::make_room(scope, user)),
+        PortalStep::EndLink(id) => links::end(scope, user, *id),
+        PortalStep::ReturnUse { link, transfer } => uses::return_use(scope, user, *link, transfer.as_ref()),
+        PortalStep::PassUse { link, from, to } => uses::pass_use(scope, user, *link, from, to),
+        PortalStep::SpendFolder(link) => uses::spend_folder(scope, user, *link),
+        PortalStep::OpenSetup { needs_password, needs_codes, hours } => {
+            setup::open(scope, user, *needs_password, *needs_codes, *hours)
+        }
+        PortalStep::CancelSetup => setup::cancel(scope, user),
+        PortalStep::FinishSetup { ticket, password_hash, totp } => {
+            setup::finish(scope, user, ticket, password_hash.as_ref(), totp.as_ref())
+        }
     }
+}
+
+fn check_no_setup(scope: &Scope<'_>, user: &User) -> Result<(), Refusal> {
+    if scope.state.setup(&user.username).is_some() { Err(changed(user)) } else { Ok(()) }
 }
 
 fn changed(user: &User) -> Refusal {
@@ -58,7 +82,8 @@ fn check_proof(
     enrolment: Option<LogIndex>,
 ) -> Result<(), Refusal> {
     let enrolled = scope.state.totp(&TotpOwner::User(user.username.clone())).map(|row| row.revision);
-    let has_code = enrolment == enrolled && (enrolled.is_some() || !scope.state.needs_code(user, HTTP));
+    let may_enrol = scope.state.open_setup(&user.username, scope.wall).is_some_and(|setup| setup.needs_codes);
+    let has_code = enrolment == enrolled && (enrolled.is_some() || may_enrol || !scope.state.needs_code(user, HTTP));
     let is_stale = user.credential_revision != command.credential_revision
         || [user.incarnation, user.credential_revision, user.sessions_cut_through].contains(&scope.index);
     let is_admitted = user.status == Status::Enabled && !user.expired(scope.wall);
@@ -71,6 +96,9 @@ fn edit(scope: &mut Scope<'_>, username: &Username, change: impl FnOnce(&mut Por
     let mut row = stored.as_deref().cloned().unwrap_or_else(new);
     change(&mut row);
     row.lapsed.retain(|id| row.links.contains(id));
+    if row.tickets.is_empty() {
+        scope.remove::<ScriptTokens>(username);
+    }
     if row.tickets.is_empty() && row.links.is_empty() {
         scope.remove::<PortalUser>(username);
     } else if stored.as_deref() != Some(&row) {
@@ -78,14 +106,31 @@ fn edit(scope: &mut Scope<'_>, username: &Username, change: impl FnOnce(&mut Por
     }
 }
 
-fn issue(scope: &mut Scope<'_>, user: &User, ticket: &Ticket) -> Reply {
+/// Adds a ticket. The oldest of its own kind makes way, so that a script's tokens end no browser's login.
+fn issue(scope: &mut Scope<'_>, user: &User, ticket: &Ticket, is_for_script: bool) -> Reply {
     user.rules.portal_rights().next().ok_or_else(|| changed(user))?;
-    let (now, event) = (scope.wall, scope.state.last_event_number());
-    edit(scope, &user.username, |row| {
+    let username = &user.username;
+    let now = scope.wall;
+    let event = scope.state.last_event_number();
+    let mut tokens = scope.get::<ScriptTokens>(username).map(|row| row.digests.clone()).unwrap_or_default();
+
+    edit(scope, username, |row| {
         row.tickets.retain(|(old, _)| old.expires > now && old.digest != ticket.digest);
-        row.tickets.drain(..(row.tickets.len() + 1).saturating_sub(Ticket::MAX_PER_USER));
+
+        let is_alike = |(old, _): &(Ticket, u64)| tokens.contains(&old.digest) == is_for_script;
+        if row.tickets.iter().filter(|old| is_alike(old)).count() >= Ticket::MAX_PER_USER {
+            let oldest = row.tickets.iter().position(is_alike).expect("there are tickets of this kind");
+            row.tickets.remove(oldest);
+        }
+
+        tokens.retain(|digest| row.tickets.iter().any(|(old, _)| old.digest == *digest));
         row.tickets.push((ticket.clone(), event));
     });
+
+    if is_for_script {
+        tokens.push(ticket.digest);
+        scope.put(ScriptTokens { username: username.clone(), digests: tokens });
+    }
     Ok(CommandOutput::Revision(scope.index))
 }
 
@@ -133,14 +178,17 @@ pub(super) fn user_changed(scope: &mut Scope<'_>, after: &User) {
 }
 
 pub(super) fn user_deleted(scope: &mut Scope<'_>, username: &Username) {
+    scope.remove::<crate::Setup>(username);
+    scope.remove::<ScriptTokens>(username);
     let Some(row) = scope.remove::<PortalUser>(username) else { return };
     scope.beside_budget(|scope| row.links.iter().for_each(|id| _ = scope.remove::<Link>(id)));
 }
 
-/// Returns whether the ticket or the link that a new session names is valid. Other sessions name none.
+/// Returns whether the ticket or the link that a new session may name is valid, and no setup stops the session.
 pub(super) fn admits(scope: &Scope<'_>, user: &User, open: &OpenSession) -> bool {
     let works = |link: &Arc<Link>| link.owner == user.username && scope.state.link_obstacle(link, scope.wall).is_none();
-    StoredProtocol::parse(&open.protocol).link.is_none_or(|id| scope.state.link(id).is_some_and(works))
+    setup::admits(scope.state, open)
+        && StoredProtocol::parse(&open.protocol).link.is_none_or(|id| scope.state.link(id).is_some_and(works))
         && Ticket::in_method(&open.method).is_none_or(|digest| scope.state.ticket(user, &digest, scope.wall).is_some())
 }
 
@@ -157,6 +205,10 @@ fn change_credential(scope: &mut Scope<'_>, user: &User, new: &OwnCredential) ->
         return Err(validate::invalid("portal", "a directory holds this user's password and keys"));
     }
     change_user::apply(scope, user, spec)
+}
+
+fn set_password(scope: &mut Scope<'_>, user: &User, hash: String) -> Reply {
+    change_credential(scope, user, &OwnCredential::PasswordHash(hash))
 }
 
 fn enrol(scope: &mut Scope<'_>, user: &User, mut new: NewTotp) -> Reply {

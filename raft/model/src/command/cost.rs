@@ -1,7 +1,7 @@
 //! Upper bounds on the number of state rows that a command touches, computed from the command alone. Proposers use them
 //! to decide how many commands fit into one log entry.
 
-use super::PortalStep::{BeginTransfer, EndTransfer, IssueTicket};
+use super::PortalStep::{BeginTransfer, EndTransfer, IssueTicket, IssueToken, PassUse, ReturnUse, SpendFolder};
 use super::{AccountCommand, Command, CommandId, Envelope, MAX_SETTLED_ACCOUNTS, MoveCommand, MoveStep, RunnerStep};
 use crate::apply::{MAX_NODES, MAX_SECRETS};
 
@@ -67,7 +67,8 @@ impl Command {
             | Command::ChangeOfRole(_)
             | Command::ChangeOfRoleSeen(_) => COMMAND_ROWS,
             Command::Portal(command) => match command.step {
-                IssueTicket(_) | BeginTransfer { .. } | EndTransfer { .. } => FEW,
+                IssueTicket(_) | IssueToken(_) | BeginTransfer { .. } | EndTransfer { .. } => FEW,
+                ReturnUse { .. } | PassUse { .. } | SpendFolder(_) => FEW,
                 _ => COMMAND_ROWS,
             },
             Command::Ban(command) => FEW + command.max_rows(),

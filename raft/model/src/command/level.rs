@@ -11,6 +11,7 @@ use crate::{MemberOf, Name, UserPatch, UserSpec, Username, check_plain_name};
 type Need = Option<(u32, &'static str)>;
 
 const FTP_QUIRK: Need = Some((FTP_QUIRKS, "a setting for an FTP client"));
+const GUESTS_ANYWHERE: Need = Some((crate::level::GUIDED_PORTAL, "guests from any address"));
 const PORTAL: Need = Some((crate::level::PORTAL, "the portal"));
 
 impl Command {
@@ -23,7 +24,9 @@ impl Command {
             Command::ChangeOfRole(of_role) => of_change(&of_role.change),
             Command::ChangeOfRoleSeen(seen) => of_change(&seen.change.change),
             Command::WithFilesystem(with) => of_change(&with.change).max(Some((FILESYSTEMS, "a user's own storage"))),
-            Command::Portal(_) => PORTAL,
+            Command::Portal(command) if command.step.level() == crate::level::PORTAL => PORTAL,
+            Command::Portal(command) => Some((command.step.level(), "this part of the portal")),
+            Command::PutGroup(put) if put.spec.rules.admits_guests_anywhere() => GUESTS_ANYWHERE,
             Command::PutGroup(put) if put.spec.rules.has_portal_rules() => PORTAL,
             Command::Ban(super::BanCommand::Put { spec, .. } | super::BanCommand::Add { spec, .. })
                 if spec.protocols.iter().any(|name| name == crate::HTTP) =>
@@ -115,6 +118,7 @@ fn of_spec(username: &Username, spec: &UserSpec) -> Need {
         .max(of_rules(!spec.rules.is_empty()))
         .max(FTP_QUIRK.filter(|_| spec.rules.has_ftp_quirks()))
         .max(PORTAL.filter(|_| spec.rules.has_portal_rules()))
+        .max(GUESTS_ANYWHERE.filter(|_| spec.rules.admits_guests_anywhere()))
 }
 
 fn of_patch(username: &Username, patch: &UserPatch) -> Need {
@@ -124,6 +128,7 @@ fn of_patch(username: &Username, patch: &UserPatch) -> Need {
         .max(of_rules(!patch.rules.is_empty()))
         .max(FTP_QUIRK.filter(|_| patch.rules.iter().any(|rule| rule.level() == FTP_QUIRKS)))
         .max(PORTAL.filter(|_| patch.rules.iter().any(|rule| rule.level() == crate::level::PORTAL)))
+        .max(GUESTS_ANYWHERE.filter(|_| patch.rules.iter().any(|rule| rule.level() == crate::level::GUIDED_PORTAL)))
 }
 
 fn of_user(username: &Username, groups: &[MemberOf], role: Option<&Name>) -> Need {

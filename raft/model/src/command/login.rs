@@ -57,12 +57,15 @@ pub enum LoginEvent {
     AuthorityAdded { name: Name, public_key: String },
     AuthorityRemoved { name: Name },
     Revoked { authority: Name, certificates: Vec<Revocation> },
+    SetupOpened { username: Username, needs_password: bool, needs_codes: bool, expires: crate::WallTime },
+    SetupEnded { username: Username, is_finished: bool },
 }
 
 impl LoginEvent {
     pub(crate) fn username(&self) -> Option<&Username> {
         match self {
             LoginEvent::TotpSet(TotpOwner::User(name)) | LoginEvent::TotpRemoved(TotpOwner::User(name)) => Some(name),
+            LoginEvent::SetupOpened { username, .. } | LoginEvent::SetupEnded { username, .. } => Some(username),
             _ => None,
         }
     }

@@ -3,7 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::NewTotp;
-use crate::{LinkId, LinkSpec, LogIndex, SecretDigest, Ticket, User, Username, WallTime};
+use crate::level::{GUIDED_PORTAL, PORTAL};
+use crate::{LinkId, LinkOptions, LinkSpec, LogIndex, SecretDigest, Ticket, User, Username, WallTime};
 
 /// A step for one version of a user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +43,34 @@ pub enum PortalStep {
     },
     /// Cuts the newest guest's session, if the user is at its session limit.
     MakeRoom,
+    /// Like `IssueTicket`, for a script. Its ticket displaces no browser's.
+    IssueToken(Ticket),
+    /// Ends a link for good, because its folder was removed or renamed. Its owner still sees it.
+    EndLink(LinkId),
+    /// Gives back the use of an upload that has stored nothing. `transfer` is `None` after `EndTransfer`.
+    ReturnUse {
+        link: LinkId,
+        transfer: Option<SecretDigest>,
+    },
+    /// Lets the transfer `to` go on in the place of `from`.
+    PassUse {
+        link: LinkId,
+        from: SecretDigest,
+        to: SecretDigest,
+    },
+    /// Allows a guest to make one folder.
+    SpendFolder(LinkId),
+    OpenSetup {
+        needs_password: bool,
+        needs_codes: bool,
+        hours: u32,
+    },
+    CancelSetup,
+    FinishSetup {
+        ticket: SecretDigest,
+        password_hash: Option<String>,
+        totp: Option<NewTotp>,
+    },
 }
 
 /// All that a user can change about itself.
@@ -54,6 +83,18 @@ pub enum OwnCredential {
 }
 
 impl PortalStep {
+    /// Returns the feature level from which all members know the step.
+    pub fn level(&self) -> u32 {
+        use PortalStep::*;
+        match self {
+            CreateLink { spec, .. } if spec.options != LinkOptions::default() => GUIDED_PORTAL,
+            IssueTicket(_) | EndTicket(_) | ChangeCredential { .. } | MakeRoom => PORTAL,
+            CreateLink { .. } | RevokeLink(_) | BeginTransfer { .. } | EndTransfer { .. } => PORTAL,
+            IssueToken(_) | EndLink(_) | ReturnUse { .. } | PassUse { .. } | SpendFolder(_) => GUIDED_PORTAL,
+            OpenSetup { .. } | CancelSetup | FinishSetup { .. } => GUIDED_PORTAL,
+        }
+    }
+
     /// Returns the command for the user as it is now.
     pub fn of(self, user: &User) -> super::Command {
         let User { username, incarnation, credential_revision, .. } = user;

@@ -24,6 +24,7 @@ impl State {
             accounts,
             secrets,
             totps,
+            setups,
             ssh_authorities,
             automations,
             links,
@@ -59,6 +60,7 @@ impl State {
             source_columns: _,
             // `NEVER_DUMPED` names these.
             portal_users: _,
+            script_tokens: _,
             activities: _,
             ssh_clients: _,
             retention_runs: _,
@@ -92,6 +94,7 @@ impl State {
             (own_secrets, "sealed secrets, host keys among them: `flotilla backup save` keeps them"),
             (secrets.len() - own_secrets, "sealed secrets of single records, such as the credentials of their stores"),
             (totps.len(), "enrolments for one-time codes: set them up again"),
+            (setups.len(), "demands that a user change its password or set up codes: open them again"),
             (ssh_authorities.len(), "SSH authorities with their revocations: add them again"),
             (automations.len(), "automations with their jobs: add them again"),
             (links.len(), "links for guests: their owners make new ones"),

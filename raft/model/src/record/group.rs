@@ -98,7 +98,7 @@ pub struct GroupSettings {
 pub struct RoleSpec {
     pub description: String,
     pub ceilings: Ceilings,
-    /// The parts of the portal that the role's admins may grant to its users: some of [`crate::PortalRight::NAMES`].
+    /// The parts of the portal that the role's admins may grant to its users: some of [`crate::PORTAL_WORDS`].
     pub may_grant_portal: Vec<String>,
 }
 

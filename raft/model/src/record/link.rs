@@ -6,7 +6,15 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{HTTP, NO_OPEN_LINKS, Name, PortalRight, Root, SecretDigest, State, Status, User, Username, WallTime};
+use super::extensible::extensible;
+use crate::index::Indices;
+use crate::level::GUIDED_PORTAL;
+use crate::{
+    HTTP, NO_OPEN_LINKS, Name, PortalRight, Root, SecretDigest, State, Status, StorageName, User, Username, WallTime,
+};
+
+/// The number of an owner's sessions that are searched for a link's guests.
+const MAX_SEARCHED_SESSIONS: usize = 1_000;
 
 /// The public name of a link: the first six bytes of its secret's digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -54,7 +62,7 @@ impl LinkKind {
 }
 
 /// The fields of a link that its owner chooses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkSpec {
     pub digest: SecretDigest,
     pub kind: LinkKind,
@@ -69,6 +77,24 @@ pub struct LinkSpec {
     /// The size limit of a dropped file, in bytes.
     pub max_size: u64,
     pub password_hash: Option<String>,
+    pub options: LinkOptions,
+}
+
+extensible!(LinkSpec: digest kind path [name + options] message expires max_uses max_size password_hash);
+
+/// The fields that links have gained. The defaults are what the links of earlier versions allow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkOptions {
+    /// The owner's note. Guests do not see it.
+    pub label: String,
+    /// Whether guests reach the folders below the link's own.
+    pub has_subfolders: bool,
+    /// The number of folders that guests may still make.
+    pub folders_left: u32,
+    /// The identity of the link's folder on its storage, or empty. Another folder of that name is not served.
+    pub folder: String,
+    /// Whether the link was made while its owner had [`crate::GUESTS_ANYWHERE`].
+    pub is_for_any_address: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,11 +130,75 @@ impl Link {
     pub fn admits(&self, transfer: &SecretDigest) -> bool {
         self.uses_left() != Some(0) || self.transfers.contains(transfer)
     }
+
+    pub fn transfers(&self) -> &[SecretDigest] {
+        &self.transfers
+    }
+
+    /// Returns whether an upload holds a use, which it may yet give back.
+    pub fn has_running_upload(&self) -> bool {
+        self.spec.kind == LinkKind::Drop && !self.transfers.is_empty()
+    }
+
+    /// Returns whether guests are free from the owner's address rules.
+    pub fn admits_any_address(&self, owner: &User) -> bool {
+        self.spec.options.is_for_any_address && owner.rules.admits_guests_anywhere()
+    }
+
+    pub(crate) fn index(indices: &mut Indices, before: Option<&Self>, after: Option<&Self>) {
+        if let Some(key) = before.and_then(Link::folder_key) {
+            indices.folder_links.remove(&key);
+        }
+        if let Some(key) = after.and_then(Link::folder_key) {
+            indices.folder_links.insert(key);
+        }
+    }
+
+    fn folder_key(&self) -> Option<(StorageName, Vec<u8>, LinkId)> {
+        if let LinkKind::File { .. } = self.spec.kind {
+            return None;
+        }
+
+        let (_, root, within) = &self.place;
+        let path = with_final_slash(&[root.path().as_bytes(), b"/", within].concat());
+        Some((root.storage.clone(), path, self.id()))
+    }
 }
 
 impl State {
     pub fn link(&self, id: LinkId) -> Option<&Arc<Link>> {
         self.links.get(&id)
+    }
+
+    /// Returns the link as its next guest finds it. An upload without a session has died with its node, and gives its
+    /// use back.
+    pub fn settled_link(&self, link: &Arc<Link>) -> Arc<Link> {
+        if self.feature_level() < GUIDED_PORTAL || !link.has_running_upload() || self.may_have_guest(link) {
+            return Arc::clone(link);
+        }
+
+        let uses = link.uses.saturating_sub(link.transfers.len() as u32);
+        Arc::new(Link { uses, transfers: Vec::new(), ..Link::clone(link) })
+    }
+
+    fn may_have_guest(&self, link: &Link) -> bool {
+        let mut sessions = self.user_sessions(&link.owner).enumerate();
+        sessions.any(|(count, row)| count == MAX_SEARCHED_SESSIONS || row.link() == Some(link.id()))
+    }
+
+    /// Returns the links to a folder and to the folders below it. `path` is relative to the storage.
+    pub fn links_to_folder(&self, storage: &StorageName, path: &[u8]) -> Vec<&Arc<Link>> {
+        let prefix = with_final_slash(path);
+        let from = (storage.clone(), prefix.clone(), LinkId(0));
+
+        let keys = self.indices.folder_links.range(from..);
+        let below = keys.take_while(|(other, path, _)| other == storage && path.starts_with(&prefix));
+        below.filter_map(|(_, _, id)| self.link(*id)).collect()
+    }
+
+    /// Returns all links, in the order of their owners' names.
+    pub fn all_links(&self) -> impl Iterator<Item = &Arc<Link>> {
+        self.portal_users.rows().flat_map(|row| &row.links).filter_map(|id| self.link(*id))
     }
 
     /// Returns a user's links, oldest first. Some may have ended.
@@ -125,7 +215,7 @@ impl State {
             (self.is_misdated(link.created_at.0, now), "it was made while the server's clock was ahead"),
             (!self.is_unbroken_since(link.event), "the cluster was restored or recovered"),
         ];
-        let lapse = has_lapsed.then_some("its owner's rights or folders were changed");
+        let lapse = has_lapsed.then_some("its folder was removed, or its owner's rights or folders were changed");
         first_reason(history).or_else(|| self.link_misfit(link, owner)).or(lapse)
     }
 
@@ -157,6 +247,12 @@ impl State {
         let target = self.resolve_mount(&user.username, user.role.as_ref(), mount).ok()?;
         Some((user.role.clone(), target.root, [target.subpath.as_bytes(), b"/", within].concat()))
     }
+}
+
+/// Puts one slash after each name of a path, so that a folder's text begins the texts of all folders below it.
+fn with_final_slash(path: &[u8]) -> Vec<u8> {
+    let names = path.split(|byte| *byte == b'/').filter(|name| !name.is_empty());
+    names.flat_map(|name| name.iter().chain(b"/")).copied().collect()
 }
 
 fn first_reason<const N: usize>(reasons: [(bool, &'static str); N]) -> Option<&'static str> {

@@ -25,6 +25,14 @@ pub const WEB_CLIENT_DENIALS: [&str; 10] = [
     "tls-cert-change-disabled",
 ];
 
+/// The word in `portal` that frees the guests of new links from their owner's address rules. `all` does not include it.
+pub const GUESTS_ANYWHERE: &str = "guests-anywhere";
+/// The words that the rule `portal` can hold.
+pub const PORTAL_WORDS: [&str; 6] = {
+    let [files, links, password, keys, codes] = PortalRight::NAMES;
+    [files, links, password, keys, codes, GUESTS_ANYWHERE]
+};
+
 /// A part of the portal that the rule `portal` grants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PortalRight {
@@ -53,6 +61,10 @@ impl RuleValues {
 
     pub fn portal_rights(&self) -> impl Iterator<Item = PortalRight> {
         PortalRight::ALL.into_iter().filter(|right| self.portal_allows(*right))
+    }
+
+    pub fn admits_guests_anywhere(&self) -> bool {
+        self.portal.iter().any(|word| word == GUESTS_ANYWHERE)
     }
 
     pub fn web_client_has(&self, denial: &str) -> bool {
@@ -88,7 +100,15 @@ pub(crate) struct PortalUser {
     pub lapsed: Vec<LinkId>,
 }
 
+/// Those of a user's tickets that scripts have asked for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ScriptTokens {
+    pub username: Username,
+    pub digests: Vec<SecretDigest>,
+}
+
 impl Ticket {
+    /// The number of tickets that a user's browsers may have. Its scripts may have as many again.
     pub(crate) const MAX_PER_USER: usize = 64;
     const MARK: &str = "ticket/";
 

@@ -85,7 +85,7 @@ rules! {
     FtpAscii, ftp_ascii: String = "ftp_ascii";
     /// The address ranges from which a passive data connection may come, besides the client's own address.
     FtpDataAddresses, ftp_data_addresses: Vec<String> = "ftp_data_addresses";
-    /// What the user may do in the portal: some of [`crate::PortalRight::NAMES`]. Empty means no access.
+    /// What the user may do in the portal: some of [`crate::PORTAL_WORDS`]. Empty means no access.
     Portal, portal: Vec<String> = "portal";
     /// SFTPGo's denials, which take from `portal`: some of [`crate::WEB_CLIENT_DENIALS`].
     WebClient, web_client: Vec<String> = "web_client";
@@ -100,6 +100,9 @@ impl Rule {
     pub fn level(&self) -> u32 {
         match self {
             Rule::FtpUploadEnd(_) | Rule::FtpAscii(_) | Rule::FtpDataAddresses(_) => crate::level::FTP_QUIRKS,
+            Rule::Portal(words) if words.iter().any(|word| word == crate::GUESTS_ANYWHERE) => {
+                crate::level::GUIDED_PORTAL
+            }
             Rule::Portal(_) | Rule::WebClient(_) => crate::level::PORTAL,
             _ => crate::level::ACCOUNTS,
         }

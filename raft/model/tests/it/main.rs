@@ -25,6 +25,7 @@ mod moves;
 mod once;
 mod pending_files;
 mod portal;
+mod portal_setup;
 mod random_run;
 mod records;
 mod reference;

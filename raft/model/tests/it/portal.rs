@@ -13,12 +13,12 @@ pub fn demo(world: &World) -> User {
     User::clone(world.state.user(&name("demo")).unwrap())
 }
 
-fn step(world: &mut World, step: PortalStep) -> Reply {
+pub fn step(world: &mut World, step: PortalStep) -> Reply {
     let command = step.of(&demo(world));
     world.run(command)
 }
 
-fn update(world: &mut World, patch: UserPatch) {
+pub fn update(world: &mut World, patch: UserPatch) {
     world.run(Command::UpdateUser(UpdateUser { username: name("demo"), expected_revision: None, patch })).unwrap();
 }
 
@@ -27,7 +27,15 @@ fn granting(rights: &[&str]) -> UserPatch {
 }
 
 pub fn with_portal() -> World {
-    let (mut world, _) = logged_in(level::PORTAL);
+    with_portal_at(level::PORTAL)
+}
+
+pub fn with_guided_portal() -> World {
+    with_portal_at(level::GUIDED_PORTAL)
+}
+
+fn with_portal_at(level: u32) -> World {
+    let (mut world, _) = logged_in(level);
     update(
         &mut world,
         UserPatch { max_sessions: Some(0), password_hash: Some(Some(hash(0))), ..granting(&PortalRight::NAMES) },
@@ -35,7 +43,7 @@ pub fn with_portal() -> World {
     world
 }
 
-fn hash(number: u64) -> String {
+pub fn hash(number: u64) -> String {
     format!("$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHRzYWx0$hash{number}")
 }
 
@@ -43,12 +51,12 @@ pub fn ticket(number: u8) -> Ticket {
     Ticket { digest: [number; 16], enrolment: None, expires: NEVER }
 }
 
-fn is_valid(world: &World, number: u8) -> bool {
+pub fn is_valid(world: &World, number: u8) -> bool {
     world.state.ticket(&demo(world), &[number; 16], WallTime(world.wall)).is_some()
 }
 
 /// Opens a session as a node would that knows `user`.
-fn open_as(world: &mut World, user: &User, protocol: String, method: String) -> Option<SessionId> {
+pub fn open_as(world: &mut World, user: &User, protocol: String, method: String) -> Option<SessionId> {
     let open = OpenSession {
         username: user.username.clone(),
         incarnation: user.incarnation,
@@ -66,7 +74,7 @@ fn open_as(world: &mut World, user: &User, protocol: String, method: String) -> 
     }
 }
 
-fn open_by_ticket(world: &mut World, number: u8) -> Option<SessionId> {
+pub fn open_by_ticket(world: &mut World, number: u8) -> Option<SessionId> {
     open_as(world, &demo(world), HTTP.into(), format!("password:{}", ticket(number).suffix()))
 }
 
@@ -92,6 +100,7 @@ pub fn drop_link(number: u8, max_uses: u32) -> LinkSpec {
         max_uses,
         max_size: 1,
         password_hash: None,
+        options: LinkOptions::default(),
     }
 }
 
@@ -158,6 +167,45 @@ proptest! {
             prop_assert!(published <= uses && uses <= 3);
         }
     }
+
+    /// The model: a use is either published or held by a running upload, which needs a session.
+    #[test]
+    fn returned_uses_publish_no_further_file(steps in prop::collection::vec((0..6_u8, 0..4_u8), 1..60)) {
+        let mut world = with_guided_portal();
+        let link = create_link(&mut world, 1, 3).unwrap();
+        let mut session = open_by_link(&mut world, link).unwrap();
+        let (mut published, mut running) = (0, std::collections::BTreeSet::new());
+
+        for (action, number) in steps {
+            let transfer = [number; 16];
+            match action {
+                0 | 1 => {
+                    let has_room = running.contains(&number) || published + running.len() < 3;
+                    prop_assert_eq!(step(&mut world, PortalStep::BeginTransfer { link, transfer }).is_ok(), has_room);
+                    running.extend(has_room.then_some(number));
+                }
+                2 | 3 => {
+                    let has_ended = step(&mut world, PortalStep::EndTransfer { link, transfer }).is_ok();
+                    prop_assert_eq!(has_ended, running.remove(&number));
+                    if has_ended && action == 3 {
+                        step(&mut world, PortalStep::ReturnUse { link, transfer: None }).unwrap();
+                    } else {
+                        published += usize::from(has_ended);
+                    }
+                }
+                4 => {
+                    let returned = step(&mut world, PortalStep::ReturnUse { link, transfer: Some(transfer) });
+                    prop_assert_eq!(returned.is_ok(), running.remove(&number));
+                }
+                _ => {
+                    world.close(session).unwrap();
+                    session = open_by_link(&mut world, link).unwrap();
+                    running.clear();
+                }
+            }
+            prop_assert_eq!(world.state.link(link).unwrap().uses as usize, published + running.len());
+        }
+    }
 }
 
 #[test]
@@ -211,4 +259,37 @@ fn a_denial_takes_from_the_rule_and_an_older_member_prevents_both() {
     }
     let update = UpdateUser { username: name("demo"), expected_revision: None, patch: granting(&["files"]) };
     assert_eq!(Command::UpdateUser(update).needs_level(), Some((level::PORTAL, "the portal")));
+}
+
+#[test]
+fn tokens_and_browsers_displace_only_their_own_kind() {
+    let mut world = with_guided_portal();
+    step(&mut world, PortalStep::IssueTicket(ticket(0))).unwrap();
+    for number in 1..=65 {
+        step(&mut world, PortalStep::IssueToken(ticket(number))).unwrap();
+    }
+    assert_eq!([0, 1, 2].map(|number| is_valid(&world, number)), [true, false, true]);
+
+    for number in 100..164 {
+        step(&mut world, PortalStep::IssueTicket(ticket(number))).unwrap();
+    }
+    assert_eq!([0, 2, 100].map(|number| is_valid(&world, number)), [false, true, true]);
+}
+
+#[test]
+fn a_link_is_found_by_its_folder_and_by_those_above_it() {
+    let mut world = with_guided_portal();
+    let link = create_link(&mut world, 1, 1).unwrap();
+    let home = demo(&world).home;
+    let count = |world: &World, below: &str| {
+        world.state.links_to_folder(&home.storage, format!("{}{below}", home.path()).as_bytes()).len()
+    };
+    assert_eq!(["", "/in", "/i", "/in/a", "/inn"].map(|below| count(&world, below)), [1, 1, 0, 0, 0]);
+
+    let guest = open_by_link(&mut world, link).unwrap();
+    step(&mut world, PortalStep::EndLink(link)).unwrap();
+    assert_eq!((world.cut(guest), open_by_link(&mut world, link)), (Some(CutReason::AccessEnded), None));
+
+    step(&mut world, PortalStep::RevokeLink(link)).unwrap();
+    assert_eq!(count(&world, "/in"), 0);
 }

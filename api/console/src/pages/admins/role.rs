@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_api::ApiError;
 use flotilla_api::human::size;
-use flotilla_model::{Ceilings, PortalRight, RoleSpec};
+use flotilla_model::{Ceilings, PORTAL_WORDS, RoleSpec};
 use maud::{Markup, html};
 
 use super::{form_card, is_outdated, list_url, parse_name, taken_at};
@@ -44,7 +44,7 @@ fn posted(cx: &Context) -> Result<RoleSpec, ApiError> {
         sessions: cx.form.number("total_sessions")?.unwrap_or(0),
         transfer_size: cx.form.parse("total_transfer_size", size::parse)?.unwrap_or(0),
     };
-    let checked = PortalRight::NAMES.into_iter().filter(|right| cx.form.all(PORTAL).contains(right));
+    let checked = PORTAL_WORDS.into_iter().filter(|right| cx.form.all(PORTAL).contains(right));
     let may_grant_portal = checked.map(String::from).collect();
     Ok(RoleSpec { description: cx.form.get("description").to_owned(), ceilings, may_grant_portal })
 }
@@ -53,7 +53,7 @@ fn portal_fields(form: &Form<'_>) -> Markup {
     html! {
         fieldset.columns {
             legend { (PORTAL_LABEL) }
-            @for right in PortalRight::NAMES { (form.checkbox(PORTAL, right, right)) }
+            @for right in PORTAL_WORDS { (form.checkbox(PORTAL, right, right)) }
         }
         small { "Users keep their rights when you withdraw a part." }
     }

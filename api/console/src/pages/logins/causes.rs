@@ -34,6 +34,9 @@ pub fn cause(code: &str) -> Cause {
         }
         "code_missing" => ("One-time code missing", "The client must ask for it. Over FTP, it follows the password."),
         "password_missing" => ("Password missing", "The client must send a password after its key."),
+        "setup_needed" => {
+            ("Setup not finished", "The partner must log in to the portal. Open the setup again if it has expired.")
+        }
         "no_key_taken" => ("No key accepted", "Compare the fingerprint with those of the user's keys."),
         "nothing_tried" => ("No credential offered", "Ask the partner whether the client finds its key or password."),
         "session_limit" => ("All sessions in use", "Raise the limit, or end an idle session."),
@@ -65,6 +68,7 @@ pub fn remedy_button(
         "one_time_code" | "code_missing" => {
             ("One-time codes", Verb::SetUserTotp, ui::url("/user/totp", &[("name", username)]))
         }
+        "setup_needed" => ("Guided setup", Verb::SetUserSetup, ui::url("/user/setup", &[("name", username)])),
         "tls" => edit("Change the FTP rules", "ftp"),
         "disabled" if cx.path != "/user" => ("Open the user", Verb::GetUser, ui::url("/user", &[("name", username)])),
         "access_time" => edit("Change the times", "access_time"),

@@ -17,11 +17,14 @@ pub fn card(cx: &Context, state: &State, user: &User) -> Markup {
         li {
             div {
                 (if link.kind == "drop" { "Takes files into " } else { "Gives " }) (ui::code(&link.path))
+                @if link.has_subfolders { " with subfolders" }
+                @if !link.label.is_empty() { ": " (ui::text(&link.label)) }
                 small {
                     (link.id) " · " (ui::plural(link.uses, "use"))
                     @if link.max_uses > 0 { " of " (link.max_uses) } " · "
                     @if link.ended.is_empty() { "ends " (ui::time(link.expires_at)) } @else { "ended: " (link.ended) }
                 }
+                @for restriction in &link.restrictions { small { (ui::sentence(restriction)) } }
             }
             (cx.post_button("/user/link/revoke", &[("name", name), ("id", &link.id)], "slim danger", "Revoke…"))
         }

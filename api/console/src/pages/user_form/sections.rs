@@ -134,6 +134,7 @@ impl SettingsForm<'_> {
             ("password,keys,codes", "Only the own account"),
             ("files,password,keys,codes", "Files and the own account"),
             ("files,links,password,keys,codes", "Files, the own account, and links for guests"),
+            ("files,links,password,keys,codes,guests-anywhere", "All that, and guests from any address"),
         ];
         html! { div.columns {
             (self.choice("portal", "In a browser and over HTTPS. It needs a password.", &rights))

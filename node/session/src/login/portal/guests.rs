@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flotilla_auth::{Secret, Verdict};
 use flotilla_model::command::PortalStep;
-use flotilla_model::{Link, LinkId, LinkSpec, SecretDigest, State, User};
+use flotilla_model::{Link, LinkId, LinkSpec, State, User};
 
 use super::{Holder, PortalRefusal, digest_of, unavailable};
 use crate::connection::Connection;
@@ -39,7 +39,12 @@ impl Core {
         if !self.can_have_links(user) {
             return Err(PortalRefusal::Forbidden("the directory of this account allows no links".into()));
         }
-        self.submit_for(connection, user, PortalStep::CreateLink { spec, ticket: ticket.digest }).await
+
+        let step = PortalStep::CreateLink { spec, ticket: ticket.digest };
+        if step.level() > self.state().feature_level() {
+            return Err(PortalRefusal::Invalid("labels and subfolders need all of the server's nodes upgraded".into()));
+        }
+        self.submit_for(connection, user, step).await
     }
 
     pub async fn revoke_link(&self, connection: &Connection, holder: &Holder, id: LinkId) -> Result<(), PortalRefusal> {
@@ -56,7 +61,7 @@ impl Core {
         let find = |state: &State| {
             let link = state.link(LinkId::of(&digest)).filter(|link| link.spec.digest == digest)?;
             let owner = state.user(&link.owner).filter(|_| state.link_obstacle(link, wall_time()).is_none())?;
-            Some(Guest { link: Arc::clone(link), owner: Arc::clone(owner) })
+            Some(Guest { link: state.settled_link(link), owner: Arc::clone(owner) })
         };
         let known = self.find_fresh(find).await?;
         if !self.can_have_links(&known.owner) {
@@ -95,24 +100,18 @@ impl Core {
         self.open_by_pass(connection, owner, None, &proof).await.map_err(for_guest)
     }
 
-    /// Spends a use of the link, unless this transfer has done so before.
-    pub async fn begin_transfer(
+    /// Logs a step that spends or returns something of a guest's link. Fails with `Unknown` if the link does not allow
+    /// the step, or if an older node would not know it.
+    pub async fn submit_for_guest(
         &self,
         connection: &Connection,
         guest: &Guest,
-        transfer: SecretDigest,
+        step: PortalStep,
     ) -> Result<(), PortalRefusal> {
-        self.submit_for(connection, &guest.owner, PortalStep::BeginTransfer { link: guest.link.id(), transfer }).await
-    }
-
-    /// Must succeed before a dropped file is published. It succeeds once for each use.
-    pub async fn end_transfer(
-        &self,
-        connection: &Connection,
-        guest: &Guest,
-        transfer: SecretDigest,
-    ) -> Result<(), PortalRefusal> {
-        self.submit_for(connection, &guest.owner, PortalStep::EndTransfer { link: guest.link.id(), transfer }).await
+        if step.level() > self.state().feature_level() {
+            return Err(PortalRefusal::Unknown);
+        }
+        self.submit_for(connection, &guest.owner, step).await
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::Transfer;
 use super::stored::{Position, StoredFile};
 use super::upload_state::UploadState;
-use crate::files::{FileError, OpenFile};
+use crate::files::{FileError, OpenFile, SentFile};
 use crate::ledger::open_inodes::InodeHandle;
 use crate::session::Work;
 use crate::session::mount::{Mount, ReadOnly};
@@ -210,6 +210,16 @@ impl OpenFile for InPlaceFile {
         }
         let outcome = self.finish().await;
         self.end(outcome).await
+    }
+
+    async fn close_unreported(&self) -> Option<Box<dyn SentFile>> {
+        if self.stored.is_writable() || self.closed.swap(true, Ordering::AcqRel) {
+            return None;
+        }
+
+        self.stored.release(&self.mount).await;
+        self.mount.session.note_closed(self.number);
+        Some(Box::new(self.transfer.unreported(&self.mount)))
     }
 
     fn frees_room(&self) -> bool {

@@ -13,6 +13,7 @@ use flotilla_model::{FileEvent, FileStatus, FileVerb};
 use flotilla_vfs::{File, FileStat, NoGuard};
 use tokio::time::Instant;
 
+use super::sent::UnreportedDownload;
 use crate::connection::gate::EndReason;
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -229,15 +230,56 @@ impl Transfer {
         outcome.and(reported)
     }
 
-    async fn report_download(&self, mount: &Mount, failure: Option<&FileError>) -> Result<(), FileError> {
+    pub(super) async fn report_download(&self, mount: &Mount, failure: Option<&FileError>) -> Result<(), FileError> {
         let error = self.read_error.get().cloned().or_else(|| failure.map(ToString::to_string));
         let status = if error.is_some() { FileStatus::Failed } else { FileStatus::Ok };
         let event = FileEvent { status, ..self.event(mount, FileVerb::Download, &self.path, &self.read) };
         let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
-        let details = error.iter().map(Detail::reason).chain(reached_end).collect();
+        let mut details = Vec::from_iter(error.iter().map(Detail::reason).chain(reached_end));
+        if error.is_none() && details.contains(&Detail::ReachedEnd(true)) {
+            details.extend(Box::pin(self.skipped_bytes(mount, &event)).await);
+        }
         let reported = mount.session.report(event.clone(), details).await;
         self.log(mount, &event, error.or_else(|| reported.as_ref().err().map(ToString::to_string)));
         reported
+    }
+
+    /// Returns the details of a download that has reached the end of its file without all bytes before it.
+    async fn skipped_bytes(&self, mount: &Mount, download: &FileEvent) -> Vec<Detail> {
+        let session = &mount.session;
+        let missing = self.size.unwrap_or(0).saturating_sub(download.size);
+        if missing == 0 || session.state().feature_level() < flotilla_model::level::RESUMED_DOWNLOADS {
+            return Vec::new();
+        }
+
+        // The search is costly, and only an automation needs its answer.
+        if session.has_download_automation() && session.resumes_download(download, missing).await {
+            return vec![Detail::Skipped, Detail::Resumed];
+        }
+        vec![Detail::Skipped]
+    }
+
+    /// Returns what [`Self::of_unreported`] needs of a download that was read from its start.
+    pub(super) fn unreported(&self, mount: &Mount) -> UnreportedDownload {
+        UnreportedDownload {
+            mount: mount.clone(),
+            path: self.path.clone(),
+            link_target: self.link_target(),
+            size: self.size.unwrap_or(0),
+            read: self.read.load(Ordering::Relaxed),
+            elapsed: self.started.elapsed(),
+        }
+    }
+
+    pub(super) fn of_unreported(download: &UnreportedDownload) -> Transfer {
+        let transfer = Transfer::new(download.path.clone(), None).fetching(download.size);
+        Transfer {
+            link_target: download.link_target.clone(),
+            started: Instant::now().checked_sub(download.elapsed).unwrap_or(transfer.started),
+            read: download.read.into(),
+            read_through: download.read.into(),
+            ..transfer
+        }
     }
 
     async fn report_upload(

@@ -162,13 +162,15 @@ impl Mount {
         );
 
         let Some((mount, target)) = target.filter(|_| verb == FileVerb::Rename) else {
-            return self.session.report(event, Vec::new()).await;
+            self.session.report(event, Vec::new()).await?;
+            return if verb == FileVerb::Rmdir { Box::pin(self.end_links_at(path)).await } else { Ok(()) };
         };
         let entry = mount.renamed_entry(target).await;
         let version = entry.as_ref().and_then(|entry| mount.version_of(entry, false));
         let folder_rename = entry.filter(|entry| entry.kind == FileKind::Directory).map(|_| event.clone());
 
         self.session.report(event, Vec::from_iter(version)).await?;
+        Box::pin(self.end_links_at(path)).await?;
         match folder_rename {
             Some(rename) => Box::pin(mount.report_files_in(&rename, target)).await,
             None => Ok(()),

@@ -2,6 +2,7 @@
 //! be resumed.
 
 use flotilla_model::Permission;
+use flotilla_vfs::{FileKind, FileStat, VfsError};
 
 use crate::files::{FileError, ShownStat, StatView};
 use crate::rules::patterns::NameAccess;
@@ -57,6 +58,23 @@ impl Session {
 
     /// Returns whether `path` is a folder. Fails with `NotAllowed` unless the user may write to it or list it.
     pub async fn is_folder(&self, path: &[u8]) -> Result<bool, FileError> {
+        Ok(self.find_folder(path, true).await?.is_none_or(|found| found.kind == FileKind::Directory))
+    }
+
+    /// Returns a text that differs for another folder of this name, as far as the storage can tell. It is empty for a
+    /// folder that clients cannot remove.
+    pub async fn folder_identity(&self, path: &[u8]) -> Result<String, FileError> {
+        match self.find_folder(path, false).await? {
+            Some(found) if found.kind != FileKind::Directory => Err(VfsError::NotDirectory.into()),
+            Some(found) if !self.parse(path)?.is_root() => {
+                Ok(format!("{} {}", found.inode.inode, found.inode.birth_ns))
+            }
+            _ => Ok(String::new()),
+        }
+    }
+
+    /// Returns what is stored at the path of a folder, or `None` for a mount point or one of its parents.
+    async fn find_folder(&self, path: &[u8], follow: bool) -> Result<Option<FileStat>, FileError> {
         use Permission::*;
         let (mount, path) = self.resolve(path).await?;
         let (work, user) = (mount.begin().await?, mount.user()?);
@@ -68,9 +86,14 @@ impl Session {
         }
         user.check_path(&path, NameAccess::Look)?;
         if self.leads_to_mount(&mount.client_path(&path)) {
-            return Ok(true);
+            return Ok(None);
         }
-        let found = mount.stored_at(&work, &path, true).await?.ok_or(FileError::NotFound)?;
-        Ok(found.kind == flotilla_vfs::FileKind::Directory)
+        mount.stored_at(&work, &path, follow).await?.ok_or(FileError::NotFound).map(Some)
+    }
+
+    /// Fails if the permissions or the patterns keep the user from using a name. It asks no storage.
+    pub async fn check_use(&self, path: &[u8], needed: Permission) -> Result<(), FileError> {
+        let (mount, path) = self.resolve_source(path).await?;
+        crate::rules::rights::require(&mount.user()?, &path.parent(), &[needed])
     }
 }

@@ -1,6 +1,6 @@
 //! Enrols users and admins for one-time codes, and lets each code be used once (protocol rule 19.2).
 
-use crate::apply::{Scope, change_user, tokens, validate};
+use crate::apply::{Scope, change_user, portal, tokens, validate};
 use crate::command::{LoginEvent, NewTotp, SetTotp};
 use crate::event::EventKind;
 use crate::{
@@ -37,6 +37,10 @@ pub(in crate::apply) fn store(scope: &mut Scope<'_>, owner: &TotpOwner, new: Opt
     let last_step = scope.get::<Totp>(owner).map_or(0, |row| row.last_step).max(new.used_step);
     scope.put(Totp { owner: owner.clone(), protocols: new.protocols.clone(), last_step, revision });
     scope.put(SealedSecret { name, sealed: new.sealed.clone(), revision });
+
+    if let TotpOwner::User(username) = owner {
+        portal::setup::user_enrolled(scope, username);
+    }
 }
 
 pub(super) fn use_code(scope: &mut Scope<'_>, owner: &TotpOwner, revision: LogIndex, step: u64) -> Reply {

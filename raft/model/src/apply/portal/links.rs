@@ -1,18 +1,18 @@
-//! Creates and revokes links, and spends their uses (protocol section 24).
+//! Creates and ends links (protocol section 24).
 
 use super::{cut_sessions, edit, require, revoked};
 use crate::apply::{Scope, cut, open_session, validate};
 use crate::command::LinkEvent;
 use crate::event::EventKind;
-use crate::{
-    CommandOutput, CutReason, Link, LinkId, LinkKind, LinkSpec, PortalRight, Refusal, Reply, SecretDigest, User,
-};
+use crate::{CommandOutput, CutReason, Link, LinkId, LinkKind, LinkSpec, PortalRight, Refusal, Reply, User};
 
 const MAX_PATH_BYTES: usize = 1_024;
 
 fn bounds(spec: &LinkSpec) -> Result<(), Refusal> {
     validate::text("name", &spec.name, 1, 100)?;
     validate::text("message", &spec.message, 0, 500)?;
+    validate::text("label", &spec.options.label, 0, 100)?;
+    validate::text("folder", &spec.options.folder, 0, 64)?;
     validate::password(spec.password_hash.as_deref())?;
     match &spec.kind {
         _ if spec.path.len() > MAX_PATH_BYTES || !spec.path.starts_with(b"/") => Err(validate::invalid(
@@ -29,6 +29,9 @@ fn bounds(spec: &LinkSpec) -> Result<(), Refusal> {
 pub(super) fn create(scope: &mut Scope<'_>, user: &User, spec: &LinkSpec) -> Reply {
     bounds(spec)?;
     require(user, PortalRight::Links)?;
+    if spec.options.is_for_any_address && !user.rules.admits_guests_anywhere() {
+        return Err(super::changed(user));
+    }
     let place =
         scope.state.link_place(user, &spec.path).ok_or_else(|| validate::invalid("path", "it leads nowhere"))?;
     let (owner, spec, event) = (user.username.clone(), spec.clone(), scope.state.last_event_number());
@@ -56,6 +59,15 @@ pub(super) fn revoke(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
     Ok(remove(scope, user, id))
 }
 
+pub(super) fn end(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
+    owned(scope, user, id)?;
+    edit(scope, &user.username, |row| {
+        row.lapsed.retain(|other| *other != id);
+        row.lapsed.push(id);
+    });
+    Ok(revoked(cut_sessions(scope, user, |row| row.link() == Some(id)), scope))
+}
+
 fn remove(scope: &mut Scope<'_>, user: &User, id: LinkId) -> CommandOutput {
     scope.remove::<Link>(&id);
     edit(scope, &user.username, |row| row.links.retain(|other| *other != id));
@@ -66,38 +78,17 @@ fn announce(scope: &mut Scope<'_>, user: &User, id: LinkId, event: LinkEvent) {
     scope.event(EventKind::Link { username: user.username.clone(), id, event });
 }
 
-fn unknown(id: LinkId) -> Refusal {
+pub(super) fn unknown(id: LinkId) -> Refusal {
     Refusal::NameNotFound { name: format!("link {id}") }
 }
 
-fn owned(scope: &Scope<'_>, user: &User, id: LinkId) -> Result<Link, Refusal> {
+pub(super) fn owned(scope: &Scope<'_>, user: &User, id: LinkId) -> Result<Link, Refusal> {
     scope
         .state
         .link(id)
         .filter(|link| link.owner == user.username)
         .map(|link| Link::clone(link))
         .ok_or_else(|| unknown(id))
-}
-
-pub(super) fn begin_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
-    let mut link = owned(scope, user, id)?;
-    if !link.admits(transfer) || scope.state.link_obstacle(&link, scope.wall).is_some() {
-        return Err(unknown(id));
-    }
-    if !link.transfers.contains(transfer) {
-        link.uses = link.uses.saturating_add(1);
-        link.transfers.drain(..(link.transfers.len() + 1).saturating_sub(Link::MAX_TRANSFERS));
-        link.transfers.push(*transfer);
-        scope.put(link);
-    }
-    Ok(CommandOutput::Nothing)
-}
-
-pub(super) fn end_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
-    let mut link = owned(scope, user, id)?;
-    link.transfers.remove(link.transfers.iter().position(|open| open == transfer).ok_or_else(|| unknown(id))?);
-    scope.put(link);
-    Ok(CommandOutput::Nothing)
 }
 
 pub(super) fn make_room(scope: &mut Scope<'_>, user: &User) -> CommandOutput {

@@ -31,7 +31,7 @@ pub(in crate::apply) fn rules(rules: &Rules) -> CheckResult {
     one_of("ftp_ascii", &rules.ftp_ascii, &crate::FTP_ASCII_MODES)?;
     list("ftp_data_addresses", &rules.ftp_data_addresses, MAX_ENTRIES, 64)?;
     for (field, words, known) in [
-        ("portal", &rules.portal, &crate::PortalRight::NAMES[..]),
+        ("portal", &rules.portal, &crate::PORTAL_WORDS[..]),
         ("web_client", &rules.web_client, &crate::WEB_CLIENT_DENIALS),
     ] {
         list(field, words, known.len(), 64)?;

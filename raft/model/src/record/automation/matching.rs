@@ -188,7 +188,7 @@ impl Trigger {
                 "on: it is no successful upload or rename of a file",
             ),
             Trigger::Download => (
-                is_ok && verb == FileVerb::Download && details.contains(&Detail::ReachedEnd(true)),
+                is_ok && verb == FileVerb::Download && Detail::completes_download(details),
                 "on: it is no download to the end of the file",
             ),
             Trigger::Delete => (is_ok && verb == FileVerb::Delete, "on: it is no successful removal"),

@@ -5,7 +5,7 @@ use flotilla_model::*;
 
 use super::full_history::hex;
 use super::{entry, hold_against_golden};
-use crate::portal::{demo, drop_link, ticket, with_portal};
+use crate::portal::{demo, drop_link, hash, ticket, with_guided_portal, with_portal};
 
 #[test]
 fn the_records_of_the_portal_stay_the_same() {
@@ -27,4 +27,40 @@ fn the_records_of_the_portal_stay_the_same() {
         now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry.encode()));
     }
     hold_against_golden("portal.txt", &now, "the stored bytes or the behaviour of the portal have changed");
+}
+
+#[test]
+fn the_records_of_the_guided_portal_stay_the_same() {
+    let (mut world, mut now, link, transfer) = (with_guided_portal(), String::new(), LinkId::of(&[1; 16]), [2; 16]);
+    let options = LinkOptions {
+        label: "l".into(),
+        has_subfolders: true,
+        folders_left: 2,
+        folder: "f".into(),
+        ..Default::default()
+    };
+
+    for step in [
+        PortalStep::IssueToken(ticket(3)),
+        PortalStep::CreateLink { spec: LinkSpec { options, ..drop_link(1, 2) }, ticket: [3; 16] },
+        PortalStep::BeginTransfer { link, transfer },
+        PortalStep::PassUse { link, from: transfer, to: [4; 16] },
+        PortalStep::ReturnUse { link, transfer: Some([4; 16]) },
+        PortalStep::SpendFolder(link),
+        PortalStep::EndLink(link),
+        PortalStep::OpenSetup { needs_password: true, needs_codes: true, hours: 1 },
+        PortalStep::CancelSetup,
+        PortalStep::OpenSetup { needs_password: true, needs_codes: false, hours: 1 },
+        PortalStep::IssueTicket(ticket(5)),
+        PortalStep::FinishSetup { ticket: [5; 16], password_hash: Some(hash(1)), totp: None },
+    ] {
+        let command = step.of(&demo(&world));
+        world.run(command.clone()).unwrap();
+
+        let entry = entry(command);
+        assert_eq!(Entry::decode(&entry.encode()).unwrap(), entry);
+        assert_eq!(State::from_snapshot(world.state.to_snapshot()).unwrap(), world.state);
+        now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry.encode()));
+    }
+    hold_against_golden("guided_portal.txt", &now, "the stored bytes or the behaviour of the portal have changed");
 }

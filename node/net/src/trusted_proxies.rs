@@ -29,19 +29,19 @@ pub enum AddressHeader {
 
 impl TrustedProxies {
     /// Returns the header that `peer` must send, or `None` if it is not a trusted proxy.
-    pub(super) fn header_from(&self, peer: IpAddr) -> Option<AddressHeader> {
+    pub fn header_from(&self, peer: IpAddr) -> Option<AddressHeader> {
         self.addresses.iter().any(|range| range.contains(peer)).then_some(self.header)
     }
 }
 
 /// Parses the client's address from `X-Forwarded-For`. The port is 0 unless the proxy sends one.
-pub(super) fn forwarded_address(headers: &HeaderMap) -> Option<SocketAddr> {
+pub fn forwarded_address(headers: &HeaderMap) -> Option<SocketAddr> {
     let entry = last_entry(headers, "x-forwarded-for")?;
     entry.parse().or_else(|_| entry.parse().map(|ip| SocketAddr::new(ip, 0))).ok()
 }
 
 /// Parses the scheme that the client used from `X-Forwarded-Proto`.
-pub(super) fn forwarded_scheme(headers: &HeaderMap) -> Option<Scheme> {
+pub fn forwarded_scheme(headers: &HeaderMap) -> Option<Scheme> {
     let entry = last_entry(headers, "x-forwarded-proto")?;
     [Scheme::HTTPS, Scheme::HTTP].into_iter().find(|scheme| entry.eq_ignore_ascii_case(scheme.as_str()))
 }

@@ -1,0 +1,161 @@
+"""Tests the portal behind the shipped nginx example, and what its downloads tell receipts and automations."""
+
+import csv
+import os
+import socket
+import ssl
+from base64 import b64encode
+from pathlib import Path
+
+import pytest
+from automations import Automation, Receiver
+from cluster import MIB
+from ftp_clients import PASSWORD
+from portal import user, user_with  # noqa: F401
+from portal_cluster import Client, PortalCluster, response_of
+from processes import Processes, free_port, soon
+from servers import ok
+
+# ruff: noqa: F811
+EXAMPLE = Path(__file__).parents[2] / "deploy/nginx/portal.conf"
+PROXY = "127.0.0.5"
+DATA = os.urandom(32 * MIB)
+
+
+class Nginx(Processes):
+    def start(self, cluster):
+        self.cluster, self.port = cluster, free_port()
+        site = EXAMPLE.read_text()
+        for old, new in [
+            *((f"10.0.0.{node + 1}:8443", f"127.0.0.1:{port}") for node, port in enumerate(cluster.portals)),
+            ("listen 443", f"listen 127.0.0.1:{self.port}"),
+            ("files.example.com", "localhost"),
+            ("/etc/nginx/portal", cluster.certificate.with_suffix("")),
+            ("/etc/ssl/certs/ca-certificates.crt", cluster.certificate),
+            ("/var/log/nginx", self.folder),
+            ("proxy_http_version", f"proxy_bind {PROXY}; proxy_http_version"),
+        ]:
+            assert old in site
+            site = site.replace(old, str(new))
+
+        kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        folders = "".join(f"{kind}_temp_path {self.folder}/{kind};" for kind in kinds)
+        main = f"daemon off; master_process off; pid {self.folder}/pid; events {{}} http {{ access_log off; {folders}"
+        (self.folder / "nginx.conf").write_text(f"{main}\n{site}}}")
+        self.spawn("nginx", "/usr/sbin/nginx", "-e", "stderr", "-c", self.folder / "nginx.conf")
+        soon(lambda: self.connect().close())
+
+    def connect(self, source="127.0.0.1"):
+        plain = socket.create_connection(("127.0.0.1", self.port), 30, (source, 0))
+        context = ssl.create_default_context(cafile=self.cluster.certificate)
+        return context.wrap_socket(plain, server_hostname="127.0.0.1")
+
+    def send(self, request, user, source="127.0.0.1", password=PASSWORD, headers=""):
+        line, credential = self.connect(source), b64encode(f"{user.name}:{password}".encode()).decode()
+        line.sendall(f"{request} HTTP/1.1\r\nhost: a\r\nauthorization: Basic {credential}\r\n{headers}\r\n".encode())
+        return line
+
+    def status(self, *request, **options):
+        with self.send(*request, **options) as line:
+            return response_of(line).status
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    cluster = PortalCluster(tmp_path_factory.mktemp("portal"))
+    cluster.receiver = Receiver()
+    settings = f"""
+        portal = {{ trusted_proxies = ['{PROXY}'], proxy_header = 'x-forwarded-for' }}
+        sftp.penalties = {{ exempt = ['127.0.0.1', '{PROXY}'], auth_failed_seconds = 300 }}
+        {cluster.receiver.section()}
+    """
+    yield from cluster.serve(per_node=dict.fromkeys(range(3), settings))
+
+
+@pytest.fixture(scope="module")
+def nginx(tmp_path_factory, cluster):
+    yield from Nginx(tmp_path_factory.mktemp("nginx")).serve(cluster)
+
+
+def test_address_rules_and_bans_see_the_client_behind_nginx(user_with, nginx):
+    user = user_with(filters={"denied_ip": ["127.0.0.11/32"]})
+    forged = "x-forwarded-for: 127.0.0.1\r\n"
+    assert nginx.status("GET /files/", user, "127.0.0.11", headers=forged) == 401
+
+    assert nginx.status("GET /files/", user, "127.0.0.12", password="wrong") == 401
+    assert [nginx.status("GET /files/", user, source) for source in ["127.0.0.12", "127.0.0.13"]] == [403, 200]
+    soon(lambda: any("127.0.0.13" in str(event) for event in user.events()))
+
+
+def test_only_a_named_proxy_is_believed_and_it_must_name_its_client(user_with, cluster):
+    user = user_with(filters={"allowed_ip": ["192.0.2.1/32"]})
+    assert user.basic().get("/files/", headers={"x-forwarded-for": "192.0.2.1"}).status_code == 401
+    soon(lambda: any("forwarded address is ignored" in line.get("message", "") for line in cluster.log()))
+
+    with cluster.connect(source=PROXY) as line:
+        line.sendall(b"GET /login HTTP/1.1\r\nhost: portal\r\n\r\n")
+        assert response_of(line).status == 400
+
+
+def test_nginx_buffers_neither_direction(user, nginx):
+    with nginx.send("PUT /files/a%20%25b", user, headers=f"content-length: {len(DATA)}\r\n") as line:
+        line.sendall(DATA[: 2 * MIB])
+        user.await_bytes()
+        line.sendall(DATA[2 * MIB :])
+        assert response_of(line).status == 201
+    assert user.stored() == {"a %b": DATA}
+
+    with nginx.send("GET /files/a%20%25b", user) as line:
+        user.await_bytes()
+        user.cluster.cli("user", "update", user.name, "--disable")
+        assert sum(map(len, iter(lambda: line.recv(MIB), b""))) < len(DATA)
+
+
+def results(user):
+    rows = csv.DictReader(user.script().get("/receipts.csv").text.splitlines())
+    return [row["result"] for row in reversed(list(rows)) if row["action"] == "Download"]
+
+
+def test_a_look_at_the_last_bytes_fires_no_automation_but_a_resumed_download_does(user):
+    for name in ["looked", "resumed"]:
+        (user.home / name).write_bytes(DATA)
+    fetched, client = Automation(user, "--call erp", on="download"), user.basic()
+
+    for wanted in ["-1", f"{len(DATA) - 1}-"]:
+        assert client.get("/files/looked", headers={"range": f"bytes={wanted}"}).content == DATA[-1:]
+    with user.client().open("looked") as file:
+        file.seek(len(DATA) - 9)
+        file.read(9)
+    soon(lambda: results(user) == ["Last part"] * 3)
+
+    with client.get("/files/resumed", stream=True) as broken:
+        part = broken.raw.read(MIB)
+    assert part + user.basic(node=1).get("/files/resumed", headers={"range": f"bytes={MIB}-"}).content == DATA
+    assert [call["virtual_path"] for call in fetched.await_calls(1)] == ["/resumed"]
+
+    ok(client.get("/files/resumed", headers={"range": "bytes=-1"}))
+    soon(lambda: len(results(user)) == 6)
+    ok(client.get("/files/looked"))
+    assert [call["virtual_path"] for call in fetched.await_calls(2)] == ["/resumed", "/looked"]
+    assert results(user)[-1] == "Sent"
+
+
+def test_a_scripts_tokens_end_no_browsers_login(user):
+    browser, client = user.browser(), user.basic()
+    tokens = [ok(client.get("/api/v2/user/token")).json()["access_token"] for _ in range(65)]
+
+    assert "/login" not in browser.get("/account").url
+    answers = [Client(user.cluster).get("/files/", headers={"authorization": f"Bearer {it}"}) for it in tokens[:2]]
+    assert [it.status_code for it in answers] == [401, 200]
+
+
+def test_a_right_password_without_its_code_earns_no_ban(user, nginx):
+    user.cluster.cli("user", "totp", user.name)
+
+    def refusal(password):
+        with nginx.send("GET /files/", user, "127.0.0.14", password) as line:
+            answer = response_of(line)
+            return answer.status, answer.headers["flotilla-error"]
+
+    right = {refusal(PASSWORD) for _ in range(5)}
+    assert right == {refusal("wrong")} and refusal(PASSWORD)[0] == 403

@@ -1,0 +1,215 @@
+"""Tests the work on many files at once: ZIP archives, moves, removals and the order of a folder."""
+
+import html
+import io
+import os
+import re
+import zipfile
+from base64 import urlsafe_b64encode
+from pathlib import Path
+
+import pytest
+import requests
+from cluster import MIB
+from portal import cluster, hook, user, user_with  # noqa: F401
+from portal_cluster import hidden_fields
+from processes import run, soon
+from servers import ok
+
+# ruff: noqa: F811
+FILES = {"in/a.csv": b"a", "in/ü b.csv": b"", "in/tree/c": os.urandom(MIB), "in/tree/deep/d": b"d", "other": b"o"}
+
+
+def fill(user):
+    for name, content in FILES.items():
+        (user.home / name).parent.mkdir(parents=True, exist_ok=True)
+        (user.home / name).write_bytes(content)
+    return user.browser()
+
+
+def stored(user):
+    return {str(file.relative_to(user.home)) for file in user.home.rglob("*") if file.is_file()}
+
+
+def select(browser, action, *names):
+    entries = [urlsafe_b64encode(name.encode()).decode().rstrip("=") for name in names]
+    return browser.submit("/browse/in", "/browse/in?do=selected", entry=entries, **{"with": action})
+
+
+def confirm(browser, question, **fields):
+    return browser.post("/browse/in?do=selected", data=[*hidden_fields(question.text), *fields.items()])
+
+
+def unpack(answer):
+    with zipfile.ZipFile(io.BytesIO(ok(answer).content)) as archive:
+        return {name: archive.read(name) for name in archive.namelist()}
+
+
+def downloads(user):
+    user.await_logout()
+    events = user.cluster.get(f"events?username={user.name}&kind=download")["events"]
+    return sorted((event["kind"], event["object_name"]) for event in events)
+
+
+def test_an_archive_holds_the_selection_and_each_file_is_in_the_history(user, tmp_path):
+    browser = fill(user)
+    answer = select(browser, "zip", "ü b.csv", "tree")
+
+    folders = {"tree/": b"", "tree/deep/": b""}
+    assert unpack(answer) == {"ü b.csv": b"", "tree/c": FILES["in/tree/c"], "tree/deep/d": b"d"} | folders
+    (tmp_path / "a.zip").write_bytes(answer.content)
+    assert "No errors" in run("unzip", "-t", tmp_path / "a.zip")
+
+    soon(lambda: len(user.events("kind=download")) == 3)
+    assert {event["kind"] for event in user.events("kind=download")} == {"download"}
+
+
+def test_a_script_gets_an_archive_by_both_routes(user):
+    fill(user)
+    script = user.script()
+
+    assert unpack(script.get("/files/in/tree/deep/?zip=true")) == {"d": b"d"}
+    assert unpack(script.get("/files/in/?zip=true&name=a.csv")) == {"a.csv": b"a"}
+    paths = ["/other", "in/tree/deep", "in/tree/deep/d"]
+    assert set(unpack(script.post("/api/v2/user/streamzip", json=paths))) == {
+        "other",
+        "in/tree/deep/",
+        "in/tree/deep/d",
+    }
+
+
+@pytest.mark.parametrize(
+    ("fields", "status"),
+    [
+        ({"permissions": {"/": ["*"], "/in/tree/deep": ["list"]}}, 403),
+        ({"permissions": {"/": ["*"], "/in/tree/deep": ["download"]}}, 403),
+        ({"filters": {"file_patterns": [{"path": "/", "denied_patterns": ["d"]}]}}, 403),
+        ({"name": "..\\..\\evil"}, 409),
+        ({"symlink": ".."}, 409),
+    ],
+)
+def test_an_archive_that_would_lack_a_file_is_refused_before_its_first_byte(user_with, fields, status):
+    user = user_with(**{key: value for key, value in fields.items() if key in ["permissions", "filters"]})
+    fill(user)
+    if "name" in fields:
+        (user.home / "in/tree/deep" / fields["name"]).write_text("x")
+    if "symlink" in fields:
+        (user.home / "in/tree/deep/up").symlink_to(fields["symlink"])
+
+    answer = user.basic().get("/files/in/?zip=true")
+    assert (answer.status_code, "/in/tree/deep" in answer.json()["error"]) == (status, True)
+
+
+def test_an_archive_leaves_hidden_names_out(user_with):
+    user = user_with(filters={"file_patterns": [{"path": "/", "denied_patterns": ["tree"], "deny_policy": 1}]})
+    fill(user)
+    assert set(unpack(user.basic().get("/files/in/?zip=true"))) == {"a.csv", "ü b.csv"}
+
+
+@pytest.mark.parametrize("fault", ["removal", "transfer quota", "client"])
+def test_a_broken_archive_does_not_open_and_no_file_of_it_counts_as_downloaded(user_with, fault):
+    user = user_with(**{"download_data_transfer": 20} if fault == "transfer quota" else {})
+    for name, content in [("a", b"a"), ("b", bytes(64 * MIB)), ("c", b"c")]:
+        (user.home / name).write_bytes(content)
+
+    received = io.BytesIO()
+    with user.basic().get("/files/?zip=true", stream=True) as answer:
+        if fault == "removal":
+            (user.home / "c").unlink()
+        if fault != "client":
+            with pytest.raises(requests.RequestException):
+                received.writelines(answer.iter_content(MIB))
+
+    assert not zipfile.is_zipfile(received)
+    soon(lambda: ("download_failed", "/a") in downloads(user))
+    assert "download" not in [kind for kind, _ in downloads(user)]
+
+
+def test_a_move_replaces_nothing_and_asks_again_about_the_rest(user):
+    browser = fill(user)
+    (user.home / "done").mkdir()
+    (user.home / "done/a.csv").write_text("older")
+
+    question = select(browser, "move", "a.csv", "tree")
+    assert '<option value="/done">' in question.text
+    assert confirm(browser, question, to="/none").status_code == 404
+
+    rest = confirm(browser, question, to="/done")
+    assert rest.status_code == 409 and "1 moved, 1 not moved. /in/a.csv: already exists" in rest.text
+    assert "Moved to /: 1 item." in confirm(browser, rest, to="/").text
+    assert stored(user) == {"a.csv", "done/a.csv", "done/tree/c", "done/tree/deep/d", "in/ü b.csv", "other"}
+
+
+def test_a_removal_takes_only_what_its_question_has_counted(user):
+    browser = fill(user)
+    (user.home / "in/tree/up").symlink_to("../..")
+    assert user.basic().delete("/files/in/tree/").status_code == 409
+
+    question = select(browser, "remove", "a.csv", "tree")
+    assert "4 files and 2 folders" in question.text
+    (user.home / "in/tree/new").write_text("new")
+    again = confirm(browser, question)
+    assert again.status_code == 409 and (user.home / "in/a.csv").exists()
+
+    assert "Removed: 5 files and 2 folders." in confirm(browser, again).text
+    assert stored(user) == {"in/ü b.csv", "other"}
+    soon(lambda: len(user.events("kind=delete")) == 5)
+
+
+@pytest.mark.parametrize("obstacle", ["permission", "mount"])
+def test_a_removal_that_a_rule_would_stop_removes_nothing(user_with, cluster, obstacle):
+    if obstacle == "mount":
+        cluster.cli("folder", "add", "portal-shared", "--mapped-path", cluster.files.folder / "portal-shared")
+        user = user_with(virtual_folders=[{"name": "portal-shared", "virtual_path": "/in/tree/shared"}])
+    else:
+        user = user_with(permissions={"/": ["*"], "/in/tree/deep": ["list"]})
+
+    assert select(fill(user), "remove", "a.csv", "tree").status_code == 403
+    assert stored(user) == set(FILES)
+
+
+@pytest.mark.parametrize("order", ["asc", "desc"])
+@pytest.mark.parametrize("column", ["name", "size", "date"])
+def test_the_pages_of_a_sorted_folder_hold_each_file_once(user, column, order):
+    files = [{"name": f"f{number:03}", "size": number * 7 % 5, "date": 1e9 + number * 3 % 11} for number in range(450)]
+    for file in files:
+        (user.home / file["name"]).write_bytes(bytes(file["size"]))
+        os.utime(user.home / file["name"], (file["date"],) * 2)
+
+    browser, seen, queries = user.browser(), [], [f"?sort={column}&order={order}"]
+    while queries:
+        page = browser.get("/browse/" + html.unescape(queries[0])).text
+        seen += re.findall(r'href="/files/(f\d+)"', page)
+        queries = re.findall(r'href="([^"]*)">Next page', page)
+
+    files.sort(key=lambda file: (file[column], file["name"]), reverse=order == "desc")
+    assert seen == [file["name"] for file in files]
+
+
+def anonymous_memory(pid):
+    return int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) << 10
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize(("count", "size"), [(10_000, 1_000), (2, 5 << 30)])
+def test_a_large_archive_needs_little_memory_and_opens(user, tmp_path, count, size):
+    for number in range(count):
+        with (user.home / f"report-{number:05}.csv").open("wb") as file:
+            file.truncate(size)
+    client, pid, zeros = user.basic(), user.cluster.pids[0], bytes(MIB)
+    ok(client.head("/files/report-00000.csv"))
+
+    before = peak = anonymous_memory(pid)
+    with client.get("/files/?zip=true", stream=True) as answer, (tmp_path / "a.zip").open("wb") as file:
+        for chunk in answer.iter_content(64 << 10):
+            peak = max(peak, anonymous_memory(pid))
+            # Holes keep the copy small.
+            file.seek(len(chunk), os.SEEK_CUR) if zeros.startswith(chunk) else file.write(chunk)
+
+    print(f"\n{count} files of {size} bytes took {(peak - before) / MIB:.1f} MiB")
+    assert peak - before < 50 * MIB
+    assert "No errors" in run("unzip", "-tq", tmp_path / "a.zip")
+    with zipfile.ZipFile(tmp_path / "a.zip") as archive:
+        assert archive.testzip() is None and [file.file_size for file in archive.infolist()] == [size] * count
+    (tmp_path / "a.zip").unlink()

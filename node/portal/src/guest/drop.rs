@@ -1,0 +1,102 @@
+//! Takes a guest's files and folders, through a link that asks for them.
+
+use axum::response::IntoResponse;
+use flotilla_model::Permission;
+use flotilla_model::command::PortalStep;
+use flotilla_session::login::portal::digest_of;
+use flotilla_session::rules::guest::dropped_name;
+use flotilla_session::{FileError, Session, VPath};
+use http::StatusCode;
+
+use super::{Use, Visit, for_guest};
+use crate::failure::{Failure, Outcome, require};
+use crate::transfer::form;
+use crate::transfer::upload::Upload;
+use crate::{folders, pages};
+
+impl Visit<'_> {
+    /// `sent` is the guest's own path for the file or the folder.
+    pub(super) async fn serve_drop(&self, sent: &VPath, is_folder: bool) -> Outcome {
+        let call = self.call;
+        let is_flat = !is_folder && sent.parent().is_root();
+        require(is_flat || self.guest.link.spec.options.has_subfolders, "this link takes files, but no folders")?;
+
+        match call.method() {
+            "PUT" if is_folder => self.take_folder(sent).await,
+            "PUT" => {
+                let (upload, spent) = self.dropping(Upload::of(call, sent)?)?;
+                let turn = self.enter().await?;
+
+                if !is_flat {
+                    folders::make_with_parents(turn.session(), &upload.path.parent(), Some(self)).await?;
+                }
+                upload.store_body(call, &turn, Some(spent)).await
+            }
+            "HEAD" => self.dropping(Upload::planned(call, sent)?)?.0.plan(self.enter().await?.session()).await,
+            _ => Err(Failure::forbidden("this link does not allow that")),
+        }
+    }
+
+    async fn take_folder(&self, sent: &VPath) -> Outcome {
+        let accepts_existing = folders::read_request(self.call)?;
+        let path = self.stored_path(sent);
+        let turn = self.enter().await?;
+
+        if !accepts_existing && turn.session().takes_files(&path.absolute()).await {
+            return Err(Failure::new(StatusCode::PRECONDITION_FAILED, "the name exists"));
+        }
+        folders::make_with_parents(turn.session(), &path, Some(self)).await?;
+        Ok(StatusCode::CREATED.into_response())
+    }
+
+    /// Must succeed before a folder is made.
+    pub async fn spend_folder(&self, session: &Session, folder: &VPath) -> Outcome<()> {
+        // A name that the rules refuse must not use up the link.
+        if let Err(refusal @ FileError::NotAllowed(_)) =
+            session.check_use(&folder.absolute(), Permission::CreateDirs).await
+        {
+            return Err(refusal.into());
+        }
+
+        match self.submit(PortalStep::SpendFolder(self.guest.link.id())).await {
+            Err(failure) if failure.status == StatusCode::BAD_REQUEST => {
+                Err(Failure::forbidden("this link takes no more folders"))
+            }
+            spent => spent,
+        }
+    }
+
+    /// Returns the place of a guest's file. Its first name gets this visit's mark.
+    fn stored_path(&self, sent: &VPath) -> VPath {
+        let mut names = sent.as_bytes().splitn(2, |byte| *byte == b'/');
+        let first = dropped_name(names.next().unwrap_or_default(), &digest_of(self.id.as_bytes()));
+        self.path.join(&first).join(names.next().unwrap_or_default())
+    }
+
+    fn dropping(&self, mut upload: Upload) -> Outcome<(Upload, Use<'_>)> {
+        upload.path = self.stored_path(&upload.path);
+        upload.is_exclusive = true;
+
+        let spent = self.use_for(&upload.path, &upload.identity())?;
+        Ok((upload, spent))
+    }
+
+    pub(super) async fn take_form(&self) -> Outcome {
+        self.call.check_origin()?;
+        let turn = self.enter().await?;
+        let mut files = form::Files::of(self.call)?;
+
+        let mut stored = Vec::new();
+        let all = async {
+            while let Some(file) = files.next().await? {
+                let upload = Upload::in_form(self.call, VPath::root().join(&file.name), file.digests)?;
+                let (upload, spent) = self.dropping(upload)?;
+                stored.push((file.name, upload.store(&turn, Some(spent), file.content).await?));
+            }
+            files.count()
+        };
+
+        all.await.map_err(|failure| pages::after_files(for_guest(failure), stored.len()))?;
+        pages::guest::show(self, &VPath::root(), &stored).await
+    }
+}

@@ -1,0 +1,142 @@
+//! Spends a link's uses for a guest's transfers, and gives them back (protocol rule 24.10).
+
+use std::sync::Arc;
+
+use flotilla_model::command::PortalStep;
+use flotilla_model::{Link, SecretDigest};
+use flotilla_session::VPath;
+use flotilla_session::login::portal::digest_of;
+use http::StatusCode;
+
+use super::{Visit, busy, ended, refused};
+use crate::failure::{Failure, Outcome};
+use crate::sessions::Turn;
+use crate::transfer::download::Download;
+
+/// The bytes at the start of a transfer's name that stand for its holder. As many again stand for its path.
+const PART_BYTES: usize = 4;
+
+/// Who may go on with a transfer.
+#[derive(Clone)]
+pub(super) struct TransferHolder(String);
+
+/// The use of a link that one upload spends.
+pub(crate) struct Use<'a> {
+    visit: &'a Visit<'a>,
+    transfer: SecretDigest,
+}
+
+impl TransferHolder {
+    /// Names a transfer such that its holder and its path can be recognised.
+    fn transfer(&self, path: &VPath, content: &[u8]) -> SecretDigest {
+        let holder = self.0.as_bytes();
+        let mut name = digest_of(&[holder, path.as_bytes(), content].join(&0));
+
+        name[..PART_BYTES].copy_from_slice(&digest_of(holder)[..PART_BYTES]);
+        name[PART_BYTES..2 * PART_BYTES].copy_from_slice(&digest_of(&[holder, path.as_bytes()].join(&0))[..PART_BYTES]);
+        name
+    }
+
+    pub fn has_any(&self, link: &Link) -> bool {
+        self.has_like(link, &VPath::root(), PART_BYTES)
+    }
+
+    pub fn has_file(&self, link: &Link, path: &VPath) -> bool {
+        self.has_like(link, path, 2 * PART_BYTES)
+    }
+
+    fn has_like(&self, link: &Link, path: &VPath, bytes: usize) -> bool {
+        let sample = self.transfer(path, b"");
+        link.transfers().iter().any(|transfer| transfer[..bytes] == sample[..bytes])
+    }
+}
+
+impl Visit<'_> {
+    pub(super) fn holder(&self) -> TransferHolder {
+        TransferHolder(format!("visit {}", self.id))
+    }
+
+    /// Returns the holder of the broken downloads of clients that keep no cookies.
+    pub(super) fn address_holder(&self) -> TransferHolder {
+        TransferHolder(format!("address {}", self.call.connection.remote().ip()))
+    }
+
+    /// Returns the answer of a link that has no use left.
+    pub(super) fn spent(&self) -> Failure {
+        if self.guest.link.has_running_upload() && self.call.core().has_guided_portal() { busy() } else { ended() }
+    }
+
+    pub(super) async fn submit(&self, step: PortalStep) -> Outcome<()> {
+        self.call.core().submit_for_guest(&self.call.connection, &self.guest, step).await.map_err(refused)
+    }
+
+    /// Names the upload of this content by this visit. Fails if it surely gets no use.
+    pub(super) fn use_for(&self, path: &VPath, content: &[u8]) -> Outcome<Use<'_>> {
+        let transfer = self.holder().transfer(path, content);
+        if self.guest.link.admits(&transfer) { Ok(Use { visit: self, transfer }) } else { Err(self.spent()) }
+    }
+
+    /// Fails if the download of this version surely gets no use.
+    pub(super) fn check_download(&self, path: &VPath, version: &str) -> Outcome<()> {
+        let admits = |holder: TransferHolder| self.guest.link.admits(&holder.transfer(path, version.as_bytes()));
+        if admits(self.holder()) || admits(self.address_holder()) { Ok(()) } else { Err(ended()) }
+    }
+
+    /// Must succeed before the first byte is sent.
+    ///
+    /// A client without a cookie cannot be recognised. So its broken download leaves the use to the next request for
+    /// that file from its address.
+    pub(super) async fn begin_download(&self, turn: &Turn, download: &Download, version: &str) -> Outcome<()> {
+        self.check_download(&download.path, version)?;
+        let link = self.guest.link.id();
+        let own = self.holder().transfer(&download.path, version.as_bytes());
+        let left = self.address_holder().transfer(&download.path, version.as_bytes());
+
+        let open = self.guest.link.transfers();
+        let may_take_over = open.contains(&left) && !open.contains(&own);
+        if !may_take_over || self.submit(PortalStep::PassUse { link, from: left, to: own }).await.is_err() {
+            self.submit(PortalStep::BeginTransfer { link, transfer: own }).await?;
+        }
+
+        if !self.is_known {
+            let core = Arc::clone(self.call.core());
+            let connection = Arc::clone(&self.call.connection);
+            let guest = self.guest.clone();
+
+            download.if_broken(turn, async move {
+                let _ =
+                    core.submit_for_guest(&connection, &guest, PortalStep::PassUse { link, from: own, to: left }).await;
+            });
+        }
+        Ok(())
+    }
+}
+
+impl Use<'_> {
+    /// Must succeed before the first byte is read.
+    pub async fn begin(&self) -> Outcome<()> {
+        self.visit.submit(PortalStep::BeginTransfer { link: self.visit.guest.link.id(), transfer: self.transfer }).await
+    }
+
+    /// Must succeed before the file is published.
+    pub async fn end(&self) -> Outcome<()> {
+        let end = PortalStep::EndTransfer { link: self.visit.guest.link.id(), transfer: self.transfer };
+
+        match self.visit.submit(end.clone()).await {
+            // The broken request before this one may have given the use back only now.
+            Err(failure) if failure.status == StatusCode::NOT_FOUND => {
+                self.begin().await?;
+                self.visit.submit(end).await
+            }
+            ended => ended,
+        }
+    }
+
+    /// Gives the use back. Call it only if the upload has surely stored nothing.
+    pub async fn give_back(&self, has_ended: bool) {
+        let transfer = (!has_ended).then_some(self.transfer);
+
+        // A use that stays spent opens nothing.
+        let _ = self.visit.submit(PortalStep::ReturnUse { link: self.visit.guest.link.id(), transfer }).await;
+    }
+}

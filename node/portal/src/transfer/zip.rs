@@ -1,0 +1,229 @@
+//! Streams several files as one ZIP archive (protocol rule 24.13).
+//!
+//! An archive opens only with its last bytes, which follow the last whole file. So a failure never looks like success,
+//! and no file counts as downloaded before then.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use axum::body::Body;
+use axum::response::IntoResponse;
+use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::DeflateEncoder;
+use flotilla_model::Permission;
+use flotilla_session::{FileKind, Files, OpenFile, OpenFlags, SentFile, Session, SetStat, VPath};
+use futures::StreamExt;
+use http::StatusCode;
+use parking_lot::Mutex;
+use rawzip::time::UtcDateTime;
+use rawzip::{CompressionMethod, DataDescriptorOutput, ZipArchiveWriter};
+use tokio::sync::mpsc;
+use tracing::Instrument;
+
+use super::download;
+use crate::call::Call;
+use crate::failure::{Failure, Outcome};
+use crate::path;
+use crate::sessions::Turn;
+use crate::tree::{Entry, Tree};
+
+/// The size from which the output is handed to the socket.
+const PIECE_BYTES: usize = 32 << 10;
+const REPORTS_AT_ONCE: usize = 16;
+/// The times that the format can hold: 1980 to 2099.
+const TIMES: (i64, i64) = (315_532_800, 4_102_444_799);
+const NOT_WHOLE: &str = "the archive that held the file was not sent whole";
+
+enum Piece {
+    Bytes(Bytes),
+    End,
+}
+
+/// The bytes that the archive has written, and that are not sent yet.
+#[derive(Clone, Default)]
+struct Pending(Arc<Mutex<Vec<u8>>>);
+
+struct Writer {
+    session: Arc<Session>,
+    pending: Pending,
+    pieces: mpsc::Sender<Piece>,
+    sent: Vec<Box<dyn SentFile>>,
+}
+
+/// Sends a tree. The names in the archive are relative to `base`.
+pub(crate) async fn send(call: &Call, turn: &Arc<Turn>, base: &VPath, mut tree: Tree) -> Outcome {
+    turn.take_slot().await?;
+    for entry in &mut tree.entries {
+        check(turn.session(), base, entry).await.map_err(|failure| Failure::at(&entry.path, failure))?;
+    }
+
+    let (pieces, received) = mpsc::channel(1);
+    let is_sent = Arc::new(AtomicBool::new(false));
+    let writing = write_all(Arc::clone(turn), base.clone(), tree, pieces, Arc::clone(&is_sent));
+    call.portal.shutdown.tasks.spawn(writing.in_current_span());
+
+    let stem = if base.is_root() { b"files" } else { base.name() };
+    let headers = [
+        ("content-type", "application/zip".to_owned()),
+        ("content-disposition", path::attachment(&[stem, b".zip"].concat())),
+    ];
+    Ok((headers, body(received, is_sent)).into_response())
+}
+
+/// Refuses beforehand what would break the archive, so that the client learns why.
+async fn check(session: &Session, base: &VPath, entry: &mut Entry) -> Outcome<()> {
+    name_in(base, entry)?;
+    if entry.kind == FileKind::Directory {
+        return Ok(());
+    }
+
+    let absolute = entry.path.absolute();
+    session.check_use(&absolute, Permission::Download).await?;
+    if entry.kind != FileKind::File && session.stat(&absolute).await?.kind != FileKind::File {
+        return Err(Failure::new(StatusCode::CONFLICT, "an archive cannot hold this, because it leads to no file"));
+    }
+    Ok(())
+}
+
+fn name_in<'a>(base: &VPath, entry: &'a Entry) -> Outcome<&'a str> {
+    let start = if base.is_root() { 0 } else { base.as_bytes().len() + 1 };
+    let name = str::from_utf8(&entry.path.as_bytes()[start..]).ok();
+
+    // Windows takes both for parts of a path, so such a name could leave the folder in which the archive is opened.
+    let has_drive = |name: &str| matches!(name.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
+    let name = name.filter(|name| !name.contains('\\') && !has_drive(name));
+
+    let why = "an archive cannot hold a name with a backslash or a drive letter, or one that is not UTF-8: rename it";
+    name.ok_or_else(|| Failure::new(StatusCode::CONFLICT, why))
+}
+
+/// Returns the response's body. It fails unless the writer has reached its end, and that resets the socket.
+fn body(received: mpsc::Receiver<Piece>, is_sent: Arc<AtomicBool>) -> Body {
+    let pieces =
+        futures::stream::try_unfold((received, is_sent), async |(mut received, is_sent)| match received.recv().await {
+            Some(Piece::Bytes(bytes)) => Ok(Some((bytes, (received, is_sent)))),
+            Some(Piece::End) => {
+                is_sent.store(true, Ordering::Release);
+                Ok(None)
+            }
+            None => Err(Failure::new(StatusCode::INTERNAL_SERVER_ERROR, "the archive is not whole")),
+        });
+    Body::from_stream(pieces)
+}
+
+async fn write_all(turn: Arc<Turn>, base: VPath, tree: Tree, pieces: mpsc::Sender<Piece>, is_sent: Arc<AtomicBool>) {
+    let session = Arc::clone(turn.session());
+    let mut writer = Writer { session, pending: Pending::default(), pieces, sent: Vec::new() };
+
+    if let Err(failure) = writer.write_tree(&base, tree).await {
+        tracing::info!(sender = "portal", reason = %failure, "an archive is broken off");
+    }
+
+    let sent = writer.sent;
+    turn.after_response(async move |is_delivered| {
+        let is_whole = is_delivered && is_sent.load(Ordering::Acquire);
+        let failure = (!is_whole).then_some(NOT_WHOLE);
+
+        let reports = sent.into_iter().map(|file| async move { file.report(failure).await });
+        futures::stream::iter(Vec::from_iter(reports)).buffered(REPORTS_AT_ONCE).count().await;
+    });
+}
+
+impl Writer {
+    async fn write_tree(&mut self, base: &VPath, tree: Tree) -> Outcome<()> {
+        let mut archive = ZipArchiveWriter::new(self.pending.clone());
+
+        for entry in tree.entries {
+            let name = name_in(base, &entry)?;
+            if entry.kind == FileKind::Directory {
+                let name = format!("{name}/");
+                let folder = archive.new_dir(&name).last_modified(time(entry.modified)).unix_permissions(0o040_755);
+                folder.create().map_err(unwritable)?;
+            } else {
+                let written = self.write_file(&mut archive, &entry.path, name).await;
+                written.map_err(|failure| Failure::at(&entry.path, failure))?;
+            }
+            self.send_pending(PIECE_BYTES).await?;
+        }
+
+        archive.finish().map_err(unwritable)?;
+        self.send_pending(1).await?;
+        self.send(Piece::End).await
+    }
+
+    async fn write_file(&mut self, archive: &mut ZipArchiveWriter<Pending>, path: &VPath, name: &str) -> Outcome<()> {
+        let flags = OpenFlags { read: true, ..OpenFlags::default() };
+        let file = self.session.open(&path.absolute(), flags, SetStat::default()).await?;
+
+        let mut copied = self.copy(archive, &*file, name).await;
+        if copied.is_ok() {
+            match file.close_unreported().await {
+                Some(sent) => self.sent.push(sent),
+                None => copied = Err(Failure::new(StatusCode::CONFLICT, "the file is being uploaded")),
+            }
+        }
+
+        if let Err(failure) = &copied {
+            file.note_interruption(&failure.text);
+            file.abandon().await;
+        }
+        copied
+    }
+
+    async fn copy(&self, archive: &mut ZipArchiveWriter<Pending>, file: &dyn OpenFile, name: &str) -> Outcome<()> {
+        let stat = file.stat().await?;
+        let header = archive.new_file(name).last_modified(time(stat.mtime.0)).unix_permissions(0o100_644);
+
+        // Java's streaming reader takes an entry of unknown size only in this format. Compressing would slow the node.
+        let (entry, _) = header.compression_method(CompressionMethod::DEFLATE).start().map_err(unwritable)?;
+        let mut content = DeflateEncoder::new(entry, Compression::none());
+        let mut checksum = crc32fast::Hasher::new();
+
+        let mut rest = 0..stat.size;
+        while !rest.is_empty() {
+            let chunk = download::read(file, &rest).await?;
+            rest.start += chunk.len() as u64;
+
+            checksum.update(&chunk);
+            content.write_all(&chunk).map_err(unwritable)?;
+            self.send_pending(PIECE_BYTES).await?;
+        }
+
+        let entry = content.finish().map_err(unwritable)?;
+        entry.finish(DataDescriptorOutput::new(checksum.finalize(), stat.size)).map_err(unwritable)?;
+        Ok(())
+    }
+
+    async fn send_pending(&self, least: usize) -> Outcome<()> {
+        if self.pending.0.lock().len() < least {
+            return Ok(());
+        }
+
+        let bytes = std::mem::take(&mut *self.pending.0.lock());
+        self.send(Piece::Bytes(bytes.into())).await
+    }
+
+    async fn send(&self, piece: Piece) -> Outcome<()> {
+        self.pieces.send(piece).await.map_err(|_| Failure::invalid("the client has left"))
+    }
+}
+
+impl Write for Pending {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn time(seconds: i64) -> UtcDateTime {
+    UtcDateTime::from_unix(seconds.clamp(TIMES.0, TIMES.1))
+}
+
+fn unwritable(error: impl ToString) -> Failure {
+    Failure::new(StatusCode::INTERNAL_SERVER_ERROR, error)
+}

@@ -1,0 +1,130 @@
+//! Opens, cancels and finishes a user's setup (protocol rule 24.11).
+
+use super::{changed, cut_sessions, end_all_tickets, enrol, require, revoked, set_password};
+use crate::apply::{Scope, validate};
+use crate::command::{LoginEvent, NewTotp, OpenSession};
+use crate::event::EventKind;
+use crate::{
+    HTTP, PortalRight, Refusal, Reply, SecretDigest, Session, Setup, State, StoredProtocol, TotpOwner, User, Username,
+    WallTime,
+};
+
+const HOUR_MS: u64 = 3_600_000;
+
+pub(super) fn open(scope: &mut Scope<'_>, user: &User, needs_password: bool, needs_codes: bool, hours: u32) -> Reply {
+    if !(1..=Setup::MAX_HOURS).contains(&hours) {
+        return Err(validate::invalid("hours", format_args!("a setup lasts from 1 to {} hours", Setup::MAX_HOURS)));
+    }
+    check_possible(scope.state, user, needs_password, needs_codes)?;
+
+    let username = user.username.clone();
+    let expires = WallTime(scope.wall.0.saturating_add(u64::from(hours) * HOUR_MS));
+    let event = scope.state.last_event_number();
+    let setup =
+        Setup { username: username.clone(), needs_password, needs_codes, opened_at: scope.wall, expires, event };
+    scope.put(setup.clone());
+    scope.event(EventKind::Login(LoginEvent::SetupOpened { username, needs_password, needs_codes, expires }));
+
+    end_all_tickets(scope, &user.username);
+    let is_stopped = |row: &Session| stops(&setup, &row.protocol, &row.method);
+    Ok(revoked(cut_sessions(scope, user, is_stopped), scope))
+}
+
+/// Refuses a demand that the user could not meet.
+fn check_possible(state: &State, user: &User, needs_password: bool, needs_codes: bool) -> Result<(), Refusal> {
+    let is_enrolled = state.totp(&TotpOwner::User(user.username.clone())).is_some();
+    let is_in_directory = !user.rules.checked_by.is_empty();
+
+    if !needs_password && !needs_codes {
+        return Err(validate::invalid("setup", "ask for a new password, for codes, or for both"));
+    }
+    if user.password_hash.is_none() && !is_in_directory {
+        return Err(validate::invalid("setup", "the user needs a first password to log in with"));
+    }
+
+    if needs_password {
+        if is_in_directory {
+            return Err(validate::invalid("password", "a directory holds this user's password"));
+        }
+        require(user, PortalRight::Password)?;
+    }
+
+    if needs_codes {
+        if is_enrolled {
+            return Err(validate::invalid("codes", "the user has a secret already: remove that first"));
+        }
+        require(user, PortalRight::Codes)?;
+    } else if !is_enrolled && state.needs_code(user, HTTP) {
+        return Err(validate::invalid("codes", "a rule demands codes and the user has no secret, so ask for them too"));
+    }
+    Ok(())
+}
+
+pub(super) fn cancel(scope: &mut Scope<'_>, user: &User) -> Reply {
+    if scope.state.setup(&user.username).is_none() {
+        return Err(Refusal::NameNotFound { name: format!("the setup of {}", user.username) });
+    }
+
+    end(scope, &user.username, false);
+    Ok(revoked(Vec::new(), scope))
+}
+
+/// Stores exactly the credentials that the setup demands, and ends it.
+pub(super) fn finish(
+    scope: &mut Scope<'_>,
+    user: &User,
+    ticket: &SecretDigest,
+    password_hash: Option<&String>,
+    totp: Option<&NewTotp>,
+) -> Reply {
+    scope.state.ticket(user, ticket, scope.wall).ok_or_else(|| changed(user))?;
+    let setup = scope.state.open_setup(&user.username, scope.wall).ok_or_else(|| changed(user))?;
+    if (setup.needs_password, setup.needs_codes) != (password_hash.is_some(), totp.is_some()) {
+        return Err(changed(user));
+    }
+    check_possible(scope.state, user, setup.needs_password, setup.needs_codes)?;
+    if let Some(totp) = totp {
+        totp.check_bounds()?;
+    }
+
+    if let Some(hash) = password_hash {
+        set_password(scope, user, hash.clone())?;
+    }
+    end(scope, &user.username, true);
+
+    if let Some(totp) = totp {
+        let user = scope.get::<User>(&user.username).expect("the user was there a moment ago");
+        return enrol(scope, &user, totp.clone());
+    }
+    Ok(revoked(scope.state.nodes_with_cuts(&user.username), scope))
+}
+
+/// A ticket from the time of a setup has proven less than others, so it ends with the setup.
+fn end(scope: &mut Scope<'_>, username: &Username, is_finished: bool) {
+    scope.remove::<Setup>(username);
+    end_all_tickets(scope, username);
+    scope.event(EventKind::Login(LoginEvent::SetupEnded { username: username.clone(), is_finished }));
+}
+
+/// Withdraws the demand for codes from a user who gets a secret from elsewhere. A password alone must not replace it.
+pub(in crate::apply) fn user_enrolled(scope: &mut Scope<'_>, username: &Username) {
+    let Some(setup) = scope.get::<Setup>(username).filter(|setup| setup.needs_codes) else { return };
+
+    if setup.needs_password {
+        scope.put(Setup { needs_codes: false, ..Setup::clone(&setup) });
+    } else {
+        scope.remove::<Setup>(username);
+    }
+    end_all_tickets(scope, username);
+}
+
+pub(super) fn admits(state: &State, open: &OpenSession) -> bool {
+    state.setup(&open.username).is_none_or(|setup| !stops(setup, &open.protocol, &open.method))
+}
+
+/// Returns whether a setup stops a session with this stored protocol and method.
+fn stops(setup: &Setup, protocol: &str, method: &str) -> bool {
+    let steps = method.split_once(':').map_or(method, |(steps, _)| steps);
+    let has_password = steps.split('+').any(|step| matches!(step, "password" | "keyboard-interactive"));
+    has_password && setup.stops_password(StoredProtocol::parse(protocol).name == HTTP)
+}

@@ -1,0 +1,81 @@
+//! Spends the uses of links, and gives them back (protocol rule 24.10).
+
+use super::links::{owned, unknown};
+use crate::apply::{Scope, validate};
+use crate::{CommandOutput, Link, LinkId, LinkKind, Reply, SecretDigest, User};
+
+pub(super) fn begin_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    if !link.admits(transfer) || scope.state.link_obstacle(&link, scope.wall).is_some() {
+        return Err(unknown(id));
+    }
+    if !link.transfers.contains(transfer) {
+        link.uses = link.uses.saturating_add(1);
+        link.transfers.drain(..(link.transfers.len() + 1).saturating_sub(Link::MAX_TRANSFERS));
+        link.transfers.push(*transfer);
+        scope.put(link);
+    }
+    Ok(CommandOutput::Nothing)
+}
+
+pub(super) fn end_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    link.transfers.remove(link.transfers.iter().position(|open| open == transfer).ok_or_else(|| unknown(id))?);
+    scope.put(link);
+    Ok(CommandOutput::Nothing)
+}
+
+/// Gives back the use of an upload that has stored nothing. `transfer` is `None` if the upload has ended its transfer.
+pub(super) fn return_use(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: Option<&SecretDigest>) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    if link.spec.kind != LinkKind::Drop {
+        return Err(validate::invalid("link", "only an upload gives its use back"));
+    }
+
+    if let Some(transfer) = transfer {
+        let at = link.transfers.iter().position(|open| open == transfer).ok_or_else(|| unknown(id))?;
+        link.transfers.remove(at);
+    }
+    link.uses = link.uses.saturating_sub(1);
+    scope.put(link);
+    Ok(CommandOutput::Nothing)
+}
+
+/// Lets another transfer go on with the use that `from` has spent.
+pub(super) fn pass_use(
+    scope: &mut Scope<'_>,
+    user: &User,
+    id: LinkId,
+    from: &SecretDigest,
+    to: &SecretDigest,
+) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    if scope.state.link_obstacle(&link, scope.wall).is_some() {
+        return Err(unknown(id));
+    }
+
+    let held = link.transfers.iter_mut().find(|open| *open == from).ok_or_else(|| unknown(id))?;
+    *held = *to;
+    scope.put(link);
+    Ok(CommandOutput::Nothing)
+}
+
+pub(super) fn spend_folder(scope: &mut Scope<'_>, user: &User, id: LinkId) -> Reply {
+    let mut link = owned(scope, user, id)?;
+    if link.spec.options.folders_left == 0 {
+        return Err(validate::invalid("link", "it takes no more folders"));
+    }
+
+    link.spec.options.folders_left -= 1;
+    scope.put(link);
+    Ok(CommandOutput::Nothing)
+}
+
+/// Gives back the uses of uploads whose nodes have died. Call it before a guest's session is stored.
+pub(in crate::apply) fn guest_arrives(scope: &mut Scope<'_>, id: LinkId) {
+    let Some(stored) = scope.get::<Link>(&id) else { return };
+    let settled = scope.state.settled_link(&stored);
+    if settled.uses != stored.uses {
+        scope.put(Link::clone(&settled));
+    }
+}
