@@ -118,6 +118,25 @@ def receipts(account, stack):
     return lambda: client.get("/receipts.csv").ok
 
 
+def archive(account, stack):
+    """An archive is not compressed, so it shows the file's content."""
+    client = with_token(account, stack)
+
+    def is_open():
+        try:
+            return CONTENT in client.post("/api/v2/user/streamzip", json=["/share"]).text
+        except OSError:  # A cut resets the socket.
+            return CONTENT in client.get("/files/share/?zip=true").text
+
+    return is_open
+
+
+def scripts_link(account, stack):
+    share = {"scope": 1, "paths": ["/share"], "subfolders": True}
+    made = ok(with_token(account, stack).post("/api/v2/user/shares", json=share)).json()
+    return gets(stack.enter_context(Client(account.node)), made["url"].removeprefix(account.node.url()) + "/file")
+
+
 def link(account, stack):
     owner = logged_in(account, stack)
     path = owner.share("/share", "folder", max_uses="")
@@ -173,6 +192,7 @@ FILE = ["group", "mount", "permission", "pattern"]
 SSH = [*ACCOUNT, *FILE, "ssh"]
 FTP = [*ACCOUNT, *FILE, "ftp", "password", "method"]
 PORTAL = [*ACCOUNT, "http", "portal", "password", "method"]
+LINK = [*ACCOUNT, *FILE, "http", "portal", "sharing"]
 WAYS = {
     "sftp by password": Way(LOGIN, [*SSH, "password", "method"], partial(openssh, "sftp", "password")),
     "sftp by key": Way(LOGIN, [*SSH, "key"], partial(openssh, "sftp", "key")),
@@ -186,7 +206,9 @@ WAYS = {
     "token": Way(TICKET, PORTAL + FILE, lambda *both: gets(with_token(*both))),
     "browser": Way(TICKET, PORTAL + FILE, lambda *both: gets(logged_in(*both))),
     "receipts": Way(TICKET, PORTAL, receipts),
-    "link": Way("a link", [*ACCOUNT, *FILE, "http", "portal", "sharing"], link),
+    "archive": Way(TICKET, PORTAL + FILE, archive),
+    "link": Way("a link", LINK, link),
+    "script's link": Way("a link", LINK, scripts_link),
     "session by password": Way(SESSION, [*SSH, "password", "method"], partial(sftp_session, "password")),
     "session by key": Way(SESSION, [*SSH, "key"], partial(sftp_session, "key")),
     "ftp session": Way(SESSION, FTP, ftp_session),

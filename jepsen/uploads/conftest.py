@@ -1,12 +1,15 @@
 """Shared fixtures: the nodes, S3 and the reference."""
 
 import pytest
-from stores.conftest import cluster, s3  # noqa: F401
+from stores.conftest import s3, shared  # noqa: F401
 
 # isort: split
 from judge import judge
+from portal_cluster import PortalCluster
 from reference import Reference
 from runner import run_all
+
+cluster = shared(PortalCluster)
 
 
 @pytest.fixture(scope="session")

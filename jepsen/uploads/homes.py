@@ -38,7 +38,7 @@ class Home:
             else:
                 record = cluster.record(home_dir=str(self.folder), **quota)
             self.users[user] = record["username"]
-            self.create("users", record["username"], record)
+            self.create("users", record["username"], record | {"filters": {"portal": ["files"]}})
 
     def create(self, kind: str, name: str, record: dict[str, Any]) -> None:
         ok(self.cluster.rest("POST", kind, record))

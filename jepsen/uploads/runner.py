@@ -14,10 +14,12 @@ import paramiko
 import requests
 from ftp_wire import FtpWire
 from homes import Home
+from portal_cluster import Browser
+from portal_wire import PortalWire
 from processes import soon
 from servers import ok
 from sftp_wire import SftpWire
-from steps import KILLED_NODE, NEXT, NODES, Answer, Case, Event, Step, is_ftp, user_of
+from steps import KILLED_NODE, NEXT, NODES, PORTAL, Answer, Case, Event, Step, is_ftp, user_of
 
 # A node keeps an upload that has run for a second. No verdict depends on whether it did.
 PAUSE_SECONDS = 1.4
@@ -46,13 +48,20 @@ class Session:
     def __init__(self, home: Home, label: str) -> None:
         self.sizes: dict[str, int] = {}
         self.handles: dict[str, Handle] = {}
-        self.wire: FtpWire | SftpWire
+        self.wire: FtpWire | PortalWire | SftpWire
         self.cut: Callable[[], None]
         cluster, node, user = home.cluster, NODES[label], home.users[user_of(label)]
 
         if is_ftp(label):
             self.wire = FtpWire(cluster.listeners[node]["required"].log_in(user), home.root)
             self.cut = self.wire.cut
+            return
+
+        if label == PORTAL:
+            browser = Browser(cluster, node)
+            ok(browser.log_in(user))
+            self.wire = PortalWire(browser, home.root)
+            self.cut = browser.close
             return
 
         line = socket.create_connection(("127.0.0.1", cluster.ports[node]))
@@ -150,7 +159,7 @@ class Run:
 
         for session in victims:
             session.cut()
-        soon(lambda: self.count_sessions() <= len(self.sessions))
+        soon(lambda: self.count_sessions() <= len(self.sessions.keys() - {PORTAL}))
 
         parts = self.parts(user)
         self.events.append(Event(step, Answer(), self.home.stored(), parts, number, running))
@@ -164,7 +173,9 @@ class Run:
         self.events.append(Event(step, Answer(), self.home.stored(), number=number))
 
     def count_sessions(self) -> int:
-        return sum(one["username"] in self.home.users.values() for one in self.home.cluster.get("connections"))
+        """Leaves out the portal's sessions, which come and go with its requests."""
+        sessions = [one for one in self.home.cluster.get("connections") if one["protocol"] != "HTTP"]
+        return sum(one["username"] in self.home.users.values() for one in sessions)
 
     def parts(self, user: str) -> tuple[tuple[str, int], ...]:
         """Asks every node, so that none of them lags behind the cut."""

@@ -3,7 +3,7 @@
 import itertools
 import random
 
-from steps import Case, Step, is_ftp
+from steps import PORTAL, Case, Step, is_ftp
 
 # The requests of real clients. `+` stands for some writes in a row, and `0+` for such writes from offset 0.
 SFTP_WHOLE = {
@@ -58,7 +58,16 @@ class Generator:
             lines = self.interleave([lines, download])
         if self.chance(0.6):
             lines += self.retries()
+        if self.chance(0.4):
+            lines = self.interleave([lines, self.selections()])
         return Case(self.storage, quota_bytes, tuple(map(Step.parse, lines + ending)))
+
+    def selections(self) -> list[str]:
+        """The owner fetches the file in an archive, moves it to the other folder, or removes it."""
+        name = self.favourite
+        moved = {"a": "d/a", "d/c": "c"}[name]
+        requests = [f"get {name}", f"rename {name} {moved}", f"rename {moved} {name}", f"remove {name}"]
+        return [f"{PORTAL} {request}" for request in self.random.choices(requests, [4, 1, 1, 1], k=4)]
 
     def retries(self) -> list[str]:
         """An upload is cut just before its close. Its user resumes it, maybe beside other jobs."""

@@ -3,8 +3,9 @@
 import re
 from dataclasses import dataclass, field
 
-# A, B and C speak SFTP. F and G speak FTP. C belongs to another user on the same files.
-NODES = {"A": 1, "B": 2, "C": 0, "F": 1, "G": 2}
+# A, B and C speak SFTP. F and G speak FTP. P uses the portal. C belongs to another user on the same files.
+NODES = {"A": 1, "B": 2, "C": 0, "F": 1, "G": 2, "P": 2}
+PORTAL = "P"
 KILLED_NODE = 1
 STORAGES = ["folder", "mount", "vault", "s3"]
 
