@@ -169,7 +169,7 @@ def test_a_replacement_with_an_older_time_counts_as_changed(user):
     assert get(if_unmodified_since=known["last-modified"]) == get(if_match=known["etag"]) == (412, None)
     assert get(if_range=known["last-modified"]) == get(if_range=known["etag"]) == (200, b"two")
     assert get(if_unmodified_since="yesterday") == (400, None)
-    assert get(if_unmodified_since=formatdate(4e9, usegmt=True)) == (206, b"wo")
+    assert get(if_unmodified_since=formatdate(4e9, usegmt=True)) == (200, b"two")
     assert client.head("/files/a", headers={"if-match": known["etag"]}).status_code == 412
     assert client.get("/files/", headers={"if-match": known["etag"]}).status_code == 412
 
@@ -207,6 +207,7 @@ def test_a_digest_that_cannot_be_checked_is_refused(user):
     assert user.basic().put("/files/a", data=b"x", headers={"digest": "crc32c=AAAAAA=="}).status_code == 400
 
     body = b"1\r\nx\r\n0\r\ncontent-md5: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n"
+    assert user.basic().put("/files/a", data=iter([b"x"]), headers={"trailer": "Content-MD5"}).status_code == 400
     with user.raw("PUT /files/a", "transfer-encoding: chunked\r\n", body) as line:
         assert response_of(line).status == 400
     assert user.stored() == {}
@@ -225,6 +226,27 @@ def test_no_resume_joins_two_files(user, first, second, status):
 
     headers = {"upload-tag": second.encode(), "content-range": f"bytes {kept}-{len(other) - 1}/{len(other)}"}
     assert (client.put("/files/a", data=other[kept:], headers=headers).status_code, user.stored()) == (status, {})
+
+
+def test_a_part_that_is_announced_in_another_way_is_not_stored_as_the_file(user):
+    client = user.basic()
+    parts = [{"upload-offset": "2"}, {"upload-length": "4"}, {"range": "bytes=2-"}, {"upload-complete": "?0"}]
+
+    assert [client.put("/files/a", data=b"cd", headers=part).status_code for part in parts] == [400] * 4
+    assert (client.put("/files/a", data=iter([b"cd"]), headers=parts[1]).status_code, user.stored()) == (400, {})
+    ok(client.put("/files/a", data=b"abcd", headers={"upload-offset": "0", "upload-length": "4"}))
+
+
+@pytest.mark.parametrize("path", ["/files/a", "/files/?zip=true"])
+def test_a_download_breaks_if_another_program_rewrites_its_file(user, path):
+    (user.home / "a").write_bytes(bytes(32 << 20))
+    os.utime(user.home / "a", (1e9, 1e9))
+
+    with user.basic().get(path, stream=True) as answer, (user.home / "a").open("r+b", buffering=0) as file:
+        chunks = answer.iter_content(1 << 20)
+        next(chunks)
+        file.write(b"new")
+        pytest.raises(OSError, list, chunks)
 
 
 def test_parents_are_made_without_the_right_to_list(user_with):

@@ -291,7 +291,7 @@ def test_a_file_that_is_replaced_between_two_ranges_comes_whole(user):
 
 def test_large_heads_and_forms_are_refused(user):
     assert user.basic().get("/files/", headers={"x": "x" * 33_000}).status_code == 431
-    assert user.browser().post("/login", data={"username": "x" * 66_000}).status_code == 413
+    assert user.browser().post("/login", data={"username": "x" * 100_000}).status_code == 413
 
 
 def test_one_limit_holds_for_all_protocols_and_an_idle_session_gives_way(user_with):

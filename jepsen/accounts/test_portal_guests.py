@@ -49,6 +49,8 @@ def test_a_guest_sends_folders_only_where_the_link_takes_them(user):
 
 def test_a_link_takes_ten_folders_for_each_use(user):
     link, guest = user.browser().share("/", "drop", subfolders="yes", max_uses="1"), Client(user.cluster)
+    assert (guest.put(link + "/e/large", data=bytes(MIB + 1)).status_code, list(user.home.iterdir())) == (413, [])
+
     refusal = guest.put(link + "/d" * 11 + "/")
     assert (refusal.status_code, len(list(user.home.rglob("*")))) == (403, 10)
 
@@ -90,6 +92,7 @@ def test_a_folders_link_ends_with_that_folder(user, how):
 
     guest = Client(user.cluster)
     assert [guest.get(give).status_code, guest.put(take + "/a", data=b"x").status_code] == [404, 404]
+    assert Browser(user.cluster).get(take).status_code == 404
     assert owner.get("/links").text.count("its folder was removed") == 2
 
 
@@ -155,6 +158,29 @@ def test_a_guest_finishes_a_broken_download_with_the_last_use(user, has_cookies)
     assert Client(user.cluster).get(link + "/large").status_code == 404
 
 
+def test_a_guest_keeps_the_claim_of_a_cookie_that_came_with_the_broken_download(user):
+    (user.home / "large").write_bytes(LARGE)
+    link, guest = user.browser().share("/large", "file", max_uses="1"), Browser(user.cluster)
+    guest.get(link + "/large", stream=True).close()
+    soon(lambda: ok(Client(user.cluster).head(link + "/large")))
+
+    ok(guest.get(link))
+    assert guest.get(link + "/large", headers={"range": "bytes=-9"}).content == LARGE[-9:]
+    assert Client(user.cluster).get(link + "/large").status_code == 404
+
+
+def test_a_link_is_made_and_shown_by_what_its_guests_can_do(user):
+    (user.home / "real/sub").mkdir(parents=True)
+    (user.home / "current").symlink_to("real")
+    (user.home / "a").write_text("content")
+    share = {"scope": 1, "paths": ["/current/sub"]}
+    assert "follow no symlink" in user.script().post("/api/v2/user/shares", json=share).text
+
+    link = user.browser().share("/a", "file")
+    user.cluster.cli("user", "update", user.name, "--permission", "/=download")
+    assert f"{link}/a" in Browser(user.cluster).get(link).text
+
+
 def test_guests_keep_the_owners_addresses_until_an_admin_frees_new_links(user_with, cluster):
     user = user_with(filters={"allowed_ip": ["127.0.0.1/32"]})
     owner = user.browser()
@@ -191,8 +217,8 @@ def test_a_script_makes_lists_and_ends_links_and_an_admin_lists_all(user):
     share = {"name": "For <Ann>", "scope": 1, "paths": ["/a"], "max_tokens": 2}
 
     unserved = [{"scope": 3}, {"paths": ["/a", "/b"]}, {"allow_from": ["192.0.2.0/24"]}, {"expires_at": 4 * 10**12}]
-    refused = [script.post(route, json=share | more) for more in [*unserved, {"pasword": "x"}]]
-    assert ([it.status_code for it in refused], links(user)) == ([400] * 5, [])
+    refused = [script.post(route, json=share | more) for more in [*unserved, {"pasword": "x"}, {"paths": [""]}]]
+    assert ([it.status_code for it in refused], links(user)) == ([400] * 6, [])
 
     made = ok(script.post(route, json=share)).json()
     path = made["url"].removeprefix(user.cluster.url()) + "/a"

@@ -140,6 +140,34 @@ def test_a_look_at_the_last_bytes_fires_no_automation_but_a_resumed_download_doe
     assert results(user)[-1] == "Sent"
 
 
+def test_a_resume_fires_once_the_node_learns_of_the_break(user):
+    (user.home / "a").write_bytes(DATA)
+    fetched = Automation(user, "--call erp", on="download")
+
+    with user.basic().get("/files/a", stream=True) as silent:
+        silent.raw.read(MIB)
+        ok(user.basic(node=1).get("/files/a", headers={"range": f"bytes={MIB}-"}))
+        soon(lambda: results(user) == ["Last part"])
+
+    assert [(call["status"], call["file_size"]) for call in fetched.await_calls(1)] == [(1, len(DATA) - MIB)]
+
+
+@pytest.mark.long
+def test_after_a_nodes_death_a_resume_fires_and_a_look_does_not(user):
+    for name in ["looked", "resumed"]:
+        (user.home / name).write_bytes(DATA)
+    fetched = Automation(user, "--call erp", on="download")
+
+    with user.basic(node=1).get("/files/resumed", stream=True) as broken:
+        broken.raw.read(MIB)
+        user.cluster.restart(1)
+    for name, wanted in [("looked", "-65557"), ("resumed", f"{MIB}-")]:
+        ok(user.basic().get(f"/files/{name}", headers={"range": f"bytes={wanted}"}))
+
+    # The other call says that events may be missing.
+    assert [call["virtual_path"] for call in fetched.await_calls(2) if call.get("virtual_path")] == ["/resumed"]
+
+
 def test_a_scripts_tokens_end_no_browsers_login(user):
     browser, client = user.browser(), user.basic()
     tokens = [ok(client.get("/api/v2/user/token")).json()["access_token"] for _ in range(65)]

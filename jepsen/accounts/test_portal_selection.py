@@ -3,6 +3,7 @@
 import html
 import io
 import os
+import random
 import re
 import zipfile
 from base64 import urlsafe_b64encode
@@ -85,7 +86,9 @@ def test_a_script_gets_an_archive_by_both_routes(user):
         ({"permissions": {"/": ["*"], "/in/tree/deep": ["download"]}}, 403),
         ({"filters": {"file_patterns": [{"path": "/", "denied_patterns": ["d"]}]}}, 403),
         ({"name": "..\\..\\evil"}, 409),
+        ({"name": "ü: a"}, 409),
         ({"symlink": ".."}, 409),
+        ({"symlink": "../../../other", "permissions": {"/": ["list"], "/in": ["*"]}}, 403),
     ],
 )
 def test_an_archive_that_would_lack_a_file_is_refused_before_its_first_byte(user_with, fields, status):
@@ -100,15 +103,39 @@ def test_an_archive_that_would_lack_a_file_is_refused_before_its_first_byte(user
     assert (answer.status_code, "/in/tree/deep" in answer.json()["error"]) == (status, True)
 
 
+def test_an_archive_keeps_each_name_as_it_is_stored(user):
+    seeded = random.Random(os.environ.get("FLOTILLA_SEED", "1"))
+    files = {}
+    for number in range(100):
+        letters = ' .~%*"\na' + seeded.choice([":", "ü日"])
+        name = "/".join(f"{number}" + "".join(seeded.choices(letters, k=4)) for _ in range(seeded.randint(1, 2)))
+        files[name] = name.encode()
+        (user.home / name).parent.mkdir(exist_ok=True)
+        (user.home / name).write_text(name)
+
+    unpacked = unpack(user.basic().get("/files/", params={"zip": True}))
+    assert unpacked == files | {name.split("/")[0] + "/": b"" for name in files if "/" in name}
+
+
+def test_an_archive_beyond_the_transfer_quota_spends_nothing(user_with):
+    user = user_with(download_data_transfer=1)
+    for name in "ab":
+        (user.home / name).write_bytes(bytes(700_000))
+
+    client = user.basic()
+    assert client.get("/files/?zip=true").status_code == 507
+    assert client.head("/files/?zip&name=a").headers["content-type"] == "application/zip"
+    assert len(client.get("/files/a").content) == 700_000
+
+
 def test_an_archive_leaves_hidden_names_out(user_with):
     user = user_with(filters={"file_patterns": [{"path": "/", "denied_patterns": ["tree"], "deny_policy": 1}]})
     fill(user)
     assert set(unpack(user.basic().get("/files/in/?zip=true"))) == {"a.csv", "ü b.csv"}
 
 
-@pytest.mark.parametrize("fault", ["removal", "transfer quota", "client"])
-def test_a_broken_archive_does_not_open_and_no_file_of_it_counts_as_downloaded(user_with, fault):
-    user = user_with(**{"download_data_transfer": 20} if fault == "transfer quota" else {})
+@pytest.mark.parametrize("fault", ["removal", "client"])
+def test_a_broken_archive_does_not_open_and_no_file_of_it_counts_as_downloaded(user, fault):
     for name, content in [("a", b"a"), ("b", bytes(64 * MIB)), ("c", b"c")]:
         (user.home / name).write_bytes(content)
 
@@ -116,7 +143,6 @@ def test_a_broken_archive_does_not_open_and_no_file_of_it_counts_as_downloaded(u
     with user.basic().get("/files/?zip=true", stream=True) as answer:
         if fault == "removal":
             (user.home / "c").unlink()
-        if fault != "client":
             with pytest.raises(requests.RequestException):
                 received.writelines(answer.iter_content(MIB))
 
@@ -151,6 +177,10 @@ def test_a_removal_takes_only_what_its_question_has_counted(user):
     again = confirm(browser, question)
     assert again.status_code == 409 and (user.home / "in/a.csv").exists()
 
+    user.client().write("in/a.csv", b"b")
+    again = confirm(browser, again)
+    assert again.status_code == 409
+
     assert "Removed: 5 files and 2 folders." in confirm(browser, again).text
     assert stored(user) == {"in/ü b.csv", "other"}
     soon(lambda: len(user.events("kind=delete")) == 5)
@@ -166,6 +196,18 @@ def test_a_removal_that_a_rule_would_stop_removes_nothing(user_with, cluster, ob
 
     assert select(fill(user), "remove", "a.csv", "tree").status_code == 403
     assert stored(user) == set(FILES)
+
+
+def test_a_removal_goes_on_past_a_folder_with_a_hidden_file(user_with):
+    user = user_with(filters={"file_patterns": [{"path": "/", "denied_patterns": ["d"], "deny_policy": 1}]})
+    browser = fill(user)
+
+    assert "2 removed, 2 left. /in/tree/deep" in confirm(browser, select(browser, "remove", "a.csv", "tree")).text
+    assert stored(user) == {"in/tree/deep/d", "in/ü b.csv", "other"}
+
+
+def test_a_whole_page_of_the_longest_names_can_be_selected(user):
+    assert "Move 200 items" in select(fill(user), "move", *(f"{number:0255}" for number in range(200))).text
 
 
 @pytest.mark.parametrize("order", ["asc", "desc"])
@@ -197,15 +239,19 @@ def test_a_large_archive_needs_little_memory_and_opens(user, tmp_path, count, si
     for number in range(count):
         with (user.home / f"report-{number:05}.csv").open("wb") as file:
             file.truncate(size)
-    client, pid, zeros = user.basic(), user.cluster.pids[0], bytes(MIB)
+    client, pid = user.basic(), user.cluster.pids[0]
     ok(client.head("/files/report-00000.csv"))
 
     before = peak = anonymous_memory(pid)
     with client.get("/files/?zip=true", stream=True) as answer, (tmp_path / "a.zip").open("wb") as file:
         for chunk in answer.iter_content(64 << 10):
             peak = max(peak, anonymous_memory(pid))
-            # Holes keep the copy small.
-            file.seek(len(chunk), os.SEEK_CUR) if zeros.startswith(chunk) else file.write(chunk)
+            file.write(chunk)
+
+    # The events follow the response.
+    user.leave()
+    while user.sessions():
+        peak = max(peak, anonymous_memory(pid))
 
     print(f"\n{count} files of {size} bytes took {(peak - before) / MIB:.1f} MiB")
     assert peak - before < 50 * MIB

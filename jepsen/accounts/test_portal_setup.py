@@ -115,3 +115,12 @@ def test_a_setup_needs_the_portals_right_for_it(user_with):
     for task in ["password", "codes"]:
         with pytest.raises(CommandFailed, match=f"lacks the right {task}"):
             demand(user, f"--{task}")
+
+
+def test_a_setup_that_cannot_be_finished_is_refused_or_named(user):
+    demand(user, "--password")
+    closed = {"filters": {"portal": ["all"], "denied_protocols": ["HTTP"]}}
+
+    assert "cannot be finished" in ok(user.cluster.rest("PUT", f"users/{user.name}", closed)).text
+    with pytest.raises(CommandFailed, match="HTTP is denied"):
+        demand(user, "--password")

@@ -36,7 +36,7 @@ def test_files_and_links_work_and_a_broken_upload_starts_again(request, cluster,
     user.assert_holds({"a": len(DATA)})
 
 
-@pytest.mark.parametrize("name", ["vault", "s3"])
+@pytest.mark.parametrize("name", ["vault", "s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)])
 def test_an_archive_opens_and_a_link_ends_with_its_folder(request, cluster, name):
     user = PortalUser(cluster, request.getfixturevalue(name), direct=True)
     client, owner, guest = user.basic(), user.browser(), Client(cluster)
@@ -45,10 +45,9 @@ def test_an_archive_opens_and_a_link_ends_with_its_folder(request, cluster, name
     ok(guest.put(take + "/scans/a", data=b"a"))
 
     with zipfile.ZipFile(io.BytesIO(ok(client.get("/files/in/?zip=true")).content)) as archive:
-        folder, file = archive.namelist()
+        _, file = archive.namelist()
         assert archive.read(file) == b"a"
 
-    for path in [file, folder, ""]:
-        ok(client.delete(f"/files/in/{path}"))
+    ok(owner.submit("/browse/?do=selected&with=remove&entry=aW4"))  # The entry is `in`.
     ok(client.put("/files/in/"))
     assert guest.get(give).status_code == 404

@@ -51,6 +51,8 @@ let current;
 const conflicts = new Set();
 /** The tags of the files that a guest has stored, by path. @type {Map<string, string>} */
 const guestsFiles = new Map();
+/** The addresses of the folders that the running uploads have made. @type {Set<string>} */
+const madeFolders = new Set();
 
 /** @param {Array<[File | null, string[]]>} files @param {HTMLElement} form */
 function add(files, form) {
@@ -58,7 +60,8 @@ function add(files, form) {
   queue.hidden = false;
   const pattern = /** @type {HTMLTemplateElement} */ (one("template", queue)).content;
   const [target, csrf] = [form.dataset.target ?? "", one('[name="csrf"]', form)?.getAttribute("value") ?? ""];
-  for (const [file, names] of files.length > MAX_FILES ? files.slice(0, 1) : files) {
+  const refusal = refusalOf(files);
+  for (const [file, names] of refusal ? files.slice(0, 1) : files) {
     const row = one("ul", queue).appendChild(/** @type {HTMLElement} */ (one("li", pattern).cloneNode(true)));
     const item = {
       file,
@@ -74,9 +77,21 @@ function add(files, form) {
       item.cancel.abort();
       if (waiting.includes(item)) fail(item, "Cancelled.");
     };
-    if (files.length > MAX_FILES) fail(item, `Nothing is stored: drop at most ${MAX_FILES} files at once.`);
+    if (refusal) fail(item, `Nothing is stored: ${refusal}.`);
     else enqueue(item);
   }
+}
+
+/** Says why these files cannot all be stored. @param {Array<[File | null, string[]]>} files */
+function refusalOf(files) {
+  const count = files.filter(([file]) => file).length;
+  if (files.length > MAX_FILES) return `drop at most ${MAX_FILES} files at once`;
+  return count > usesLeft() ? `this link takes ${usesLeft()} more, and you have chosen ${count}` : "";
+}
+
+/** Returns the number of files that a guest may still send. */
+function usesLeft() {
+  return Number(one("#left")?.textContent?.replaceAll(",", "") ?? Infinity);
 }
 
 /** Sends one file at a time, so that the page needs only one of the user's sessions. @param {Item} item */
@@ -93,6 +108,7 @@ async function enqueue(item) {
   summary.textContent = "Keep this page open";
   for (current = waiting.shift(); current; current = waiting.shift()) await upload(current);
   isRunning = false;
+  madeFolders.clear();
   summary.textContent = `${all(".stored-file", queue).length} of ${all("ul > li", queue).length} stored`;
   if (one(".portal #upload")) await load(location.href, { isRefresh: true });
 }
@@ -203,8 +219,11 @@ async function attempt(item, progress) {
   /** @param {string[]} parts */
   const address = (parts) => [item.target, ...parts.map(encodeURIComponent)].join("/");
   const folders = file ? names.slice(0, -1) : names;
-  const made = folders.length > 0 ? await request(item, "PUT", `${address(folders)}/?parents=true`, {}) : null;
-  if (!file || (made && made.status !== 201)) return /** @type {Answer} */ (made);
+  if (!file || (folders.length > 0 && !madeFolders.has(address(folders)))) {
+    const made = await request(item, "PUT", `${address(folders)}/?parents=true`, {});
+    if (!file || made.status !== 201) return made;
+    madeFolders.add(address(folders));
+  }
 
   // The server then continues only a part of this very content.
   item.tag ||= await fingerprint(item, file).catch(() => "");
@@ -296,7 +315,7 @@ function succeed(item, answer) {
   const left = one("#left");
   if (!left || !proof) return;
 
-  left.textContent = String(Number(left.textContent?.replaceAll(",", "")) - 1);
+  left.textContent = String(usesLeft() - 1);
   guestsFiles.set(item.names.join("/"), item.tag ?? "");
 }
 
@@ -357,6 +376,11 @@ async function load(address, { isRefresh = false, body } = {}) {
   if (!html || !response) return alert("No answer came. The uploads go on.");
   const page = new DOMParser().parseFromString(policy?.createHTML(html) ?? html, "text/html");
   if (response.url !== location.href) history.pushState(null, "", response.url);
+  if (isRefresh) {
+    for (const box of all('[form="selection"]:checked')) {
+      one(`[form="selection"][value="${box.getAttribute("value")}"]`, page)?.setAttribute("checked", "");
+    }
+  }
   [document.title, document.body] = [page.title, page.body];
   if (queue && one("#queue")) one("#queue").replaceWith(queue);
   else if (queue && isRunning) one("main").append(queue);

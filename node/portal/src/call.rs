@@ -21,7 +21,8 @@ use crate::forwarding::{self, Sender};
 use crate::server::Portal;
 use crate::transfer::digests::{self, Digests};
 
-const MAX_FORM_BYTES: usize = 64 << 10;
+/// It holds the selection of a whole page of the longest names.
+const MAX_FORM_BYTES: usize = 96 << 10;
 const FORM_TIME: Duration = Duration::from_secs(30);
 const MAX_AGENT_BYTES: usize = 200;
 
@@ -72,12 +73,28 @@ impl Call {
         self.head.headers.get(name).map_or("", |value| value.to_str().unwrap_or("?"))
     }
 
+    /// Reads a switch in the query. Libraries spell its values in several ways.
+    pub fn flag(&self, name: &str) -> Outcome<bool> {
+        let Some((_, value)) = self.query.iter().find(|(key, _)| *key == name) else { return Ok(false) };
+
+        match &*value.to_ascii_lowercase() {
+            "" | "true" | "1" | "yes" => Ok(true),
+            "false" | "0" | "no" => Ok(false),
+            _ => Err(Failure::invalid(format_args!("{name} must be true or false"))),
+        }
+    }
+
     /// Returns whether a browser asks for a page. Java and other programs accept `text/html` by default, but only
-    /// browsers send `Sec-Fetch-Site`. Older ones show themselves by asking for XHTML.
+    /// browsers send `Sec-Fetch-Site`. Older ones ask for XHTML, but so do some programs that fetch data.
     pub fn wants_page(&self) -> bool {
         let accepted = self.header("accept");
-        let is_browser = !self.header("sec-fetch-site").is_empty() || accepted.contains("application/xhtml+xml");
-        is_browser && accepted.contains("text/html") && !self.head.uri.path().starts_with("/api/")
+        let address = self.head.uri.path();
+
+        let is_data = address.starts_with("/files") || address == "/receipts.csv";
+        let is_old_browser =
+            accepted.contains("application/xhtml+xml") && self.header("user-agent").starts_with("Mozilla/");
+        let is_browser = !self.header("sec-fetch-site").is_empty() || is_old_browser && !is_data;
+        is_browser && accepted.contains("text/html") && !address.starts_with("/api/")
     }
 
     pub fn cookies_of(&self, site: &str) -> Cookies {
@@ -110,13 +127,13 @@ impl Call {
 
         frames.try_filter_map(async |frame| {
             let has_digest = frame.trailers_ref().is_some_and(digests::has_any);
-            require(!has_digest, "a digest must be in the head of the request, not in its trailer")?;
+            require(!has_digest, digests::IN_TRAILER)?;
             Ok(frame.into_data().ok())
         })
     }
 
     pub async fn small_body(&self) -> Outcome<Bytes> {
-        let too_large = || Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "a form may have at most 64 KiB");
+        let too_large = || Failure::new(StatusCode::PAYLOAD_TOO_LARGE, "a form may have at most 96 KiB");
         if self.header("content-length").parse().is_ok_and(|length: u64| length > MAX_FORM_BYTES as u64) {
             return Err(too_large());
         }

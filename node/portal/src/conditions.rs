@@ -50,14 +50,19 @@ pub(crate) fn check_read(headers: &HeaderMap, file: Option<&FileStat>) -> Outcom
 
 /// Returns whether `Range` applies. A date cannot prove that the client's part is of this file, so only a tag counts.
 pub(crate) fn allows_range(headers: &HeaderMap, file: &FileStat) -> bool {
-    list(headers, "if-range").is_none_or(|given| given == etag(file))
+    match list(headers, "if-range") {
+        Some(given) => given == etag(file),
+        None => headers.contains_key("if-match") || !headers.contains_key("if-unmodified-since"),
+    }
 }
 
 /// Refuses a change that depends on what is stored. Only an upload or a new folder can check `If-None-Match` and write
 /// in one step.
 pub(crate) fn check_change(headers: &HeaderMap, creates: bool) -> Outcome<()> {
-    if headers.contains_key("if-match") || headers.contains_key("if-unmodified-since") {
-        return Err(not_served("a change cannot have If-Match or If-Unmodified-Since, so nothing was changed"));
+    if ["if-match", "if-range", "if-unmodified-since"].iter().any(|name| headers.contains_key(*name)) {
+        return Err(not_served(
+            "a change cannot have If-Match, If-Range or If-Unmodified-Since, so nothing was changed",
+        ));
     }
     if headers.contains_key("if") || !creates && headers.contains_key("if-none-match") {
         return Err(not_served("this change cannot have If or If-None-Match, so nothing was changed"));

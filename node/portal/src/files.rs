@@ -28,7 +28,7 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
 async fn run(call: &Call, turn: &Arc<Turn>, path: &VPath, is_folder: bool) -> Outcome {
     let session = turn.session();
     match call.method() {
-        "GET" if is_folder && call.query.get("zip") == "true" => send_zip(call, turn, path).await,
+        "GET" | "HEAD" if is_folder && call.flag("zip")? => send_zip(call, turn, path).await,
         "GET" | "HEAD" if is_folder => listing::json(call, session, path, |_| true).await,
         "HEAD" if !call.header("upload-tag").is_empty() => Upload::planned(call, path)?.plan(session).await,
         "HEAD" => download::describe(call, session, path).await,
@@ -50,7 +50,7 @@ async fn run(call: &Call, turn: &Arc<Turn>, path: &VPath, is_folder: bool) -> Ou
 
 async fn make_folder(call: &Call, session: &Session, path: &VPath) -> Outcome<()> {
     let accepts_existing = folders::read_request(call)?;
-    if call.query.get("parents") != "true" {
+    if !call.flag("parents")? {
         return folders::make(session, path, &call.head.headers).await;
     }
     if accepts_existing {

@@ -164,6 +164,14 @@ impl<'a> Visit<'a> {
     async fn serve_link(&self) -> Outcome {
         let link = &self.guest.link;
 
+        // Only a session can tell that the folder is gone. A busy link still shows its page.
+        if link.spec.kind == LinkKind::Drop
+            && !link.spec.options.folder.is_empty()
+            && self.enter().await.is_err_and(|failure| failure.status == StatusCode::NOT_FOUND)
+        {
+            return Err(ended());
+        }
+
         match (self.call.method(), &link.spec.kind) {
             ("POST", LinkKind::Drop) => self.take_form().await,
             ("GET" | "HEAD", _) if self.call.wants_page() => pages::guest::show(self, &VPath::root(), &[]).await,

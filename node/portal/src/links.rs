@@ -6,7 +6,7 @@ use flotilla_auth::secret::random_text;
 use flotilla_model::{Direction, Link, LinkId, LinkKind, LinkOptions, LinkSpec, Permission, PortalRight, WallTime};
 use flotilla_session::login::portal::{Holder, digest_of};
 use flotilla_session::rules::{guest, wall_time};
-use flotilla_session::{FileError, FileKind, Files, Session, VPath};
+use flotilla_session::{FileError, FileKind, Files, Session, StatView, VPath};
 use flotilla_vfs::VfsError;
 
 use crate::access::require_right;
@@ -115,6 +115,8 @@ async fn inspect(session: &Session, new: &NewLink<'_>) -> Outcome<(LinkKind, Str
         return Err(Failure::forbidden("you may not make folders there, so your guests cannot send any"));
     }
 
+    require(!has_symlink(session, &absolute).await, "guests follow no symlink, so share the place that it leads to")?;
+
     if new.purpose == Purpose::GiveFile {
         require(!new.has_subfolders, "a file has no subfolders")?;
         let is_file = session.lstat(&absolute).await?.kind == FileKind::File;
@@ -154,8 +156,8 @@ async fn obstacle_in_files(session: &Session, link: &Link) -> Option<&'static st
     let spec = &link.spec;
 
     if let LinkKind::File { version } = &spec.kind {
-        let is_changed = match session.stat(&spec.path).await {
-            Ok(stat) => download::version(&stat) != *version,
+        let is_changed = match session.stat_for_download(&spec.path, StatView::NoSize).await {
+            Ok(found) => download::version(&found.stat) != *version,
             Err(error) => matches!(error, FileError::NotFound),
         };
         if is_changed {
@@ -163,6 +165,10 @@ async fn obstacle_in_files(session: &Session, link: &Link) -> Option<&'static st
         }
     } else if has_lost_folder(session, link).await.unwrap_or(false) {
         return Some("its folder was removed or renamed");
+    }
+
+    if has_symlink(session, &spec.path).await {
+        return Some("its path leads through a symlink");
     }
 
     let direction = if spec.kind == LinkKind::Drop { Direction::Upload } else { Direction::Download };
@@ -175,6 +181,10 @@ async fn obstacle_in_files(session: &Session, link: &Link) -> Option<&'static st
 
     let quota = session.quota_of(&spec.path).await.ok()?;
     [quota.bytes, quota.files].iter().flatten().any(|room| room.left == 0).then_some("your space is full")
+}
+
+async fn has_symlink(session: &Session, path: &[u8]) -> bool {
+    session.real_path(path).await.is_ok_and(|real| !real.eq_ignore_ascii_case(path))
 }
 
 /// Returns whether the path of a link to a folder leads to no folder, or to another than at first.

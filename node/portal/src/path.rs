@@ -22,7 +22,7 @@ pub(crate) fn from_url(encoded: &str) -> Outcome<VPath> {
 
 /// Reads a path in a field, which may be relative to `folder`.
 pub(crate) fn from_field(folder: &VPath, text: &str) -> Outcome<VPath> {
-    require(text.split('/').all(|part| part != ".."), "a path cannot contain ..")?;
+    require(text.split('/').all(|part| part != ".."), "a path cannot contain .. as a name")?;
     Ok(VPath::parse_from(folder, text.as_bytes())?)
 }
 

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use flotilla_model::SecretDigest;
 use flotilla_session::{FileKind, FileStat, Files, Session, StatView, VPath};
 use http::StatusCode;
 
 use crate::failure::{Failure, Outcome};
 use crate::listing::BATCH;
+use crate::transfer::download::version_digest;
 
 const MAX_ENTRIES: usize = 50_000;
 const MAX_PATH_BYTES: usize = 8 << 20;
@@ -16,6 +18,9 @@ pub(crate) struct Entry {
     pub kind: FileKind,
     /// The time of the last change, in seconds.
     pub modified: i64,
+    pub size: u64,
+    /// It changes whenever a file is replaced or changed. A folder has none.
+    pub version: Option<SecretDigest>,
 }
 
 /// The entries, each folder before its content.
@@ -78,7 +83,8 @@ impl Tree {
             return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, why));
         }
 
-        self.entries.push(Entry { path, kind: stat.kind, modified: stat.mtime.0 });
+        let version = (stat.kind != FileKind::Directory).then(|| version_digest(stat));
+        self.entries.push(Entry { path, kind: stat.kind, modified: stat.mtime.0, size: stat.size, version });
         Ok(())
     }
 }

@@ -259,8 +259,8 @@ pub trait OpenFile: Send + Sync + 'static {
 /// A download that is a part of a larger response, and counts only if all of that was sent.
 #[async_trait]
 pub trait SentFile: Send + Sync {
-    /// Reports the download to the history and the hooks. Call it exactly once.
-    async fn report(&self, failure: Option<&str>);
+    /// Reports the download to the history and the hooks.
+    async fn report(self: Box<Self>, failure: Option<&str>);
 }
 
 /// An open directory. The front end adds `.` and `..` if it needs them.

@@ -79,15 +79,17 @@ pub enum Detail {
     Partial,
     /// A download has reached the end of its file, but was not sent all bytes before that.
     Skipped,
-    /// Earlier downloads were sent the bytes that this one has skipped.
+    /// A download and the earlier ones have together been sent the whole file.
     Resumed,
+    /// The last detail of a download's report, if an automation needs it. No event has this detail.
+    Sent(Box<crate::SentBytes>),
 }
 
 impl Detail {
     /// Returns whether a download with these details was sent the whole file, alone or with earlier ones.
     pub fn completes_download(details: &[Detail]) -> bool {
-        let is_look = details.contains(&Detail::Skipped) && !details.contains(&Detail::Resumed);
-        details.contains(&Detail::ReachedEnd(true)) && !is_look
+        let is_whole = details.contains(&Detail::ReachedEnd(true)) && !details.contains(&Detail::Skipped);
+        is_whole || details.contains(&Detail::Resumed)
     }
 
     /// Creates a [`Detail::Reason`] of at most 512 bytes.

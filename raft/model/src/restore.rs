@@ -80,6 +80,7 @@ impl State {
             moves: Table::default(),
             retention_runs: Table::default(),
             last_batches: Table::default(),
+            recent_downloads: Table::default(),
             portal_users: Table::default(),
             script_tokens: Table::default(),
             links: Table::default(),

@@ -94,6 +94,7 @@ const LATER_SECTIONS: &[Section] = &[
     section::<crate::LeaderClock>(),
     section::<crate::record::portal::ScriptTokens>(),
     section::<crate::Setup>(),
+    section::<crate::RecentDownloads>(),
 ];
 
 /// An error in reading a snapshot.

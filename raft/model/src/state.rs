@@ -65,6 +65,7 @@ pub struct State {
     pub(crate) automation_marks: Table<crate::AutomationMark>,
     pub(crate) pending_files: Table<crate::PendingFile>,
     pub(crate) leader_clock: Table<crate::LeaderClock>,
+    pub(crate) recent_downloads: Table<crate::RecentDownloads>,
     pub(crate) portal_users: Table<crate::record::portal::PortalUser>,
     pub(crate) script_tokens: Table<crate::record::portal::ScriptTokens>,
     pub(crate) setups: Table<crate::Setup>,

@@ -225,6 +225,7 @@ row!(crate::record::portal::PortalUser, 53, portal_users, Username, |row| row.us
 row!(crate::Link, 54, links, crate::LinkId, |row| row.id(), indexed by crate::Link::index, 0);
 row!(crate::record::portal::ScriptTokens, 69, script_tokens, Username, |row| row.username.clone());
 row!(crate::Setup, 70, setups, Username, |row| row.username.clone());
+row!(crate::RecentDownloads, 71, recent_downloads, Username, |row| row.username.clone());
 row!(crate::ImportedGroup, 57, imported_groups, Name, |row| row.name.clone());
 row!(crate::Suspension, 58, suspensions, Username, |row| row.username.clone());
 row!(crate::FollowedSource, 59, followed_sources, Name, |row| row.source.clone());

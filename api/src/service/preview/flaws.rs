@@ -25,7 +25,15 @@ type Storages = [(StorageName, PathBuf)];
 
 /// Returns all flaws of a user's values in force.
 pub fn flaws_of_user(state: &State, user: &User, storages: &Storages) -> Vec<String> {
-    [flaws_of_membership(state, user), flaws_of_settings(&user.username, &user.effective(), storages)].concat()
+    let mut flaws = flaws_of_membership(state, user);
+    flaws.extend(flaws_of_settings(&user.username, &user.effective(), storages));
+
+    if let Some(setup) = state.setup(&user.username)
+        && let Some(why) = state.setup_obstacle(user, setup.needs_password, setup.needs_codes)
+    {
+        flaws.push(format!("setup: it cannot be finished, because {why}"));
+    }
+    flaws
 }
 
 /// Returns the flaws that a user's settings have by themselves.

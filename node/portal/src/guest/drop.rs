@@ -28,6 +28,7 @@ impl Visit<'_> {
                 let turn = self.enter().await?;
 
                 if !is_flat {
+                    self.check_file(turn.session(), &upload).await?;
                     folders::make_with_parents(turn.session(), &upload.path.parent(), Some(self)).await?;
                 }
                 upload.store_body(call, &turn, Some(spent)).await
@@ -35,6 +36,15 @@ impl Visit<'_> {
             "HEAD" => self.dropping(Upload::planned(call, sent)?)?.0.plan(self.enter().await?.session()).await,
             _ => Err(Failure::forbidden("this link does not allow that")),
         }
+    }
+
+    /// Refuses a file that the rules would refuse, so that it leaves no empty folders.
+    async fn check_file(&self, session: &Session, upload: &Upload) -> Outcome<()> {
+        let limit = self.guest.link.spec.max_size;
+        if upload.total.is_some_and(|size| size > limit) {
+            return Err(FileError::FileTooLarge { limit }.into());
+        }
+        Ok(session.check_use(&upload.path.absolute(), Permission::Upload).await?)
     }
 
     async fn take_folder(&self, sent: &VPath) -> Outcome {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flotilla_model::LinkKind;
-use flotilla_session::{DirEntry, FileKind, FileStat, Files, VPath};
+use flotilla_session::{DirEntry, FileKind, FileStat, VPath};
 use http::StatusCode;
 
 use super::{Visit, ended};
@@ -54,7 +54,7 @@ impl Visit<'_> {
 
     /// Returns the attributes of the file that a link gives, unless it has changed.
     pub async fn stat_file(&self, turn: &crate::sessions::Turn) -> Outcome<FileStat> {
-        let stat = turn.session().stat(&self.path.absolute()).await.map_err(Failure::from);
+        let stat = download::stat(turn.session(), &self.path).await;
         let is_gone = |failure: &Failure| matches!(failure.status, StatusCode::NOT_FOUND | StatusCode::FORBIDDEN);
 
         let stat = stat.map_err(|failure| if is_gone(&failure) { ended() } else { failure })?;
@@ -98,7 +98,7 @@ impl Visit<'_> {
 
         // An answer without content spends no use, but an ended link must not give one.
         if call.method() == "HEAD" || conditions::asks_for_changes(&call.head.headers) {
-            let stat = turn.session().stat(&path.absolute()).await?;
+            let stat = download::stat(turn.session(), path).await?;
             self.check_version(&stat)?;
             self.check_download(path, &download::version(&stat))?;
         }

@@ -92,9 +92,8 @@ impl Visit<'_> {
         let own = self.holder().transfer(&download.path, version.as_bytes());
         let left = self.address_holder().transfer(&download.path, version.as_bytes());
 
-        let open = self.guest.link.transfers();
-        let may_take_over = open.contains(&left) && !open.contains(&own);
-        if !may_take_over || self.submit(PortalStep::PassUse { link, from: left, to: own }).await.is_err() {
+        let take_over = PortalStep::PassUse { link, from: left, to: own, is_shared: false };
+        if !self.guest.link.transfers().contains(&left) || self.submit(take_over).await.is_err() {
             self.submit(PortalStep::BeginTransfer { link, transfer: own }).await?;
         }
 
@@ -104,8 +103,9 @@ impl Visit<'_> {
             let guest = self.guest.clone();
 
             download.if_broken(turn, async move {
-                let _ =
-                    core.submit_for_guest(&connection, &guest, PortalStep::PassUse { link, from: own, to: left }).await;
+                // The client may yet come back with the cookie of this response.
+                let leave = PortalStep::PassUse { link, from: own, to: left, is_shared: true };
+                let _ = core.submit_for_guest(&connection, &guest, leave).await;
             });
         }
         Ok(())

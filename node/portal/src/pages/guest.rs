@@ -47,8 +47,14 @@ pub(crate) async fn show(visit: &Visit<'_>, below: &VPath, stored: &[(Vec<u8>, S
                 @if spec.kind == LinkKind::Drop && let Some(left @ 1..) = left {
                     @let hint = html! {
                         "Up to " span #left { (ui::count(left)) } " more, of " (size::display(spec.max_size)) " each. "
-                        (taken_names(&visit.guest.owner, &visit.path))
-                        @if spec.options.has_subfolders { span.scripted { "You can also drop folders." } }
+                        @let patterns = taken_names(&visit.guest.owner, &visit.path);
+                        (patterns)
+                        @if spec.options.has_subfolders {
+                            span.scripted {
+                                "You can also drop folders"
+                                @if !patterns.0.is_empty() { ", whose names follow the same rule" } "."
+                            }
+                        }
                     };
                     (upload_form(&visit.address, &visit.address, Markup::default(), hint))
                 }
@@ -113,7 +119,11 @@ fn table(visit: &Visit<'_>, below: &VPath, heads: Markup, entries: &[DirEntry]) 
                 } @else {
                     tr {
                         (cells(entry, html! { (Icon::File) (name) }))
-                        td.n { a.button.slim href=(address) data-file { "Download" } }
+                        td.n {
+                            a.button.slim href=(address) data-file aria-label="Download" {
+                                (Icon::Down) span.roomy { "Download" }
+                            }
+                        }
                     }
                 }
             }

@@ -15,7 +15,7 @@ use crate::access::require_right;
 use crate::call::Call;
 use crate::failure::Outcome;
 use crate::listing::rfc3339;
-use crate::path;
+use crate::{conditions, path};
 
 const PAGE_ROWS: usize = 100;
 const EXPORT_ROWS: usize = 10_000;
@@ -114,6 +114,7 @@ pub(crate) async fn show(call: &Call) -> Outcome {
 /// Sends the newest receipts as CSV. Rows of their own name the gaps, and the address of the older receipts.
 pub(crate) async fn export(call: &Call) -> Outcome {
     let (_, Receipts { events, gaps, next }) = read(call, EXPORT_ROWS).await?;
+    conditions::check_read(&call.head.headers, None)?;
     let time = |ms: u64| rfc3339((ms / 1_000).cast_signed());
     let note = |at: String, action: &str, text: String| {
         Vec::from_iter(

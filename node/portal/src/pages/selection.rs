@@ -9,6 +9,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flotilla_html::{self as ui, Fields, Icon};
 use flotilla_model::Permission;
 use flotilla_session::login::portal::{Holder, digest_of};
+use flotilla_session::rules::wall_time;
 use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
 use maud::{Markup, html};
@@ -20,7 +21,7 @@ use crate::failure::{Failure, Outcome, require};
 use crate::path;
 use crate::sessions::Turn;
 use crate::transfer::zip;
-use crate::tree::Tree;
+use crate::tree::{Entry, Tree};
 
 /// The field with the names. They are in base64, because a name need not be text.
 const ENTRY: &str = "entry";
@@ -148,6 +149,8 @@ impl<'a> Selection<'a> {
     async fn target(&self) -> Outcome<VPath> {
         let target = path::from_field(self.folder, self.form.get("to"))?;
         require(target != *self.folder, "they are in that folder already")?;
+        let is_inside = path::ancestors(&target).any(|above| self.chosen.contains(&above));
+        require(!is_inside, "a folder cannot move into itself")?;
 
         // The move decides for a folder that the user cannot see.
         match self.session().is_folder(&target.absolute()).await.map_err(Failure::from) {
@@ -200,30 +203,52 @@ impl<'a> Selection<'a> {
 
     /// Removes exactly the entries that the question has counted.
     async fn remove_all(&self) -> Outcome {
+        let began = (wall_time().0 / 1_000).cast_signed();
         let tree = self.removable().await?;
         if !self.form.has("counted") {
             return Ok(self.ask_before_removal(&tree, None));
         }
         if self.form.get("counted") != fingerprint(&tree) {
             let changed =
-                Failure::new(StatusCode::CONFLICT, "files have come or gone meanwhile, so nothing is removed");
+                Failure::new(StatusCode::CONFLICT, "files have come, gone or changed meanwhile, so nothing is removed");
             return Ok(self.ask_before_removal(&tree, Some(&changed)));
         }
 
-        for (removed, entry) in tree.entries.iter().rev().enumerate() {
-            let absolute = entry.path.absolute();
-            let outcome = match entry.kind {
-                FileKind::Directory => self.session().remove_dir(&absolute).await,
-                _ => self.session().remove(&absolute).await,
+        let mut removed = 0;
+        let mut first_failure = None;
+        for entry in tree.entries.iter().rev() {
+            let Err(failure) = self.remove(entry, began).await else {
+                removed += 1;
+                continue;
             };
 
-            if let Err(error) = outcome {
-                let mut failure = Failure::at(&entry.path, error);
-                failure.text = format!("{removed} removed, {} left. {}", tree.entries.len() - removed, failure.text);
-                return Err(failure);
+            let is_outage = failure.status.is_server_error();
+            first_failure.get_or_insert(Failure::at(&entry.path, failure));
+            if is_outage {
+                break;
             }
         }
-        Ok(done(self.call, &format!("Removed: {}.", count(&tree)), &self.folder_page()))
+
+        let Some(mut failure) = first_failure else {
+            return Ok(done(self.call, &format!("Removed: {}.", count(&tree)), &self.folder_page()));
+        };
+        failure.text = format!("{removed} removed, {} left. {}", tree.entries.len() - removed, failure.text);
+        Err(failure)
+    }
+
+    /// Spares a file that was replaced since the removal `began`, in seconds.
+    async fn remove(&self, entry: &Entry, began: i64) -> Outcome<()> {
+        let absolute = entry.path.absolute();
+        if entry.kind == FileKind::Directory {
+            return Ok(self.session().remove_dir(&absolute).await?);
+        }
+
+        // A store may list other attributes than it gives here, so a difference alone proves no change.
+        let now = self.session().lstat(&absolute).await?;
+        if (now.mtime.0, now.size) != (entry.modified, entry.size) && now.ctime.0 >= began {
+            return Err(Failure::new(StatusCode::CONFLICT, "it has changed meanwhile"));
+        }
+        Ok(self.session().remove(&absolute).await?)
     }
 
     fn ask_before_removal(&self, tree: &Tree, failure: Option<&Failure>) -> Response {
@@ -264,6 +289,10 @@ fn count(tree: &Tree) -> String {
 }
 
 fn fingerprint(tree: &Tree) -> String {
-    let paths = Vec::from_iter(tree.entries.iter().map(|entry| entry.path.as_bytes()));
-    hex::encode(digest_of(&paths.join(&0)))
+    let mut facts = Vec::new();
+    for entry in &tree.entries {
+        facts.extend(digest_of(entry.path.as_bytes()));
+        facts.extend(entry.version.unwrap_or_default());
+    }
+    hex::encode(digest_of(&facts))
 }

@@ -15,7 +15,7 @@ use super::done;
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
 use crate::links::{self, DAY_MS, NewLink, Purpose, USUAL_DAYS, USUAL_DROP_BYTES, USUAL_DROPS};
-use crate::path;
+use crate::{conditions, path};
 
 const READ: u8 = 1;
 const WRITE: u8 = 2;
@@ -47,6 +47,8 @@ pub(super) async fn create(call: &Call) -> Outcome {
     let share: Share = serde_json::from_slice(&call.small_body().await?).map_err(Failure::invalid)?;
 
     let [path] = &share.paths[..] else { return Err(Failure::invalid("paths: a link has exactly one path")) };
+    // A script's unset variable must not share the home.
+    require(!path.is_empty(), "paths: the path is empty, and the home is /")?;
     require(matches!(share.scope, READ | WRITE), "scope: give 1 to give files, or 2 to take them")?;
     require(share.allow_from.as_ref().is_none_or(Vec::is_empty), "allow_from: a link has no address rules of its own")?;
     require(share.scope == WRITE || share.max_size.is_none(), "max_size: only a link that takes files has it")?;
@@ -81,6 +83,7 @@ pub(super) async fn create(call: &Call) -> Outcome {
         "message": "created",
         "id": id,
         "url": link.url,
+        "paths": [String::from_utf8_lossy(&path.absolute())],
         "expires_at": expires,
         "max_tokens": max_uses,
         "max_size": max_size,
@@ -107,6 +110,8 @@ async fn purpose_of(call: &Call, holder: &Holder, share: &Share, path: &VPath) -
 /// Lists the user's links, or gives the one with this id.
 pub(super) async fn show(call: &Call, id: Option<&str>) -> Outcome {
     let holder = call.bearer().await?;
+    conditions::check_read(&call.head.headers, None)?;
+
     let links = links::with_obstacles(call, &holder).await?;
     let mut shown = links.iter().map(|(link, obstacle)| describe(&holder, link, obstacle.as_deref()));
 

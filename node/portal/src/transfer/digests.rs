@@ -16,6 +16,7 @@ const SHA_256: &str = "sha-256";
 const MAX_DIGESTS: usize = 8;
 
 pub(crate) const MISMATCH: &str = "the content does not match its digest";
+pub(crate) const IN_TRAILER: &str = "a digest must be in the head of the request, not in its trailer";
 
 #[derive(Default)]
 pub(crate) struct Digests {
@@ -31,8 +32,11 @@ pub(crate) fn has_any(headers: &HeaderMap) -> bool {
 impl Digests {
     /// Reads the digests of a body. Fails for a header of which no digest can be checked.
     pub fn of(headers: &HeaderMap, is_whole_file: bool) -> Outcome<Digests> {
-        let mut digests = Digests::default();
+        // A proxy may drop the trailer, and pass only its announcement on.
+        let announced = list(headers, "trailer").unwrap_or_default().to_ascii_lowercase();
+        require(HEADERS.iter().all(|(name, _)| !announced.contains(name)), IN_TRAILER)?;
 
+        let mut digests = Digests::default();
         for (name, covers_file) in HEADERS {
             let Some(mut items) = list(headers, name) else { continue };
             if name == "content-md5" {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use flotilla_model::Permission;
+use flotilla_model::{Permission, SecretDigest};
 use flotilla_net::stream::CHUNK;
 use flotilla_session::login::portal::digest_of;
 use flotilla_session::{FileKind, FileStat, Files, OpenFile, OpenFlags, Session, SetStat, StatView, VPath};
@@ -31,9 +31,13 @@ pub(crate) struct Download {
 
 /// Returns a text that changes whenever the file is replaced or changed.
 pub(crate) fn version(stat: &FileStat) -> String {
+    hex::encode(version_digest(stat))
+}
+
+pub(crate) fn version_digest(stat: &FileStat) -> SecretDigest {
     let FileStat { inode, size, mtime, ctime, .. } = stat;
     let facts = format!("{} {} {size} {}.{} {}.{}", inode.inode, inode.birth_ns, mtime.0, mtime.1, ctime.0, ctime.1);
-    hex::encode(digest_of(facts.as_bytes()))
+    digest_of(facts.as_bytes())
 }
 
 pub(crate) fn etag(stat: &FileStat) -> String {
@@ -56,6 +60,11 @@ fn headers_of(path: &VPath, stat: &FileStat, length: u64) -> [(&'static str, Str
         ("etag", etag(stat)),
         ("last-modified", last_modified(stat)),
     ]
+}
+
+/// Returns a file's attributes to a user who may list or download it.
+pub(crate) async fn stat(session: &Session, path: &VPath) -> Outcome<FileStat> {
+    Ok(session.stat_for_download(&path.absolute(), StatView::NoSize).await?.stat)
 }
 
 /// Answers HEAD.
@@ -101,9 +110,9 @@ async fn refuse_if_unchanged(headers: &HeaderMap, session: &Session, path: &VPat
     }
 
     // Opening the file reports all other failures.
-    let Ok(found) = session.stat_for_download(&path.absolute(), StatView::NoSize).await else { return Ok(()) };
-    match conditions::check_read(headers, Some(&found.stat)) {
-        Err(answer) if answer.status == StatusCode::NOT_MODIFIED && found.stat.kind == FileKind::File => Err(answer),
+    let Ok(found) = stat(session, path).await else { return Ok(()) };
+    match conditions::check_read(headers, Some(&found)) {
+        Err(answer) if answer.status == StatusCode::NOT_MODIFIED && found.kind == FileKind::File => Err(answer),
         _ => Ok(()),
     }
 }
@@ -138,24 +147,45 @@ impl Download {
     }
 
     pub fn send(self) -> Response {
-        let Download { stat, file, path, part, is_sent } = self;
-        let range = part.clone().unwrap_or(0..stat.size);
-        let headers = headers_of(&path, &stat, range.end - range.start);
-        is_sent.store(range.is_empty(), Ordering::Release);
-        let chunks = futures::stream::try_unfold((file, range, is_sent), async |(file, mut range, is_sent)| {
+        let size = self.stat.size;
+        let range = self.part.clone().unwrap_or(0..size);
+        let headers = headers_of(&self.path, &self.stat, range.end - range.start);
+
+        let describe = |part: &Range<u64>| [("content-range", format!("bytes {}-{}/{size}", part.start, part.end - 1))];
+        let named = self.part.as_ref().map(describe);
+        let status = if named.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
+
+        self.is_sent.store(range.is_empty(), Ordering::Release);
+        let chunks = futures::stream::try_unfold((self, range), async |(download, mut range)| {
             if range.is_empty() {
                 return Outcome::Ok(None);
             }
-            let chunk = read(&*file, &range).await.inspect_err(|failure| file.note_interruption(&failure.text))?;
+
+            let chunk = download.read_unchanged(&range).await;
+            let chunk = chunk.inspect_err(|failure| download.file.note_interruption(&failure.text))?;
             range.start += chunk.len() as u64;
-            is_sent.store(range.is_empty(), Ordering::Release);
-            Ok(Some((chunk, (file, range, is_sent))))
+            download.is_sent.store(range.is_empty(), Ordering::Release);
+            Ok(Some((chunk, (download, range))))
         });
-        let named =
-            part.map(|part| [("content-range", format!("bytes {}-{}/{}", part.start, part.end - 1, stat.size))]);
-        let status = if named.is_some() { StatusCode::PARTIAL_CONTENT } else { StatusCode::OK };
         (status, named, headers, Body::from_stream(chunks)).into_response()
     }
+
+    /// Like [`read`], but withholds the last part of a file that was rewritten since it was opened. A log may grow.
+    async fn read_unchanged(&self, range: &Range<u64>) -> Outcome<Bytes> {
+        let chunk = read(&*self.file, range).await?;
+
+        if range.start + chunk.len() as u64 == range.end {
+            let now = self.file.stat().await?;
+            if now.mtime != self.stat.mtime && now.size <= self.stat.size {
+                return Err(changed_meanwhile());
+            }
+        }
+        Ok(chunk)
+    }
+}
+
+pub(super) fn changed_meanwhile() -> Failure {
+    Failure::new(StatusCode::CONFLICT, "the file has changed during the transfer")
 }
 
 /// Reads the next part of `range`.

@@ -34,7 +34,7 @@ pub(crate) struct Upload {
     offset: u64,
     /// Whether the client has named the offset.
     has_range: bool,
-    total: Option<u64>,
+    pub total: Option<u64>,
     digests: Digests,
     /// The time of the last change, in seconds.
     modified: Option<i64>,
@@ -97,6 +97,9 @@ impl Upload {
                 range.map(|(first, total)| (first, Some(total))).ok_or_else(|| Failure::invalid(why))?
             }
         };
+
+        let total = total.or(headers::number(call.header("upload-length")));
+        check_extent(call, offset, total)?;
 
         let tag = tag_of(call);
         let digests = Digests::of(&call.head.headers, offset == 0)?;
@@ -244,6 +247,21 @@ impl Upload {
             other => other.into(),
         }
     }
+}
+
+/// Refuses the other ways in which clients announce a part. That part would be stored as the whole file.
+fn check_extent(call: &Call, offset: u64, total: Option<u64>) -> Outcome<()> {
+    let why = |name| format!("{name} does not fit this upload: a resume needs Content-Range: bytes FIRST-LAST/TOTAL");
+
+    for (name, wanted) in [("Upload-Offset", Some(offset)), ("Upload-Length", total)] {
+        let given = call.header(name);
+        require(given.is_empty() || wanted.is_some() && headers::number(given) == wanted, &why(name))?;
+    }
+
+    let range = call.header("range");
+    let size = total.unwrap_or(u64::MAX);
+    require(range.is_empty() || headers::range(range, size) == Some(offset..size), &why("Range"))?;
+    require(matches!(call.header("upload-complete"), "" | "?1"), &why("Upload-Complete"))
 }
 
 /// Returns the bytes of `Upload-Tag`, which need not be ASCII.

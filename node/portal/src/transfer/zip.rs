@@ -12,11 +12,12 @@ use axum::response::IntoResponse;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
-use flotilla_model::Permission;
+use flotilla_model::{Direction, Permission};
 use flotilla_session::{FileKind, Files, OpenFile, OpenFlags, SentFile, Session, SetStat, VPath};
 use futures::StreamExt;
 use http::StatusCode;
 use parking_lot::Mutex;
+use rawzip::path::EntryPath;
 use rawzip::time::UtcDateTime;
 use rawzip::{CompressionMethod, DataDescriptorOutput, ZipArchiveWriter};
 use tokio::sync::mpsc;
@@ -53,50 +54,73 @@ struct Writer {
 }
 
 /// Sends a tree. The names in the archive are relative to `base`.
-pub(crate) async fn send(call: &Call, turn: &Arc<Turn>, base: &VPath, mut tree: Tree) -> Outcome {
+pub(crate) async fn send(call: &Call, turn: &Arc<Turn>, base: &VPath, tree: Tree) -> Outcome {
     turn.take_slot().await?;
-    for entry in &mut tree.entries {
-        check(turn.session(), base, entry).await.map_err(|failure| Failure::at(&entry.path, failure))?;
-    }
 
-    let (pieces, received) = mpsc::channel(1);
-    let is_sent = Arc::new(AtomicBool::new(false));
-    let writing = write_all(Arc::clone(turn), base.clone(), tree, pieces, Arc::clone(&is_sent));
-    call.portal.shutdown.tasks.spawn(writing.in_current_span());
+    let mut bytes = 0_u64;
+    for entry in &tree.entries {
+        let size = check(turn.session(), base, entry).await.map_err(|failure| Failure::at(&entry.path, failure))?;
+        bytes = bytes.saturating_add(size);
+    }
+    turn.session().check_transfer_bytes(Direction::Download, bytes.max(1)).await?;
 
     let stem = if base.is_root() { b"files" } else { base.name() };
     let headers = [
         ("content-type", "application/zip".to_owned()),
         ("content-disposition", path::attachment(&[stem, b".zip"].concat())),
     ];
+    if call.method() == "HEAD" {
+        // A stream keeps the length unknown.
+        return Ok((headers, Body::from_stream(futures::stream::empty::<Outcome<Bytes>>())).into_response());
+    }
+
+    let (pieces, received) = mpsc::channel(1);
+    let is_sent = Arc::new(AtomicBool::new(false));
+    let writing = write_all(Arc::clone(turn), base.clone(), tree, pieces, Arc::clone(&is_sent));
+    call.portal.shutdown.tasks.spawn(writing.in_current_span());
     Ok((headers, body(received, is_sent)).into_response())
 }
 
-/// Refuses beforehand what would break the archive, so that the client learns why.
-async fn check(session: &Session, base: &VPath, entry: &mut Entry) -> Outcome<()> {
+/// Refuses beforehand what would break the archive, so that the client learns why. Returns the entry's size.
+async fn check(session: &Session, base: &VPath, entry: &Entry) -> Outcome<u64> {
     name_in(base, entry)?;
     if entry.kind == FileKind::Directory {
-        return Ok(());
+        return Ok(0);
     }
 
     let absolute = entry.path.absolute();
     session.check_use(&absolute, Permission::Download).await?;
-    if entry.kind != FileKind::File && session.stat(&absolute).await?.kind != FileKind::File {
+    if entry.kind == FileKind::File {
+        return Ok(entry.size);
+    }
+
+    let target = session.stat(&absolute).await?;
+    if target.kind != FileKind::File {
         return Err(Failure::new(StatusCode::CONFLICT, "an archive cannot hold this, because it leads to no file"));
     }
-    Ok(())
+    session.check_use(&session.real_path(&absolute).await?, Permission::Download).await?;
+    Ok(target.size)
 }
 
 fn name_in<'a>(base: &VPath, entry: &'a Entry) -> Outcome<&'a str> {
+    let refusal = |what| Failure::new(StatusCode::CONFLICT, format!("an archive cannot hold {what}: rename it"));
     let start = if base.is_root() { 0 } else { base.as_bytes().len() + 1 };
-    let name = str::from_utf8(&entry.path.as_bytes()[start..]).ok();
+    let name = str::from_utf8(&entry.path.as_bytes()[start..]).map_err(|_| refusal("a name that is not UTF-8"))?;
 
     // Windows takes both for parts of a path, so such a name could leave the folder in which the archive is opened.
-    let has_drive = |name: &str| matches!(name.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
-    let name = name.filter(|name| !name.contains('\\') && !has_drive(name));
+    let has_drive = matches!(name.as_bytes(), [letter, b':', ..] if letter.is_ascii_alphabetic());
+    if has_drive || name.contains('\\') {
+        return Err(refusal("a name with a backslash or a drive letter"));
+    }
+    if name.contains(':') && !name.is_ascii() {
+        return Err(refusal("a path with both a colon and letters beyond ASCII"));
+    }
+    Ok(name)
+}
 
-    let why = "an archive cannot hold a name with a backslash or a drive letter, or one that is not UTF-8: rename it";
-    name.ok_or_else(|| Failure::new(StatusCode::CONFLICT, why))
+/// rawzip drops all before a colon, unless the name is verbatim. It marks no verbatim name as UTF-8.
+fn entry_path(name: &str) -> EntryPath<'_> {
+    if name.contains(':') { EntryPath::verbatim(name.as_bytes()) } else { EntryPath::conformant(name) }
 }
 
 /// Returns the response's body. It fails unless the writer has reached its end, and that resets the socket.
@@ -139,7 +163,8 @@ impl Writer {
             let name = name_in(base, &entry)?;
             if entry.kind == FileKind::Directory {
                 let name = format!("{name}/");
-                let folder = archive.new_dir(&name).last_modified(time(entry.modified)).unix_permissions(0o040_755);
+                let folder =
+                    archive.new_dir(entry_path(&name)).last_modified(time(entry.modified)).unix_permissions(0o040_755);
                 folder.create().map_err(unwritable)?;
             } else {
                 let written = self.write_file(&mut archive, &entry.path, name).await;
@@ -174,7 +199,7 @@ impl Writer {
 
     async fn copy(&self, archive: &mut ZipArchiveWriter<Pending>, file: &dyn OpenFile, name: &str) -> Outcome<()> {
         let stat = file.stat().await?;
-        let header = archive.new_file(name).last_modified(time(stat.mtime.0)).unix_permissions(0o100_644);
+        let header = archive.new_file(entry_path(name)).last_modified(time(stat.mtime.0)).unix_permissions(0o100_644);
 
         // Java's streaming reader takes an entry of unknown size only in this format. Compressing would slow the node.
         let (entry, _) = header.compression_method(CompressionMethod::DEFLATE).start().map_err(unwritable)?;
@@ -189,6 +214,11 @@ impl Writer {
             checksum.update(&chunk);
             content.write_all(&chunk).map_err(unwritable)?;
             self.send_pending(PIECE_BYTES).await?;
+        }
+
+        let after = file.stat().await?;
+        if (after.size, after.mtime) != (stat.size, stat.mtime) {
+            return Err(download::changed_meanwhile());
         }
 
         let entry = content.finish().map_err(unwritable)?;

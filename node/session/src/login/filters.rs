@@ -127,7 +127,7 @@ pub fn missing_secret(state: &State, user: &User, protocol: Protocol) -> Option<
 /// Returns the refusal of a login by password, if the user must first finish its setup.
 pub fn setup_ruling(state: &State, user: &User, is_portal: bool) -> Option<Ruling> {
     state.setup(&user.username).filter(|setup| setup.stops_password(is_portal))?;
-    state.setup_summary(&user.username, crate::rules::wall_time()).map(|summary| Source::User.refuses(summary))
+    state.setup_summary(user, crate::rules::wall_time()).map(|summary| Source::User.refuses(summary))
 }
 
 /// Returns who demands a one-time code.

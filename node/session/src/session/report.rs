@@ -107,13 +107,19 @@ impl Session {
         }
 
         // A part of a download shows that a later one resumes it.
-        if verb == FileVerb::Download && self.has_download_automation() {
+        if is_counted(report) {
             return true;
         }
 
         // A deadline asks whether a file was taken back before anybody had fetched it.
         let has_deadline = near.any(|automation| matches!(automation.spec.trigger, Trigger::Missing(_)));
         has_deadline && matches!(verb, FileVerb::Delete | FileVerb::Download) || self.is_matched(report)
+    }
+
+    pub(crate) fn has_download_automation(&self) -> bool {
+        let state = self.state();
+        let Some(user) = state.user(&self.username) else { return false };
+        state.automations_near(user).any(|automation| automation.spec.trigger == Trigger::Download)
     }
 
     /// Returns whether an automation matches the event (protocol rule 23.1).
@@ -123,7 +129,8 @@ impl Session {
 
     /// Queues an event, and waits until the client may be answered.
     async fn enqueue(&self, report: FileReport) -> Result<(), FileError> {
-        let is_strict = report.owes_action || self.services.config.strict_events || self.is_matched(&report);
+        let is_part = is_counted(&report) && !Detail::completes_download(&report.details);
+        let is_strict = report.owes_action || self.services.config.strict_events || is_part || self.is_matched(&report);
         let announced = announcements::of(&self.state(), &report);
 
         let position = self.add_to_journal(report);
@@ -192,4 +199,9 @@ impl Session {
         let prefix = self.services.config.sender_prefix;
         if verb == FileVerb::Delete { format!("{prefix}Remove") } else { format!("{prefix}{verb:?}") }
     }
+}
+
+/// Returns whether apply adds a download to the file's other parts (protocol rule 23.12).
+fn is_counted(report: &FileReport) -> bool {
+    matches!(report.details.last(), Some(Detail::Sent(_)))
 }

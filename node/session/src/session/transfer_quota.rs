@@ -90,7 +90,12 @@ impl Session {
 
     /// Refuses an OPEN if the quota is used up.
     pub async fn check_transfer_quota(&self, direction: Direction) -> Result<(), FileError> {
-        if self.has_transfer_quota { self.require_transfer_bytes(direction, 1).await.map(drop) } else { Ok(()) }
+        self.check_transfer_bytes(direction, 1).await
+    }
+
+    /// Fails unless the quota has `bytes` left. It reserves nothing.
+    pub async fn check_transfer_bytes(&self, direction: Direction, bytes: u64) -> Result<(), FileError> {
+        if self.has_transfer_quota { self.require_transfer_bytes(direction, bytes).await.map(drop) } else { Ok(()) }
     }
 
     /// Fails unless `bytes` are unused, and returns the record that was checked.

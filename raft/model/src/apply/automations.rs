@@ -1,11 +1,13 @@
 //! Queues, claims and ends the jobs of automations (protocol section 23).
 
 mod arrivals;
+mod downloads;
 mod job_sets;
 mod pending_files;
 mod restore;
 
 pub(super) use self::arrivals::{events_in_doubt, file_event, file_found};
+pub(super) use self::downloads::count_download;
 use self::job_sets::{add, take};
 use super::{Scope, account, open_session, validate};
 use crate::JobState::{GivenUp, Pending, Stuck};

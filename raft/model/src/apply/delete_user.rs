@@ -20,6 +20,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &DeleteUser) -> Reply {
     scope.remove::<crate::Suspension>(&username);
     scope.remove::<crate::record::tenancy::Authorship>(&username);
     scope.remove::<crate::record::tenancy::StatusLock>(&username);
+    scope.remove::<crate::RecentDownloads>(&username);
     root::record_former_home(scope, &user);
     root::forget_filesystem(scope, &user);
     super::import::forget_saved_secrets(scope, &crate::SealedSecret::name_for(&username));

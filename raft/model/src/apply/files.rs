@@ -50,13 +50,14 @@ fn record(scope: &mut Scope<'_>, batch: BatchId, reports: &[FileReport]) -> Resu
             continue;
         }
 
+        let details = automations::count_download(scope, event, details);
         emit_event(scope, event, details.clone());
         let number = scope.state.last_event_number();
         activity::file_used(scope, event);
         if *owes_action {
             actions::owe(scope, event);
         }
-        automations::file_event(scope, number, event, details);
+        automations::file_event(scope, number, event, &details);
     }
     Ok(())
 }

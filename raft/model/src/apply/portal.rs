@@ -45,7 +45,7 @@ pub(super) fn apply(scope: &mut Scope<'_>, command: &PortalCommand) -> Reply {
         PortalStep::MakeRoom => Ok(links::make_room(scope, user)),
         PortalStep::EndLink(id) => links::end(scope, user, *id),
         PortalStep::ReturnUse { link, transfer } => uses::return_use(scope, user, *link, transfer.as_ref()),
-        PortalStep::PassUse { link, from, to } => uses::pass_use(scope, user, *link, from, to),
+        PortalStep::PassUse { link, from, to, is_shared } => uses::pass_use(scope, user, *link, from, to, *is_shared),
         PortalStep::SpendFolder(link) => uses::spend_folder(scope, user, *link),
         PortalStep::OpenSetup { needs_password, needs_codes, hours } => {
             setup::open(scope, user, *needs_password, *needs_codes, *hours)

@@ -52,11 +52,12 @@ pub enum PortalStep {
         link: LinkId,
         transfer: Option<SecretDigest>,
     },
-    /// Lets the transfer `to` go on in the place of `from`.
+    /// Lets the transfer `to` go on with the use of `from`, which ends unless `is_shared`.
     PassUse {
         link: LinkId,
         from: SecretDigest,
         to: SecretDigest,
+        is_shared: bool,
     },
     /// Allows a guest to make one folder.
     SpendFolder(LinkId),

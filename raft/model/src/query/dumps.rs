@@ -62,6 +62,7 @@ impl State {
             portal_users: _,
             script_tokens: _,
             activities: _,
+            recent_downloads: _,
             ssh_clients: _,
             retention_runs: _,
             action_blocks: _,

@@ -255,6 +255,6 @@ fn with_final_slash(path: &[u8]) -> Vec<u8> {
     names.flat_map(|name| name.iter().chain(b"/")).copied().collect()
 }
 
-fn first_reason<const N: usize>(reasons: [(bool, &'static str); N]) -> Option<&'static str> {
+pub(super) fn first_reason<const N: usize>(reasons: [(bool, &'static str); N]) -> Option<&'static str> {
     reasons.into_iter().find_map(|(holds, why)| holds.then_some(why))
 }

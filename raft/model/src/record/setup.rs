@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{State, Username, WallTime};
+use super::link::first_reason;
+use crate::{HTTP, PortalRight, State, TotpOwner, User, Username, WallTime};
 
 /// An admin's demand. It stands until the user meets it or an admin cancels it, also after it has expired.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,10 +50,35 @@ impl State {
         (is_in_time && self.is_unbroken_since(setup.event)).then_some(setup)
     }
 
-    /// Says what a user must still set up, for operators.
-    pub fn setup_summary(&self, username: &Username, now: WallTime) -> Option<String> {
-        let task = self.setup(username)?.task();
-        let remark = if self.open_setup(username, now).is_some() { "" } else { ", but the time for that is over" };
-        Some(format!("user must first {task} in the portal{remark}"))
+    /// Returns why a user cannot meet this demand.
+    pub fn setup_obstacle(&self, user: &User, needs_password: bool, needs_codes: bool) -> Option<&'static str> {
+        let is_enrolled = self.totp(&TotpOwner::User(user.username.clone())).is_some();
+        let is_in_directory = !user.rules.checked_by.is_empty();
+        let lacks = |right| !user.rules.portal_allows(right);
+        let lacks_secret = !needs_codes && !is_enrolled && self.needs_code(user, HTTP);
+        let denies_password = user.filters.denied_login_methods.iter().any(|method| method == "password");
+
+        first_reason([
+            (user.password_hash.is_none() && !is_in_directory, "the user needs a first password to log in with"),
+            (user.filters.denied_protocols.iter().any(|name| name == HTTP), "the protocol HTTP is denied to the user"),
+            (denies_password, "the login method password is denied to the user"),
+            (needs_password && is_in_directory, "a directory holds this user's password"),
+            (needs_password && lacks(PortalRight::Password), "the user lacks the right password in the portal"),
+            (needs_codes && is_enrolled, "the user has a secret already: remove that first"),
+            (needs_codes && lacks(PortalRight::Codes), "the user lacks the right codes in the portal"),
+            (lacks_secret, "a rule demands codes and the user has no secret, so ask for them too"),
+        ])
+    }
+
+    /// Says what a user must still set up, and why it cannot. The text is for operators.
+    pub fn setup_summary(&self, user: &User, now: WallTime) -> Option<String> {
+        let setup = self.setup(&user.username)?;
+        let obstacle = match self.open_setup(&user.username, now) {
+            Some(_) => self.setup_obstacle(user, setup.needs_password, setup.needs_codes),
+            None => Some("the time for that is over"),
+        };
+
+        let remark = obstacle.map(|why| format!(", but {why}")).unwrap_or_default();
+        Some(format!("user must first {} in the portal{remark}", setup.task()))
     }
 }

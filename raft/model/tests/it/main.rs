@@ -8,6 +8,7 @@ mod bounds;
 mod clock_jumps;
 mod credentials;
 mod directories;
+mod downloads;
 mod ended_epochs;
 mod escrow;
 mod event_details;

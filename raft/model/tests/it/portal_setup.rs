@@ -82,3 +82,12 @@ fn a_new_user_of_the_same_name_has_no_setup() {
     world.run(Command::DeleteUser(DeleteUser { username: name("demo"), expected_revision: None })).unwrap();
     assert_eq!(world.state.setup(&name("demo")), None);
 }
+
+#[test]
+fn a_second_demand_adds_to_the_first() {
+    let mut world = with_guided_portal();
+    open(&mut world, true, false).unwrap();
+    open(&mut world, false, true).unwrap();
+
+    assert_eq!(world.state.setup(&name("demo")).unwrap().task(), "change the password and set up one-time codes");
+}

@@ -40,7 +40,7 @@ async fn try_change(cx: &Context) -> Result<AppliedChange, ApiError> {
 
 /// Says what the user must still set up.
 pub fn notice(state: &State, user: &User) -> Markup {
-    let summary = state.setup_summary(&user.username, WallTime(wall_ms()));
+    let summary = state.setup_summary(user, WallTime(wall_ms()));
     html! { @if let Some(summary) = summary { (ui::notice(Tone::Warn, ui::sentence(&format!("the {summary}")), "")) } }
 }
 

@@ -9,8 +9,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use flotilla_cluster::ActiveTransfer;
 use flotilla_model::event::Detail;
-use flotilla_model::{FileEvent, FileStatus, FileVerb};
+use flotilla_model::level::RESUMED_DOWNLOADS;
+use flotilla_model::{ByteRanges, FileEvent, FileStatus, FileVerb, SentBytes};
 use flotilla_vfs::{File, FileStat, NoGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::sent::UnreportedDownload;
@@ -34,15 +36,13 @@ pub(crate) struct Transfer {
     leaves_partial_file: AtomicBool,
     via: RequestSource,
     started: Instant,
-    /// The size of a stored file when it was opened.
-    size: Option<u64>,
+    /// The stored file as it was opened, with the bytes that were sent of it.
+    sent: Option<Mutex<SentBytes>>,
     /// Whether the handle only reads an empty file. That is a download, although no byte is sent.
     fetches_empty_file: bool,
     is_read_only: bool,
     /// Whether the handle has created the file, or has tried to change its content.
     has_changed: AtomicBool,
-    /// The offset after the last byte that was sent.
-    read_through: AtomicU64,
     read: AtomicU64,
     written: AtomicU64,
     /// The error of the first failed READ. It is saved for the transfer's report, because the client's CLOSE still
@@ -66,11 +66,10 @@ impl Transfer {
             leaves_partial_file: AtomicBool::new(false),
             via: RequestSource::current(),
             started: Instant::now(),
-            size: None,
+            sent: None,
             fetches_empty_file: false,
             is_read_only: false,
             has_changed: AtomicBool::new(false),
-            read_through: AtomicU64::new(0),
             read: AtomicU64::new(0),
             written: AtomicU64::new(0),
             read_error: OnceLock::new(),
@@ -106,13 +105,15 @@ impl Transfer {
         self.is_edit.load(Ordering::Relaxed)
     }
 
-    pub fn of_size(self, size: u64) -> Self {
-        Transfer { size: Some(size), ..self }
+    pub fn of_file(self, stat: &FileStat) -> Self {
+        let file = (stat.inode.inode, stat.inode.birth_ns);
+        let sent = SentBytes { file, size: stat.size, modified: stat.mtime, ranges: ByteRanges::default() };
+        Transfer { sent: Some(sent.into()), ..self }
     }
 
-    /// Like [`Self::of_size`], for a handle that cannot write.
-    pub fn fetching(self, size: u64) -> Self {
-        Transfer { fetches_empty_file: size == 0, is_read_only: true, ..self.of_size(size) }
+    /// Like [`Self::of_file`], for a handle that cannot write.
+    pub fn fetching(self, stat: &FileStat) -> Self {
+        Transfer { fetches_empty_file: stat.size == 0, is_read_only: true, ..self.of_file(stat) }
     }
 
     /// Records that the OPEN has created the file.
@@ -134,8 +135,8 @@ impl Transfer {
     }
 
     pub fn note_read(&self, mount: &Mount, offset: u64, bytes: usize) {
-        if bytes > 0 {
-            self.read_through.fetch_max(offset + bytes as u64, Ordering::Relaxed);
+        if let Some(sent) = &self.sent {
+            sent.lock().ranges.add(offset..offset + bytes as u64);
         }
         self.read.fetch_add(bytes as u64, Ordering::Relaxed);
         if self.via != RequestSource::Command {
@@ -234,29 +235,40 @@ impl Transfer {
         let error = self.read_error.get().cloned().or_else(|| failure.map(ToString::to_string));
         let status = if error.is_some() { FileStatus::Failed } else { FileStatus::Ok };
         let event = FileEvent { status, ..self.event(mount, FileVerb::Download, &self.path, &self.read) };
-        let reached_end = self.size.map(|size| Detail::ReachedEnd(self.read_through.load(Ordering::Relaxed) >= size));
-        let mut details = Vec::from_iter(error.iter().map(Detail::reason).chain(reached_end));
-        if error.is_none() && details.contains(&Detail::ReachedEnd(true)) {
-            details.extend(Box::pin(self.skipped_bytes(mount, &event)).await);
-        }
+        let mut details = Vec::from_iter(error.iter().map(Detail::reason));
+        details.extend(self.sent_details(mount, &event).await);
         let reported = mount.session.report(event.clone(), details).await;
         self.log(mount, &event, error.or_else(|| reported.as_ref().err().map(ToString::to_string)));
         reported
     }
 
-    /// Returns the details of a download that has reached the end of its file without all bytes before it.
-    async fn skipped_bytes(&self, mount: &Mount, download: &FileEvent) -> Vec<Detail> {
+    fn sent_bytes(&self) -> Option<SentBytes> {
+        self.sent.as_ref().map(|sent| sent.lock().clone())
+    }
+
+    /// Returns the details that say how much of its file a download was sent.
+    async fn sent_details(&self, mount: &Mount, download: &FileEvent) -> Vec<Detail> {
         let session = &mount.session;
-        let missing = self.size.unwrap_or(0).saturating_sub(download.size);
-        if missing == 0 || session.state().feature_level() < flotilla_model::level::RESUMED_DOWNLOADS {
-            return Vec::new();
+        let Some(mut sent) = self.sent_bytes() else { return Vec::new() };
+
+        let has_reached_end = sent.ranges.end() >= sent.size;
+        let mut details = vec![Detail::ReachedEnd(has_reached_end)];
+        if session.state().feature_level() < RESUMED_DOWNLOADS {
+            return details;
         }
 
-        // The search is costly, and only an automation needs its answer.
-        if session.has_download_automation() && session.resumes_download(download, missing).await {
-            return vec![Detail::Skipped, Detail::Resumed];
+        let has_skipped = download.status == FileStatus::Ok && has_reached_end && !sent.ranges.cover(sent.size);
+        if has_skipped {
+            details.push(Detail::Skipped);
         }
-        vec![Detail::Skipped]
+
+        if sent.ranges.end() > 0 && session.has_download_automation() {
+            if has_skipped && Box::pin(session.may_resume_lost_download(download, &sent)).await {
+                sent.ranges.add(0..sent.size);
+            }
+            details.push(Detail::Sent(Box::new(sent)));
+        }
+        details
     }
 
     /// Returns what [`Self::of_unreported`] needs of a download that was read from its start.
@@ -265,19 +277,19 @@ impl Transfer {
             mount: mount.clone(),
             path: self.path.clone(),
             link_target: self.link_target(),
-            size: self.size.unwrap_or(0),
+            sent: self.sent_bytes(),
             read: self.read.load(Ordering::Relaxed),
             elapsed: self.started.elapsed(),
         }
     }
 
-    pub(super) fn of_unreported(download: &UnreportedDownload) -> Transfer {
-        let transfer = Transfer::new(download.path.clone(), None).fetching(download.size);
+    pub(super) fn of_unreported(download: UnreportedDownload) -> Transfer {
+        let transfer = Transfer::new(download.path, None);
         Transfer {
-            link_target: download.link_target.clone(),
+            link_target: download.link_target,
             started: Instant::now().checked_sub(download.elapsed).unwrap_or(transfer.started),
             read: download.read.into(),
-            read_through: download.read.into(),
+            sent: download.sent.map(Mutex::new),
             ..transfer
         }
     }
@@ -300,7 +312,7 @@ impl Transfer {
             event.size = found.size;
             mount.note_uploaded(path);
 
-            let is_new = !self.is_edit() && self.size.is_none_or(|size| size == 0);
+            let is_new = !self.is_edit() && self.sent_bytes().is_none_or(|opened| opened.size == 0);
             let version = mount.version_of(&found, is_new);
             let knows_parts = mount.session.state().feature_level() >= flotilla_model::level::ORDERED_JOBS;
             let is_partial = version.is_some() && knows_parts && !is_new && logged.size < found.size;

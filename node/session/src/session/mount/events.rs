@@ -170,7 +170,9 @@ impl Mount {
         let folder_rename = entry.filter(|entry| entry.kind == FileKind::Directory).map(|_| event.clone());
 
         self.session.report(event, Vec::from_iter(version)).await?;
-        Box::pin(self.end_links_at(path)).await?;
+        if (&mount.at, target) != (&self.at, path) {
+            Box::pin(self.end_links_at(path)).await?;
+        }
         match folder_rename {
             Some(rename) => Box::pin(mount.report_files_in(&rename, target)).await,
             None => Ok(()),

@@ -113,15 +113,15 @@ impl Mount {
         work: &Work,
         file: Arc<dyn File>,
     ) -> Result<(ReadOnly<dyn File>, InodeHandle), FileError> {
-        Ok(self.note_inode_and_size(work, file).await?.0)
+        Ok(self.note_inode_and_stat(work, file).await?.0)
     }
 
-    /// Like [`Self::note_inode`], and also returns the file's size.
-    pub(crate) async fn note_inode_and_size(
+    /// Like [`Self::note_inode`], and also returns the file's attributes.
+    pub(crate) async fn note_inode_and_stat(
         &self,
         work: &Work,
         file: Arc<dyn File>,
-    ) -> Result<((ReadOnly<dyn File>, InodeHandle), u64), FileError> {
+    ) -> Result<((ReadOnly<dyn File>, InodeHandle), flotilla_vfs::FileStat), FileError> {
         let here = self.session.services.open_inodes.enter(self.account_id, self.session.epoch(), file.inode());
         let stat = file.stat(&work.guard).await.map_err(|error| self.failure(error))?;
         if stat.links == 0 {
@@ -131,6 +131,6 @@ impl Mount {
         if work.makes_a_file.swap(false, Ordering::Relaxed) && stat.size == 0 {
             here.inode().set_created_locally();
         }
-        Ok(((ReadOnly::new(file), here), stat.size))
+        Ok(((ReadOnly::new(file), here), stat))
     }
 }

@@ -217,8 +217,8 @@ async fn in_place(
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
     let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| mount.failure(error))?;
-    let (file, size) = mount.note_inode_and_size(change, file).await?;
+    let (file, stat) = mount.note_inode_and_stat(change, file).await?;
     let target = mount.link_target(change, &path).await;
-    let transfer = Transfer::new(path, rights.reached()).editing(true).of_size(size).leading_to(target);
+    let transfer = Transfer::new(path, rights.reached()).editing(true).of_file(&stat).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
 }

@@ -1,13 +1,10 @@
 //! Opens, cancels and finishes a user's setup (protocol rule 24.11).
 
-use super::{changed, cut_sessions, end_all_tickets, enrol, require, revoked, set_password};
+use super::{changed, cut_sessions, end_all_tickets, enrol, revoked, set_password};
 use crate::apply::{Scope, validate};
 use crate::command::{LoginEvent, NewTotp, OpenSession};
 use crate::event::EventKind;
-use crate::{
-    HTTP, PortalRight, Refusal, Reply, SecretDigest, Session, Setup, State, StoredProtocol, TotpOwner, User, Username,
-    WallTime,
-};
+use crate::{HTTP, Refusal, Reply, SecretDigest, Session, Setup, State, StoredProtocol, User, Username, WallTime};
 
 const HOUR_MS: u64 = 3_600_000;
 
@@ -15,6 +12,14 @@ pub(super) fn open(scope: &mut Scope<'_>, user: &User, needs_password: bool, nee
     if !(1..=Setup::MAX_HOURS).contains(&hours) {
         return Err(validate::invalid("hours", format_args!("a setup lasts from 1 to {} hours", Setup::MAX_HOURS)));
     }
+    if !needs_password && !needs_codes {
+        return Err(validate::invalid("setup", "ask for a new password, for codes, or for both"));
+    }
+
+    // Only a cancellation withdraws an earlier demand.
+    let earlier = scope.state.setup(&user.username);
+    let needs_password = needs_password || earlier.is_some_and(|setup| setup.needs_password);
+    let needs_codes = needs_codes || earlier.is_some_and(|setup| setup.needs_codes);
     check_possible(scope.state, user, needs_password, needs_codes)?;
 
     let username = user.username.clone();
@@ -32,32 +37,10 @@ pub(super) fn open(scope: &mut Scope<'_>, user: &User, needs_password: bool, nee
 
 /// Refuses a demand that the user could not meet.
 fn check_possible(state: &State, user: &User, needs_password: bool, needs_codes: bool) -> Result<(), Refusal> {
-    let is_enrolled = state.totp(&TotpOwner::User(user.username.clone())).is_some();
-    let is_in_directory = !user.rules.checked_by.is_empty();
-
-    if !needs_password && !needs_codes {
-        return Err(validate::invalid("setup", "ask for a new password, for codes, or for both"));
+    match state.setup_obstacle(user, needs_password, needs_codes) {
+        Some(why) => Err(validate::invalid("setup", why)),
+        None => Ok(()),
     }
-    if user.password_hash.is_none() && !is_in_directory {
-        return Err(validate::invalid("setup", "the user needs a first password to log in with"));
-    }
-
-    if needs_password {
-        if is_in_directory {
-            return Err(validate::invalid("password", "a directory holds this user's password"));
-        }
-        require(user, PortalRight::Password)?;
-    }
-
-    if needs_codes {
-        if is_enrolled {
-            return Err(validate::invalid("codes", "the user has a secret already: remove that first"));
-        }
-        require(user, PortalRight::Codes)?;
-    } else if !is_enrolled && state.needs_code(user, HTTP) {
-        return Err(validate::invalid("codes", "a rule demands codes and the user has no secret, so ask for them too"));
-    }
-    Ok(())
 }
 
 pub(super) fn cancel(scope: &mut Scope<'_>, user: &User) -> Reply {

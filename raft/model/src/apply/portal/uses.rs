@@ -11,11 +11,15 @@ pub(super) fn begin_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, tra
     }
     if !link.transfers.contains(transfer) {
         link.uses = link.uses.saturating_add(1);
-        link.transfers.drain(..(link.transfers.len() + 1).saturating_sub(Link::MAX_TRANSFERS));
-        link.transfers.push(*transfer);
+        add_transfer(&mut link, transfer);
         scope.put(link);
     }
     Ok(CommandOutput::Nothing)
+}
+
+fn add_transfer(link: &mut Link, transfer: &SecretDigest) {
+    link.transfers.drain(..(link.transfers.len() + 1).saturating_sub(Link::MAX_TRANSFERS));
+    link.transfers.push(*transfer);
 }
 
 pub(super) fn end_transfer(scope: &mut Scope<'_>, user: &User, id: LinkId, transfer: &SecretDigest) -> Reply {
@@ -48,14 +52,15 @@ pub(super) fn pass_use(
     id: LinkId,
     from: &SecretDigest,
     to: &SecretDigest,
+    is_shared: bool,
 ) -> Reply {
     let mut link = owned(scope, user, id)?;
-    if scope.state.link_obstacle(&link, scope.wall).is_some() {
+    if !link.transfers.contains(from) || scope.state.link_obstacle(&link, scope.wall).is_some() {
         return Err(unknown(id));
     }
 
-    let held = link.transfers.iter_mut().find(|open| *open == from).ok_or_else(|| unknown(id))?;
-    *held = *to;
+    link.transfers.retain(|open| open != to && (is_shared || open != from));
+    add_transfer(&mut link, to);
     scope.put(link);
     Ok(CommandOutput::Nothing)
 }

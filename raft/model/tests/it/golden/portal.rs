@@ -5,6 +5,7 @@ use flotilla_model::*;
 
 use super::full_history::hex;
 use super::{entry, hold_against_golden};
+use crate::downloads::Reader;
 use crate::portal::{demo, drop_link, hash, ticket, with_guided_portal, with_portal};
 
 #[test]
@@ -44,7 +45,7 @@ fn the_records_of_the_guided_portal_stay_the_same() {
         PortalStep::IssueToken(ticket(3)),
         PortalStep::CreateLink { spec: LinkSpec { options, ..drop_link(1, 2) }, ticket: [3; 16] },
         PortalStep::BeginTransfer { link, transfer },
-        PortalStep::PassUse { link, from: transfer, to: [4; 16] },
+        PortalStep::PassUse { link, from: transfer, to: [4; 16], is_shared: false },
         PortalStep::ReturnUse { link, transfer: Some([4; 16]) },
         PortalStep::SpendFolder(link),
         PortalStep::EndLink(link),
@@ -62,5 +63,10 @@ fn the_records_of_the_guided_portal_stay_the_same() {
         assert_eq!(State::from_snapshot(world.state.to_snapshot()).unwrap(), world.state);
         now += &format!("{} {}\n", hex(&world.state.hash()[..8]), hex(&entry.encode()));
     }
+
+    let mut reader = Reader::new();
+    reader.fetch(4..8);
+    assert_eq!(State::from_snapshot(reader.world.state.to_snapshot()).unwrap(), reader.world.state);
+    now += &format!("{}\n", hex(&reader.world.state.hash()[..8]));
     hold_against_golden("guided_portal.txt", &now, "the stored bytes or the behaviour of the portal have changed");
 }
