@@ -1,5 +1,6 @@
 """Tests what a guest meets in a day's work: folders, broken transfers, and links that cannot work."""
 
+import contextlib
 import json
 import os
 import re
@@ -114,6 +115,17 @@ def test_an_upload_that_stores_nothing_gives_its_use_back(user, hook, fault):
     soon(lambda: ok(guest.put(link + "/a", data=b"xy")))
     assert guest.put(link + "/b", data=b"xy").status_code == 404
     assert list(user.stored().values()) == [b"xy"]
+
+
+def test_guests_who_lose_the_race_for_the_last_use_are_asked_to_try_again(user):
+    link = user.browser().share("/", "drop", max_uses="1")
+    head = f"PUT {link}/a HTTP/1.1\r\nhost: portal\r\ncontent-length: 2\r\nexpect: 100-continue\r\n\r\n"
+
+    with contextlib.ExitStack() as stack:
+        lines = [stack.enter_context(user.cluster.connect(node)) for node in range(3)]
+        for line in lines:
+            line.sendall(head.encode())
+        assert sorted(int(line.recv(99).split()[1]) for line in lines) == [100, 429, 429]
 
 
 def test_a_guest_who_reloads_during_the_only_upload_gets_the_page_again(user):

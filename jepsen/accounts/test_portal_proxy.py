@@ -13,7 +13,7 @@ from cluster import MIB
 from ftp_clients import PASSWORD
 from portal import user, user_with  # noqa: F401
 from portal_cluster import Client, PortalCluster, response_of
-from processes import Processes, free_port, soon
+from processes import Processes, free_port, run, soon
 from servers import ok
 
 # ruff: noqa: F811
@@ -140,16 +140,32 @@ def test_a_look_at_the_last_bytes_fires_no_automation_but_a_resumed_download_doe
     assert results(user)[-1] == "Sent"
 
 
-def test_a_resume_fires_once_the_node_learns_of_the_break(user):
-    (user.home / "a").write_bytes(DATA)
-    fetched = Automation(user, "--call erp", on="download")
+def test_a_short_resume_fires_with_the_files_size_once_the_node_learns_of_the_break(user):
+    (user.home / "a").write_bytes(bytes(20_000))
+    fetched = Automation(user, "--call erp --min-size 20000", on="download")
 
-    with user.basic().get("/files/a", stream=True) as silent:
-        silent.raw.read(MIB)
-        ok(user.basic(node=1).get("/files/a", headers={"range": f"bytes={MIB}-"}))
-        soon(lambda: results(user) == ["Last part"])
+    silent = user.client()
+    handle = silent.open("a")
+    handle.read(10_000)
+    ok(user.basic(node=1).get("/files/a", headers={"range": "bytes=10000-"}))
+    soon(lambda: results(user) == ["Last part"])
+    silent.leave()
 
-    assert [(call["status"], call["file_size"]) for call in fetched.await_calls(1)] == [(1, len(DATA) - MIB)]
+    assert [(call["status"], call["file_size"]) for call in fetched.await_calls(1)] == [(1, 20_000)]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("tls", ["off", "required"])
+def test_each_parallel_download_of_lftp_fires_once(user, tmp_path, tls):
+    fetched, names = Automation(user, "--call erp", on="download"), [f"/f{number}" for number in range(8)]
+    listener = user.cluster.listeners[0][tls]
+
+    for name in names:
+        (user.home / name[1:]).write_bytes(DATA)
+        script = f"set ssl:verify-certificate no; pget {name}; quit"
+        run("lftp", "-u", f"{user.name},{PASSWORD}", "-p", listener.port, "-e", script, "127.0.0.1", cwd=tmp_path)
+
+    assert sorted(call["virtual_path"] for call in fetched.await_calls(8)) == names
 
 
 @pytest.mark.long

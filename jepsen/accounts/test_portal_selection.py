@@ -151,6 +151,18 @@ def test_a_broken_archive_does_not_open_and_no_file_of_it_counts_as_downloaded(u
     assert "download" not in [kind for kind, _ in downloads(user)]
 
 
+def test_no_piece_of_an_archive_ends_between_two_entries(user):
+    """A streaming reader would take a break there for the archive's end."""
+    for number in range(600):
+        (user.home / f"f{number:03}").write_bytes(bytes(1_000))
+
+    with user.basic().get("/files/?zip=true", stream=True) as answer:
+        *pieces, _ = answer.iter_content(None)
+
+    descriptor = b"PK\x07\x08"
+    assert len(pieces) > 10 and not any(piece[-16:].startswith(descriptor) for piece in pieces)
+
+
 def test_a_move_replaces_nothing_and_asks_again_about_the_rest(user):
     browser = fill(user)
     (user.home / "done").mkdir()

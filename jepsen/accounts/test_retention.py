@@ -8,6 +8,7 @@ import time
 import pytest
 from ftp_cluster import FtpUser
 from logins import Console, new_admin
+from portal_cluster import Client, PortalCluster, PortalUser
 from processes import CommandFailed, soon
 from proxy import Hold
 from servers import ok
@@ -25,6 +26,10 @@ esac
 """
 
 
+class TimedPortalCluster(TimedCluster, PortalCluster):
+    pass
+
+
 @pytest.fixture(scope="module")
 def timed(tmp_path_factory):
     folder = tmp_path_factory.mktemp("retention")
@@ -32,7 +37,8 @@ def timed(tmp_path_factory):
     hook.write_text(HOOK)
     hook.chmod(0o755)
     actions = f"[actions]\nexecute_on = ['pre-delete', 'delete']\nhook = '{hook}'\n"
-    yield from TimedCluster(folder).serve(actions + "[rules]\nretention_interval_seconds = 0\nclock_jump_hours = 0\n")
+    settings = actions + "[rules]\nretention_interval_seconds = 0\nclock_jump_hours = 0\n"
+    yield from TimedPortalCluster(folder).serve(settings)
 
 
 def rules(*paths, keep=()):
@@ -91,6 +97,18 @@ def test_old_files_are_removed_credited_and_reported(timed, request, names):
         assert event["details"]["protocol"] == "DataRetention"
         assert sum(day["logins"] for day in timed.get(f"events/totals?username={user.name}")["totals"]) == 1
         soon(lambda user=user: "\ndelete DataRetention /in/day/old" in calls(user).read_text(), 20)
+
+
+def test_the_folder_of_a_link_stays(timed):
+    user = PortalUser(timed, filters=rules("/"))
+    plant(user.home, "linked/old", "other/old")
+    timed.age_files()
+    link = user.browser().share("/linked", "drop")
+
+    retention(user, "run")
+
+    assert (result(user)["removed_files"], os.listdir(user.home)) == (2, ["linked"])
+    ok(Client(timed).put(link + "/new", data=b"x"))
 
 
 def backdate(request):

@@ -201,11 +201,17 @@ test("a guest sends a folder, and two photos of one name", async (t) => {
     ["one", "two"].map((text) => file("image.jpg", Buffer.from(text))),
   );
   await see(guest, "4 of 4 stored");
+  await guest.evaluate(() => {
+    window.confirm = (question) => {
+      document.body.append(question ?? "");
+      return false;
+    };
+  });
   await guest.setInputFiles(
     "#chosen",
     Array.from("abcdefgh", (name) => file(name)),
   );
-  await see(guest, "this link takes 7 more, and you have chosen 8");
+  await see(guest, "This link takes 7 more, and you have chosen 8.");
 
   const found = readdirSync(folder, { recursive: true }).map((path) => String(path).replace(/-\w{12}/, ""));
   assert.deepEqual(found.sort(), ["image (2).jpg", "image.jpg", "invoices", "scans", "scans/a.pdf", "scans/empty"]);

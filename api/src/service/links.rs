@@ -8,7 +8,7 @@ use flotilla_auth::name;
 use flotilla_model::command::PortalStep;
 use flotilla_model::{Link, LinkId, Refusal, RequestId, State, User, is_own_key};
 use flotilla_proto::admin::v1;
-use flotilla_session::rules::guest;
+use flotilla_session::rules::{guest, wall_time};
 
 use super::rows::PageRequest;
 use super::{AppliedChange, Caller, Service, request_context};
@@ -92,7 +92,7 @@ fn describe(state: &State, owner: &User, stored: &Arc<Link>) -> v1::Link {
     }
 }
 
-/// Warns after a new password of what the old one may have opened, and what stays open.
+/// Warns after a new password of what the old one may have opened, of what stays open, and of a pending setup.
 pub(super) fn warn_of_own_access(state: &State, user: &User) {
     let (name, links) = (&user.username, links_of(state, user).iter().filter(|link| link.ended.is_empty()).count());
     if links > 0 {
@@ -103,5 +103,8 @@ pub(super) fn warn_of_own_access(state: &State, user: &User) {
     let keys = user.public_keys.iter().filter(|line| is_own_key(line)).count();
     if keys > 0 {
         request_context::warn(format!("password: the keys that the user has added in the portal stay valid ({keys})"));
+    }
+    if let Some(summary) = state.setup_summary(user, wall_time()) {
+        request_context::warn(format!("password: the {summary}"));
     }
 }

@@ -31,7 +31,7 @@ impl EventText {
         for detail in &event.details {
             match detail {
                 Detail::Role(_) | Detail::Version(_) | Detail::FoundFor(_) | Detail::Partial => {}
-                Detail::Skipped | Detail::Resumed | Detail::Sent(_) => {}
+                Detail::Skipped | Detail::Resumed | Detail::Sent(_) | Detail::FileSize(_) => {}
                 Detail::MovedTo(target) => text.add("moved_to", &path(target)),
                 Detail::Method(method) => text.add("method", method),
                 Detail::Protocol(stored) => {

@@ -25,6 +25,8 @@ use flotilla_net::stream::{self, CHUNK, Meter, Stream};
 
 /// The first and the longest pause between two checks whether the client's machine has received all data.
 const DELIVERY_PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
+/// The longest time for which a client delays a TCP acknowledgement.
+const LATE_ACK_TIME: Duration = Duration::from_millis(200);
 /// How long the data of a refused upload is still read. Clients look at the reply only once they have sent all.
 const DISCARD_TIME: Duration = Duration::from_secs(1);
 
@@ -168,7 +170,12 @@ impl DataConnection {
 
     /// Ends the data, and waits until it has left this machine. Until then, a cut can still discard it.
     pub async fn deliver(mut self) -> Outcome<()> {
-        Arc::clone(&self.abort).or(self.delivered()).await?.map_err(broken)?;
+        match Arc::clone(&self.abort).or(self.delivered()).await {
+            Ok(delivery) => delivery.map_err(broken)?,
+            // lftp sends ABOR as soon as it has the last byte, which may be before the node has seen that.
+            Err(_) if matches!(timeout(LATE_ACK_TIME, self.delivered()).await, Ok(Ok(()))) => {}
+            Err(aborted) => return Err(aborted),
+        }
         self.close().await;
         Ok(())
     }

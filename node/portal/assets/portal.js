@@ -56,12 +56,15 @@ const madeFolders = new Set();
 
 /** @param {Array<[File | null, string[]]>} files @param {HTMLElement} form */
 function add(files, form) {
+  const count = files.filter(([file]) => file).length;
+  const question = `This link takes ${usesLeft()} more, and you have chosen ${count}. Files that you have sent before do not count again. Send as many as fit?`;
+  if (count > usesLeft() && !confirm(question)) return;
+
   queue ??= one("#queue");
   queue.hidden = false;
   const pattern = /** @type {HTMLTemplateElement} */ (one("template", queue)).content;
   const [target, csrf] = [form.dataset.target ?? "", one('[name="csrf"]', form)?.getAttribute("value") ?? ""];
-  const refusal = refusalOf(files);
-  for (const [file, names] of refusal ? files.slice(0, 1) : files) {
+  for (const [file, names] of files.length > MAX_FILES ? files.slice(0, 1) : files) {
     const row = one("ul", queue).appendChild(/** @type {HTMLElement} */ (one("li", pattern).cloneNode(true)));
     const item = {
       file,
@@ -77,16 +80,9 @@ function add(files, form) {
       item.cancel.abort();
       if (waiting.includes(item)) fail(item, "Cancelled.");
     };
-    if (refusal) fail(item, `Nothing is stored: ${refusal}.`);
+    if (files.length > MAX_FILES) fail(item, `Nothing is stored: drop at most ${MAX_FILES} files at once.`);
     else enqueue(item);
   }
-}
-
-/** Says why these files cannot all be stored. @param {Array<[File | null, string[]]>} files */
-function refusalOf(files) {
-  const count = files.filter(([file]) => file).length;
-  if (files.length > MAX_FILES) return `drop at most ${MAX_FILES} files at once`;
-  return count > usesLeft() ? `this link takes ${usesLeft()} more, and you have chosen ${count}` : "";
 }
 
 /** Returns the number of files that a guest may still send. */
@@ -452,7 +448,7 @@ function showSelection(changed) {
   const count = boxes.filter((box) => box.checked).length;
   head.checked = count === boxes.length;
   head.indeterminate = count > 0 && !head.checked;
-  one("small", form).textContent = `${count} selected`;
+  one("small", form).textContent = `${count} selected${one('a[rel="next"]') ? ", without the next pages" : ""}`;
   for (const button of all("button", form)) button.toggleAttribute("disabled", count === 0);
 }
 

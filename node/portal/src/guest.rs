@@ -22,7 +22,7 @@ use subtle::ConstantTimeEq;
 pub(crate) use self::pace::Pace;
 pub(crate) use self::uses::Use;
 use crate::call::Call;
-use crate::failure::{Failure, Outcome};
+use crate::failure::{Failure, Outcome, require};
 use crate::sessions::{Key, Turn};
 use crate::{links, pages, path};
 
@@ -94,6 +94,7 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
         }
     }
 
+    require(!call.flag("zip")?, "a link gives no archive: fetch its files one by one")?;
     let sent = path::from_url(below)?;
     let served = match link.spec.kind {
         _ if sent.is_root() => visit.serve_link().await,

@@ -60,6 +60,7 @@ async fn send_zip(call: &Call) -> Outcome {
     let holder = call.bearer().await?;
     let paths: Vec<String> = serde_json::from_slice(&call.small_body().await?).map_err(Failure::invalid)?;
     require(!paths.is_empty(), "the list of paths is empty")?;
+    require(!paths.iter().any(String::is_empty), "a path is empty, and the home is /")?;
 
     let root = VPath::root();
     let chosen = paths.iter().map(|path| path::from_field(&root, path)).collect::<Outcome<BTreeSet<_>>>()?;

@@ -8,7 +8,6 @@ pub(crate) mod file;
 mod host_keys;
 mod lifecycle;
 mod log;
-mod lost_download;
 mod meters;
 pub(crate) mod mount;
 pub(crate) mod refusals;

@@ -83,9 +83,20 @@ pub enum Detail {
     Resumed,
     /// The last detail of a download's report, if an automation needs it. No event has this detail.
     Sent(Box<crate::SentBytes>),
+    /// The size of the file of which a download was sent a part. Only the users of automations have it.
+    FileSize(u64),
 }
 
 impl Detail {
+    /// Returns the size of an event's whole file, if a detail gives it.
+    pub fn file_size(details: &[Detail]) -> Option<u64> {
+        details.iter().find_map(|detail| match detail {
+            Detail::Version(version) => Some(version.size),
+            Detail::FileSize(size) => Some(*size),
+            _ => None,
+        })
+    }
+
     /// Returns whether a download with these details was sent the whole file, alone or with earlier ones.
     pub fn completes_download(details: &[Detail]) -> bool {
         let is_whole = details.contains(&Detail::ReachedEnd(true)) && !details.contains(&Detail::Skipped);

@@ -9,7 +9,9 @@ use flotilla_model::{
 };
 use flotilla_proto::admin::v1::ValueChange;
 
-use super::flaws::{flaws_of_folder, flaws_of_group, flaws_of_membership, flaws_of_settings, quota_below_use};
+use super::flaws::{
+    flaws_of_folder, flaws_of_group, flaws_of_membership, flaws_of_settings, flaws_of_setup, quota_below_use,
+};
 use super::wider::{deletes_more, dropped, wider};
 use super::{Preview, Subject, bans};
 use crate::human::settings::{Row, Rows};
@@ -132,8 +134,9 @@ impl States {
     /// Returns the changed values in force of one user, and the warnings about them.
     fn member(&self, was: Option<&User>, is: &User, preview: &mut Preview) -> (Vec<ValueChange>, Vec<String>) {
         let (old, new) = (was.map(User::effective), is.effective());
-        let known = was.map(|was| flaws_of_membership(&self.before, was)).unwrap_or_default();
-        let mut warnings = flaws_of_membership(&self.after, is);
+        let flaws = |state, user| [flaws_of_membership(state, user), flaws_of_setup(state, user)].concat();
+        let known = was.map(|was| flaws(&self.before, was)).unwrap_or_default();
+        let mut warnings = flaws(&self.after, is);
         warnings.retain(|flaw| !known.contains(flaw));
         if let Some(old) = &old {
             warnings.extend(wider(old, &new));

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use flotilla_model::Permission::{Download, List};
 use flotilla_model::{
     AutomationSpec, Cidr, FilePatterns, Filters, FolderSpec, GroupSpec, Membership, Name, Root, State, StorageName,
-    User, UserSpec, Username, rights,
+    User, UserSpec, Username, WallTime, rights,
 };
 
 use super::wider::{covers, has_more_hours, ranges};
@@ -15,7 +15,7 @@ use crate::human::rules::{display_patterns, display_retention};
 use crate::human::size;
 use crate::human::value::sanitize;
 use crate::service::groups::as_user;
-use crate::service::home_dir;
+use crate::service::{home_dir, wall_ms};
 
 /// The most flaws that are named for one record.
 const MAX_FLAWS: usize = 10;
@@ -25,15 +25,14 @@ type Storages = [(StorageName, PathBuf)];
 
 /// Returns all flaws of a user's values in force.
 pub fn flaws_of_user(state: &State, user: &User, storages: &Storages) -> Vec<String> {
-    let mut flaws = flaws_of_membership(state, user);
-    flaws.extend(flaws_of_settings(&user.username, &user.effective(), storages));
+    let of_settings = flaws_of_settings(&user.username, &user.effective(), storages);
+    [flaws_of_membership(state, user), flaws_of_setup(state, user), of_settings].concat()
+}
 
-    if let Some(setup) = state.setup(&user.username)
-        && let Some(why) = state.setup_obstacle(user, setup.needs_password, setup.needs_codes)
-    {
-        flaws.push(format!("setup: it cannot be finished, because {why}"));
-    }
-    flaws
+/// Returns why a user cannot finish its setup in the portal.
+pub(super) fn flaws_of_setup(state: &State, user: &User) -> Vec<String> {
+    let obstacle = state.pending_setup_obstacle(user, WallTime(wall_ms()));
+    Vec::from_iter(obstacle.map(|why| format!("setup: it cannot be finished, because {why}")))
 }
 
 /// Returns the flaws that a user's settings have by themselves.

@@ -6,6 +6,7 @@ use flotilla_model::command::PortalStep;
 use flotilla_model::{Link, SecretDigest};
 use flotilla_session::VPath;
 use flotilla_session::login::portal::digest_of;
+use flotilla_session::rules::wall_time;
 use http::StatusCode;
 
 use super::{Visit, busy, ended, refused};
@@ -63,7 +64,13 @@ impl Visit<'_> {
 
     /// Returns the answer of a link that has no use left.
     pub(super) fn spent(&self) -> Failure {
-        if self.guest.link.has_running_upload() && self.call.core().has_guided_portal() { busy() } else { ended() }
+        let core = self.call.core();
+        let state = core.state();
+
+        // Another guest may have taken the last use since this request began, or have given it back.
+        let link = state.link(self.guest.link.id()).filter(|link| state.link_obstacle(link, wall_time()).is_none());
+        let may_work = link.is_some_and(|link| link.has_running_upload() || link.uses_left() != Some(0));
+        if may_work && core.has_guided_portal() { busy() } else { ended() }
     }
 
     pub(super) async fn submit(&self, step: PortalStep) -> Outcome<()> {
@@ -115,7 +122,12 @@ impl Visit<'_> {
 impl Use<'_> {
     /// Must succeed before the first byte is read.
     pub async fn begin(&self) -> Outcome<()> {
-        self.visit.submit(PortalStep::BeginTransfer { link: self.visit.guest.link.id(), transfer: self.transfer }).await
+        let begin = PortalStep::BeginTransfer { link: self.visit.guest.link.id(), transfer: self.transfer };
+
+        match self.visit.submit(begin).await {
+            Err(failure) if failure.status == StatusCode::NOT_FOUND => Err(self.visit.spent()),
+            begun => begun,
+        }
     }
 
     /// Must succeed before the file is published.

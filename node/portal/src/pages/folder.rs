@@ -189,7 +189,7 @@ impl Folder {
         let mut query = self.order.fields();
         query.push("after", format!("{kind}/{}", path::encode(&last.name)));
         query.push("at", self.order.column.number(last));
-        html! { footer { a href=(self.address(query)) { "Next page" } } }
+        html! { footer { a rel="next" href=(self.address(query)) { "Next page" } } }
     }
 
     fn address(&self, mut query: Fields) -> String {

@@ -170,7 +170,6 @@ impl Writer {
                 let written = self.write_file(&mut archive, &entry.path, name).await;
                 written.map_err(|failure| Failure::at(&entry.path, failure))?;
             }
-            self.send_pending(PIECE_BYTES).await?;
         }
 
         archive.finish().map_err(unwritable)?;
@@ -203,6 +202,9 @@ impl Writer {
 
         // Java's streaming reader takes an entry of unknown size only in this format. Compressing would slow the node.
         let (entry, _) = header.compression_method(CompressionMethod::DEFLATE).start().map_err(unwritable)?;
+
+        // Pieces end only within a file. Such a reader would take an end between two entries for the archive's end.
+        self.send_pending(if self.sent.is_empty() { 1 } else { PIECE_BYTES }).await?;
         let mut content = DeflateEncoder::new(entry, Compression::none());
         let mut checksum = crc32fast::Hasher::new();
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flotilla_model::event::{Detail, EventKind};
 use flotilla_model::{
-    Automation, AutomationSpec, Event, FileEvent, Name, Outcome, OutcomeReport, Queue, Trigger, file_of, version_in,
+    Automation, AutomationSpec, Event, FileEvent, Name, Outcome, OutcomeReport, Queue, Trigger, file_of,
 };
 
 use super::actions::{ActionId, HookError};
@@ -59,10 +59,10 @@ impl Notice {
     }
 }
 
-/// Returns an event's file operation with the file's size, which that of a rename lacks.
+/// Returns an event's file operation with the file's size, which that of a rename or a resume lacks.
 pub(crate) fn cause_in(event: &Event) -> Option<FileEvent> {
     let file = event.job_file()?;
-    let size = version_in(&event.details).map_or(file.size, |version| version.size);
+    let size = Detail::file_size(&event.details).unwrap_or(file.size);
     Some(FileEvent { size, ..file.clone() })
 }
 

@@ -116,12 +116,6 @@ impl Session {
         has_deadline && matches!(verb, FileVerb::Delete | FileVerb::Download) || self.is_matched(report)
     }
 
-    pub(crate) fn has_download_automation(&self) -> bool {
-        let state = self.state();
-        let Some(user) = state.user(&self.username) else { return false };
-        state.automations_near(user).any(|automation| automation.spec.trigger == Trigger::Download)
-    }
-
     /// Returns whether an automation matches the event (protocol rule 23.1).
     fn is_matched(&self, report: &FileReport) -> bool {
         !self.state().automations_of(&report.event, &report.details).is_empty()

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{LinkId, Username};
+use crate::{FilePlace, LinkId, Username};
 
 /// A set of offsets in a file. Its ranges are in order, and do not touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,7 +13,7 @@ pub struct ByteRanges(Vec<Range<u64>>);
 /// What one download was sent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentBytes {
-    /// The file's inode and time of birth, which a rename keeps.
+    /// The file's inode and time of birth. A rename on a file system keeps both.
     pub file: (u64, i64),
     pub size: u64,
     /// The time of the file's last change, in seconds and nanoseconds.
@@ -25,6 +25,7 @@ pub struct SentBytes {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DownloadProgress {
     pub link: Option<LinkId>,
+    pub place: FilePlace,
     pub sent: SentBytes,
     pub last_part: Option<LastPart>,
     pub is_complete: bool,
@@ -72,6 +73,10 @@ impl ByteRanges {
         for range in &other.0 {
             self.add(range.clone());
         }
+    }
+
+    pub fn start(&self) -> u64 {
+        self.0.first().map_or(0, |range| range.start)
     }
 
     /// Returns the offset after the last byte.

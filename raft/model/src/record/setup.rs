@@ -70,15 +70,19 @@ impl State {
         ])
     }
 
+    /// Returns why a user cannot finish the setup that it has.
+    pub fn pending_setup_obstacle(&self, user: &User, now: WallTime) -> Option<&'static str> {
+        let setup = self.setup(&user.username)?;
+        match self.open_setup(&user.username, now) {
+            Some(_) => self.setup_obstacle(user, setup.needs_password, setup.needs_codes),
+            None => Some("the time for that is over"),
+        }
+    }
+
     /// Says what a user must still set up, and why it cannot. The text is for operators.
     pub fn setup_summary(&self, user: &User, now: WallTime) -> Option<String> {
         let setup = self.setup(&user.username)?;
-        let obstacle = match self.open_setup(&user.username, now) {
-            Some(_) => self.setup_obstacle(user, setup.needs_password, setup.needs_codes),
-            None => Some("the time for that is over"),
-        };
-
-        let remark = obstacle.map(|why| format!(", but {why}")).unwrap_or_default();
+        let remark = self.pending_setup_obstacle(user, now).map(|why| format!(", but {why}")).unwrap_or_default();
         Some(format!("user must first {} in the portal{remark}", setup.task()))
     }
 }

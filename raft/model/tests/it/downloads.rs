@@ -46,12 +46,13 @@ impl Reader {
         }
 
         let mut sent = self.file.clone();
+        let size = range.end - range.start;
         sent.ranges.add(range);
         details.push(Detail::Sent(sent.into()));
 
         self.now_ms += 10;
         let usual = upload(self.session).event;
-        let event = FileEvent { verb: FileVerb::Download, status, elapsed_ms, at_ms: self.now_ms, ..usual };
+        let event = FileEvent { verb: FileVerb::Download, status, size, elapsed_ms, at_ms: self.now_ms, ..usual };
         self.world.record_files(vec![FileReport { event, details, owes_action: false }])[0]
     }
 
@@ -123,12 +124,33 @@ fn a_look_is_no_resume_of_a_later_download() {
 }
 
 #[test]
-fn the_rest_of_a_grown_file_fires_again() {
+fn the_rest_of_a_grown_file_fires_again_but_a_look_at_it_does_not() {
     let mut reader = Reader::new();
     let first = reader.fetch(0..8);
     reader.file.size = 12;
-    reader.fetch(11..12);
     let second = reader.fetch(8..12);
+    reader.file.size = 14;
+    reader.fetch(10..14);
 
     assert_eq!(reader.fired(), [first, second]);
+}
+
+#[test]
+fn a_long_last_part_fires_once_without_a_known_beginning() {
+    let mut reader = Reader::new();
+    reader.file.size = 4 << 20;
+    reader.fetch(3 << 20..4 << 20);
+    let resume = reader.fetch(2 << 20..4 << 20);
+    reader.record(0..3 << 20, FileStatus::Failed, 50);
+
+    assert_eq!(reader.fired(), [resume]);
+}
+
+#[test]
+fn a_whole_download_leaves_another_clients_part_standing() {
+    let mut reader = Reader::new();
+    reader.fetch(0..4);
+    let both = [reader.fetch(0..8), reader.fetch(4..8)];
+
+    assert_eq!(reader.fired(), both);
 }

@@ -7,7 +7,7 @@ use flotilla_api::human::permissions::{Level, display};
 use flotilla_api::human::rules::display_access_times;
 use flotilla_api::human::settings::login_methods;
 use flotilla_api::human::{date, protocols, size};
-use flotilla_model::{KeyFingerprint, Protocol, State, User};
+use flotilla_model::{KeyFingerprint, Protocol, Setup, State, User};
 use http::uri::Authority;
 use maud::{Markup, html};
 
@@ -23,6 +23,7 @@ struct Connection {
     ftps: Option<(String, u16, &'static str)>,
     /// The portal's address, if the user may use it.
     portal: Option<String>,
+    setup: Option<Arc<Setup>>,
     /// Each host key's label and fingerprint.
     host_keys: Vec<(String, String)>,
     /// What the admin must know about the address.
@@ -66,7 +67,8 @@ impl Connection {
         });
         let has_ssh = may_use(user, Protocol::Ssh);
         let portal = config.portal_url.clone().filter(|_| may_use(user, Protocol::Http));
-        Connection { sftp: has_ssh.then_some(sftp), ftps, portal, host_keys: host_keys.collect(), note }
+        let setup = state.setup(&user.username).cloned();
+        Connection { sftp: has_ssh.then_some(sftp), ftps, portal, setup, host_keys: host_keys.collect(), note }
     }
 
     fn ways(&self, name: &str) -> Markup {
@@ -78,6 +80,9 @@ impl Connection {
             } } @else if self.sftp.is_none() { p { "This user can use neither SFTP nor FTPS on this node." } }
             @if let Some(url) = &self.portal {
                 p.under { "In a browser: " (ui::code(url)) ", user " (ui::code(name)) "." }
+            }
+            @if let Some(setup) = &self.setup {
+                p.under { "First " (setup.task()) " in a browser, by " (date::display(setup.expires.0)) "." }
             }
         }
     }

@@ -90,6 +90,13 @@ impl<'a> Tree<'a> {
         !pending_files_at(state, &self.account_root, &self.subpath.join(path.as_bytes())).is_empty()
     }
 
+    /// Returns whether the removal of a folder would end a link for guests.
+    pub fn has_link(&self, state: &State, folder: &VPath) -> bool {
+        let path = [self.account_root.path().as_bytes(), self.subpath.as_bytes(), folder.as_bytes()].join(&b'/');
+        let links = state.links_to_folder(&self.account_root.storage, &path);
+        links.iter().any(|link| state.link_obstacle(link, crate::rules::wall_time()).is_none())
+    }
+
     fn is_same(&self, one: &[u8], other: &[u8]) -> bool {
         path_below(one, other, self.case_folding).is_some_and(<[u8]>::is_empty)
     }

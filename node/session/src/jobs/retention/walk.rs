@@ -187,7 +187,8 @@ impl<'a> Walk<'a> {
         // A new empty folder stays, because a client may be about to fill it.
         let is_expired =
             tally.is_some_and(|tally| tally.removed == tally.seen && (tally.seen > 0 || tree.is_old(stat)));
-        if !is_expired || !tree.rule.delete_empty_dirs || tree.is_named(path) {
+        let is_needed = || tree.is_named(path) || tree.has_link(&self.services.cluster.state(), path);
+        if !is_expired || !tree.rule.delete_empty_dirs || is_needed() {
             return Continue(false);
         }
         let outcome = match self.mode {

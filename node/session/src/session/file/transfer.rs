@@ -236,7 +236,7 @@ impl Transfer {
         let status = if error.is_some() { FileStatus::Failed } else { FileStatus::Ok };
         let event = FileEvent { status, ..self.event(mount, FileVerb::Download, &self.path, &self.read) };
         let mut details = Vec::from_iter(error.iter().map(Detail::reason));
-        details.extend(self.sent_details(mount, &event).await);
+        details.extend(self.sent_details(mount, &event));
         let reported = mount.session.report(event.clone(), details).await;
         self.log(mount, &event, error.or_else(|| reported.as_ref().err().map(ToString::to_string)));
         reported
@@ -247,25 +247,22 @@ impl Transfer {
     }
 
     /// Returns the details that say how much of its file a download was sent.
-    async fn sent_details(&self, mount: &Mount, download: &FileEvent) -> Vec<Detail> {
-        let session = &mount.session;
-        let Some(mut sent) = self.sent_bytes() else { return Vec::new() };
+    fn sent_details(&self, mount: &Mount, download: &FileEvent) -> Vec<Detail> {
+        let state = mount.session.state();
+        let Some(sent) = self.sent_bytes() else { return Vec::new() };
 
         let has_reached_end = sent.ranges.end() >= sent.size;
         let mut details = vec![Detail::ReachedEnd(has_reached_end)];
-        if session.state().feature_level() < RESUMED_DOWNLOADS {
+        if state.feature_level() < RESUMED_DOWNLOADS {
             return details;
         }
 
-        let has_skipped = download.status == FileStatus::Ok && has_reached_end && !sent.ranges.cover(sent.size);
-        if has_skipped {
+        if download.status == FileStatus::Ok && has_reached_end && !sent.ranges.cover(sent.size) {
             details.push(Detail::Skipped);
         }
 
-        if sent.ranges.end() > 0 && session.has_download_automation() {
-            if has_skipped && Box::pin(session.may_resume_lost_download(download, &sent)).await {
-                sent.ranges.add(0..sent.size);
-            }
+        let whole = FileEvent { status: FileStatus::Ok, size: sent.size, ..download.clone() };
+        if sent.ranges.end() > 0 && !state.automations_of(&whole, &[Detail::ReachedEnd(true)]).is_empty() {
             details.push(Detail::Sent(Box::new(sent)));
         }
         details

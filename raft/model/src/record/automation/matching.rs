@@ -63,7 +63,7 @@ impl AutomationSpec {
         if let Some(why) = self.path_mismatch(file_of(event), level) {
             return Some(why);
         }
-        let size = version_in(details).map_or(event.size, |version| version.size);
+        let size = Detail::file_size(details).unwrap_or(event.size);
         (size < self.min_size).then_some("min_size: the file is smaller, or its size is unknown")
     }
 
