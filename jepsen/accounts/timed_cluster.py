@@ -1,8 +1,6 @@
 """A cluster whose wall clock the tests set."""
 
 import math
-import os
-import signal
 import time
 from pathlib import Path
 
@@ -23,12 +21,6 @@ class TimedCluster(FtpCluster):
         }
         switches = dict.fromkeys(["FAKETIME_NO_CACHE", "DONT_FAKE_MONOTONIC", "NO_FAKE_STAT"], "1")
         super().start(settings, nodes, environment | switches, **options)
-
-    def stop(self):
-        # The last leader's drain would wait for a successor.
-        for pid in getattr(self, "pids", []):
-            os.kill(pid, signal.SIGKILL)
-        super().stop()
 
     def set_clock(self, seconds):
         """Stops the nodes' wall clock at a Unix time."""

@@ -1,10 +1,12 @@
 """Test helpers: a cluster of real nodes, and a user whose home is on a store."""
+import contextlib
 import json
 import math
 import os
 import re
 import select
 import shlex
+import signal
 import socket
 import uuid
 
@@ -90,10 +92,18 @@ class Cluster(Processes):
         for client in Client.all:
             if client.port in getattr(self, "ports", []):
                 client.leave()
+        self.kill_first_nodes()
         self.running["dev"].terminate()
         self.running["dev"].wait()
         super().stop()
         self.reserved.close()
+
+    def kill_first_nodes(self):
+        """Kills the nodes that `dev` has started, because the last leader's drain would wait for a successor."""
+        for pid in getattr(self, "pids", []):
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/status") as status:
+                if f"PPid:\t{self.running['dev'].pid}\n" in status.read():
+                    os.kill(pid, signal.SIGKILL)
 
     def restart(self, node, *wrapper, until=None, signal=9):
         process = os.pidfd_open(self.pids[node])
