@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import time
 
 import pytest
 from automations import Automation, Receiver
@@ -161,6 +162,24 @@ def test_a_rename_during_the_copy_delivers_the_file_once(request, cluster, step)
         client.rename("a", "b")
 
     assert len(orders.deliver(1)) == 1
+
+
+def test_a_rename_just_before_the_sources_removal_delivers_the_file_once(user):
+    orders = Orders(user)
+    orders.cli("update", "--after", "0s")
+    client, names = user.client(), list("abcde")
+
+    for name in names:
+        client.write(name, name.encode())
+        # The moment lasts a few milliseconds, which is less than the pauses of `soon`.
+        deadline = time.monotonic() + 60
+        while not (orders.inbox.path / name).exists():
+            assert time.monotonic() < deadline
+        with contextlib.suppress(OSError):
+            client.rename(name, f"{name}.renamed")
+
+    soon(lambda: not user.files())
+    assert sorted(orders.deliver(len(names))) == names
 
 
 def test_a_symlink_shows_no_kept_version_and_leads_no_run(user):

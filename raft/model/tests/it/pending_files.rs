@@ -65,6 +65,23 @@ fn a_renamed_file_gets_the_copy_that_was_under_way() {
 }
 
 #[test]
+fn a_renamed_source_keeps_its_stored_move_but_another_file_does_not_get_it() {
+    for (inode, is_same_file) in [(1, true), (2, false)] {
+        let (mut world, session, id) = running(moves());
+        let job = world.record_files(vec![arrival(session, None, "/in/a", 1)])[0];
+        let done = Delivered { moved: Some(b"/done/a".into()), source_mtime: (7, 0), ..Delivered::default() };
+        let value = Some(MarkValue::Delivered(done.clone()));
+        let mark = QueueStep::Mark { subject: job.to_string(), value, report: None };
+        step(&mut world, 1, &id, AutomationStep::Run(Queue::Files, mark)).unwrap();
+
+        let later = world.record_files(vec![arrival(session, Some("/in/a"), "/in/b", inode)])[0];
+
+        assert_eq!(world.state.delivered(&id, later) == done, is_same_file);
+        assert_eq!(jobs(&world, &id, Queue::Files, Pending) == [later], is_same_file);
+    }
+}
+
+#[test]
 fn only_a_partial_edit_supersedes_a_version_that_is_kept_for_it() {
     for is_partial in [false, true] {
         let (mut world, session, id) = running(moves());

@@ -12,10 +12,12 @@ use std::sync::Arc;
 use flotilla_model::command::QueueStep;
 use flotilla_model::{Automation, Delivered, Destination, Event, FileVerb, MarkValue, Outcome, PendingFile};
 use flotilla_vfs::{GuardRef, VfsError};
+use tokio::time::timeout;
 
 pub(super) use self::names::NumberedNames;
 use self::source::Source;
 use self::target::Target;
+use super::order::SECOND_LOOK;
 use super::run::Run;
 use crate::jobs::no_links::NoLinkGuard;
 use crate::session::Work;
@@ -144,13 +146,22 @@ impl Delivery<'_> {
             self.log_progress().await?;
         }
 
-        let Some(removed) = source.remove(self.done.source_mtime).await? else { return Ok(()) };
+        let Some(removed) = source.remove(self.done.source_mtime).await? else {
+            self.await_rename().await;
+            return Ok(());
+        };
         let moved = self.done.moved.as_deref().unwrap_or_default();
         if target.is_in_view() {
             let (mount, name) = self.session.resolve(moved).await?;
             return Ok(source.mount.report_rename_to(&removed.name, &mount, &name).await?);
         }
         Ok(source.mount.report_move(&removed.name, removed.file.size, moved).await?)
+    }
+
+    /// Waits for the event of a rename that may have taken the source away. Its job then only removes the source.
+    async fn await_rename(&self) {
+        let is_superseded = self.session.await_state(|_| !self.run.is_pending(self.event.number));
+        let _ = timeout(SECOND_LOOK, is_superseded).await;
     }
 
     async fn log_progress(&self) -> Result<(), Stop> {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// The time before a missing file is looked for again. The event of its rename may still be on its way.
-const SECOND_LOOK: Duration = Duration::from_secs(2);
+pub(super) const SECOND_LOOK: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Line {

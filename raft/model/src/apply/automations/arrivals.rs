@@ -153,7 +153,7 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
             Some(renamed) => {
                 let is_open = |queue: &Queue, state| scope.state.has_job(&id, *queue, state, renamed.job);
                 queues.retain(|queue| is_open(queue, Pending) || is_open(queue, GivenUp));
-                done.copy = scope.state.delivered(&id, renamed.job).copy;
+                done = Delivered { rewritten_as: None, ..scope.state.delivered(&id, renamed.job) };
                 file.rank = rank_after(&renamed, number);
                 file.begun_job = if renamed.has_begun { Some(renamed.job) } else { renamed.begun_job };
                 pending_files::supersede(scope, &renamed);
@@ -163,7 +163,8 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
         }
     }
 
-    if let Some(earlier) = undelivered_file(scope.state, &id, event, file_of(event)) {
+    if let Some(earlier) = own_file(scope.state, &id, event, file_of(event)).filter(|file| !is_moved(scope.state, file))
+    {
         // A client that writes all bytes anew sends another file, even through a handle on the old one.
         let is_rewritten = earlier.loss == Loss::Edit && !details.contains(&Detail::Partial);
         let is_edit = event.verb == FileVerb::Upload && !version.is_new && !is_rewritten;
@@ -174,7 +175,7 @@ fn queue_arrival(scope: &mut Scope<'_>, automation: &Automation, arrival: Arriva
     }
 
     queue_file(scope, automation, &queues, file);
-    if done.copy.is_some() {
+    if done != Delivered::default() {
         let mark = AutomationMark { id, subject: number.to_string(), value: MarkValue::Delivered(done) };
         scope.beside_budget(|scope| scope.put(mark));
     }
@@ -188,20 +189,25 @@ fn rank_after(superseded: &PendingFile, job: u64) -> u64 {
 
 /// Returns the waiting file that a rename concerns. It may come back from a name that does not match.
 fn renamed_file(state: &State, id: &AutomationId, event: &FileEvent, version: FileVersion) -> Option<Arc<PendingFile>> {
-    let is_intact = |file: &Arc<PendingFile>| file.loss == Loss::None && file.version.size == version.size;
-    let has_inode = |file: &Arc<PendingFile>| {
-        version.birth_ns != 0 && (file.version.inode, file.version.birth_ns) == (version.inode, version.birth_ns)
+    let has_inode =
+        |file: &PendingFile| (file.version.inode, file.version.birth_ns) == (version.inode, version.birth_ns);
+    let intact_at = |path| {
+        own_file(state, id, event, path).filter(|file| file.loss == Loss::None && file.version.size == version.size)
     };
 
-    let at_source = undelivered_file(state, id, event, &event.path).filter(is_intact);
-    at_source.or_else(|| undelivered_file(state, id, event, &event.target).filter(is_intact).filter(has_inode))
+    // A move may have removed its source already, so only the inode shows that this is still the same file.
+    let at_source = intact_at(&event.path).filter(|file| has_inode(file) || !is_moved(state, file));
+    at_source.or_else(|| intact_at(&event.target).filter(|file| version.birth_ns != 0 && has_inode(file)))
 }
 
-/// Returns the user's file at one of the event's paths, unless its job has stored it at the move's target.
-fn undelivered_file(state: &State, id: &AutomationId, event: &FileEvent, path: &[u8]) -> Option<Arc<PendingFile>> {
-    let file = state.pending_file_at(id, FilePlace::in_event(event, path))?;
-    let is_moved = state.delivered(id, file.job).moved.is_some();
-    (file.username == event.username && !is_moved).then(|| Arc::clone(file))
+/// Returns the user's file at one of the event's paths.
+fn own_file(state: &State, id: &AutomationId, event: &FileEvent, path: &[u8]) -> Option<Arc<PendingFile>> {
+    state.pending_file_at(id, FilePlace::in_event(event, path)).filter(|file| file.username == event.username).cloned()
+}
+
+/// Returns whether the file's job has stored it at the move's target.
+fn is_moved(state: &State, file: &PendingFile) -> bool {
+    state.delivered(&file.id, file.job).moved.is_some()
 }
 
 fn new_row(scope: &Scope<'_>, id: &AutomationId, arrival: Arrival<'_>, version: FileVersion) -> PendingFile {
