@@ -231,8 +231,9 @@ def test_no_resume_joins_two_files(user, first, second, status):
 def test_a_part_that_is_announced_in_another_way_is_not_stored_as_the_file(user):
     client = user.basic()
     parts = [{"upload-offset": "2"}, {"upload-length": "4"}, {"range": "bytes=2-"}, {"upload-complete": "?0"}]
+    parts += [{"upload-incomplete": "?1"}, {"x-update-range": "append"}]
 
-    assert [client.put("/files/a", data=b"cd", headers=part).status_code for part in parts] == [400] * 4
+    assert [client.put("/files/a", data=b"cd", headers=part).status_code for part in parts] == [400] * 6
     assert (client.put("/files/a", data=iter([b"cd"]), headers=parts[1]).status_code, user.stored()) == (400, {})
     ok(client.put("/files/a", data=b"abcd", headers={"upload-offset": "0", "upload-length": "4"}))
 

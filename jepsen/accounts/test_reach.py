@@ -90,6 +90,6 @@ def test_each_source_shows_a_party_its_own_files(new_world):
     with new_world() as world:
         world.play(steps)
 
-    of_partners = {"SFTP", "the portal", "receipts", "a link", "a mail"}
+    of_partners = {"SFTP", "the portal", "an archive", "receipts", "a link", "a mail"}
     of_tenants = {"the history", "a search", "a trial", "an automation's status", "a retention dry run", "a preview"}
     assert (world.sources, world.faults) == (of_partners | of_tenants, [])

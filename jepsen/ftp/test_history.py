@@ -1,13 +1,15 @@
 """Tests what the history, the log and the hook say about FTP sessions and transfers."""
 
+import contextlib
 import dataclasses
 import json
+import select
 
 import pytest
 from cluster import MIB
 from ftp_clients import await_reset, refused, reset
 from ftp_cluster import STRICT
-from processes import run
+from processes import run, soon
 from servers import ok
 
 
@@ -28,6 +30,29 @@ def test_a_failed_upload_has_its_reason(user, via, end, reason):
     end(ftp, data)
     assert ftp.codes(1) == [426]
     assert reason in user.failure()
+
+
+def abort_and_discard(user, size):
+    """Ends a download as BSD's ftp does at Ctrl-C, once the node has written all of it. Returns the transfer's code."""
+    ftp = user.ftp(via="off")
+
+    with ftp.transfercmd("RETR f") as data, contextlib.suppress(ConnectionError):
+        soon(lambda: [one["size"] for each in user.sessions() for one in each.get("active_transfers", [])] == [size])
+        ftp.putcmd("ABOR")
+        # The reply ends this wait. Without it the client reads within the node's wait for a late acknowledgement.
+        select.select([ftp.sock], [], [], 0.1)
+        while data.recv(MIB):
+            pass
+
+    return ftp.codes(1)[0]
+
+
+def test_a_download_fails_if_the_client_discards_its_rest_after_abor(user):
+    user.ftp().write("f", bytes(MIB // 2))
+
+    # A busy node may see ABOR only after the client has read everything.
+    assert any(abort_and_discard(user, MIB // 2) == 426 for _ in range(5))
+    assert "ABOR" in user.failure()
 
 
 def test_a_dropped_line_is_the_reason(user):

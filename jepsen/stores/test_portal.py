@@ -6,7 +6,7 @@ import zipfile
 
 import pytest
 from cluster import MIB
-from portal_cluster import Client, PortalCluster, PortalUser, sha256
+from portal_cluster import Client, PortalCluster, PortalUser, hidden_fields, sha256
 from processes import soon
 from servers import ok
 
@@ -48,6 +48,12 @@ def test_an_archive_opens_and_a_link_ends_with_its_folder(request, cluster, name
         _, file = archive.namelist()
         assert archive.read(file) == b"a"
 
-    ok(owner.submit("/browse/?do=selected&with=remove&entry=aW4"))  # The entry is `in`.
+    removal = "/browse/?do=selected&with=remove&entry=aW4"  # The entry is `in`.
+    ok(client.put("/files/in/b", data=b"old"))
+    question = hidden_fields(owner.get(removal).text)
+    ok(client.put("/files/in/b", data=b"new"))
+    assert owner.post(removal, data=question).status_code == 409
+
+    ok(owner.submit(removal))
     ok(client.put("/files/in/"))
     assert guest.get(give).status_code == 404

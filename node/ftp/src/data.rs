@@ -172,12 +172,19 @@ impl DataConnection {
     pub async fn deliver(mut self) -> Outcome<()> {
         match Arc::clone(&self.abort).or(self.delivered()).await {
             Ok(delivery) => delivery.map_err(broken)?,
-            // lftp sends ABOR as soon as it has the last byte, which may be before the node has seen that.
-            Err(_) if matches!(timeout(LATE_ACK_TIME, self.delivered()).await, Ok(Ok(()))) => {}
+            Err(_) if self.was_delivered().await => {}
             Err(aborted) => return Err(aborted),
         }
         self.close().await;
         Ok(())
+    }
+
+    /// Returns whether an abort has come only after the last byte, as that of lftp's `pget` does. Data that leaves later
+    /// does not count, because other clients read and discard it.
+    async fn was_delivered(&mut self) -> bool {
+        let is_flushed = matches!(self.stream.flush().now_or_never(), Some(Ok(())));
+        let has_left = is_flushed && self.socket.tcp_status().is_some_and(|status| status.unsent_bytes == 0);
+        has_left && matches!(timeout(LATE_ACK_TIME, self.delivered()).await, Ok(Ok(())))
     }
 
     async fn delivered(&mut self) -> io::Result<()> {

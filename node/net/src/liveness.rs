@@ -56,7 +56,7 @@ mod tests {
 
     fn look(silence: u64, stalled: Option<u64>) -> TcpStatus {
         let stalled = stalled.map(Duration::from_secs);
-        TcpStatus { silence: Duration::from_secs(silence), awaits_ack: false, stalled }
+        TcpStatus { silence: Duration::from_secs(silence), awaits_ack: false, unsent_bytes: 0, stalled }
     }
 
     #[test]

@@ -49,6 +49,8 @@ pub struct TcpStatus {
     pub silence: Duration,
     /// Whether the kernel is waiting for an acknowledgement.
     pub awaits_ack: bool,
+    /// The number of written bytes that have not been sent yet.
+    pub unsent_bytes: u32,
     /// The time since data was last sent, if the client's window is closed and more data waits.
     pub stalled: Option<Duration>,
 }
@@ -62,6 +64,7 @@ pub(super) fn tcp_status(tcp: &TcpStream) -> Option<TcpStatus> {
         silence: ago(info.last_data_recv.min(info.last_ack_recv)),
         // A live client with a closed window may have one probe in flight.
         awaits_ack: info.unacked > 0 || info.probes > 1,
+        unsent_bytes: info.notsent_bytes,
         stalled: shut.then(|| ago(info.last_data_sent)),
     })
 }

@@ -143,8 +143,10 @@ function meetConflict(item, verdict) {
 }
 
 function showConflicts() {
-  if (!queue) return;
-  const bar = one(".conflicts", queue);
+  // During an upgrade, the page may come from an older node.
+  const bar = queue && one(".conflicts", queue);
+  if (!bar) return;
+
   bar.hidden = conflicts.size === 0 || conflicts.size + waiting.length < 2;
   one("small", bar).textContent = conflicts.size === 1 ? "1 file exists." : `${conflicts.size} files exist.`;
 }

@@ -80,7 +80,9 @@ pub(crate) async fn serve(call: &Call, rest: &str) -> Outcome {
     let names_file = !below.is_empty() && !below.ends_with('/');
 
     // A guest may still finish the transfer that has spent the last use.
-    let may_go_on = visit.holder().has_any(link) || names_file && visit.address_holder().has_any(link);
+    let may_hold_old_transfer = visit.is_known && !link.spec.options.tracks_transfers;
+    let may_hold_file = may_hold_old_transfer || visit.address_holder().has_any(link);
+    let may_go_on = visit.holder().has_any(link) || names_file && may_hold_file;
     if link.uses_left() == Some(0) && !may_go_on {
         return Err(visit.spent());
     }

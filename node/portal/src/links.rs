@@ -72,6 +72,7 @@ pub(crate) async fn create(call: &Call, holder: &Holder, new: NewLink<'_>) -> Ou
     }
     if call.core().has_guided_portal() {
         options.folder = folder;
+        options.tracks_transfers = true;
         options.is_for_any_address = holder.user.rules.admits_guests_anywhere();
     }
     let restrictions = guest::restrictions(&holder.user, options.is_for_any_address);

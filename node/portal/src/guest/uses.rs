@@ -62,15 +62,22 @@ impl Visit<'_> {
         TransferHolder(format!("address {}", self.call.connection.remote().ip()))
     }
 
+    /// Names this visit's transfer. A link of an earlier version keeps that version's names.
+    fn own_transfer(&self, path: &VPath, content: &[u8]) -> SecretDigest {
+        if self.guest.link.spec.options.tracks_transfers {
+            return self.holder().transfer(path, content);
+        }
+        digest_of(&[self.id.as_bytes(), path.as_bytes(), content].join(&0))
+    }
+
     /// Returns the answer of a link that has no use left.
     pub(super) fn spent(&self) -> Failure {
-        let core = self.call.core();
-        let state = core.state();
+        let state = self.call.core().state();
 
         // Another guest may have taken the last use since this request began, or have given it back.
         let link = state.link(self.guest.link.id()).filter(|link| state.link_obstacle(link, wall_time()).is_none());
         let may_work = link.is_some_and(|link| link.has_running_upload() || link.uses_left() != Some(0));
-        if may_work && core.has_guided_portal() { busy() } else { ended() }
+        if may_work { busy() } else { ended() }
     }
 
     pub(super) async fn submit(&self, step: PortalStep) -> Outcome<()> {
@@ -79,14 +86,16 @@ impl Visit<'_> {
 
     /// Names the upload of this content by this visit. Fails if it surely gets no use.
     pub(super) fn use_for(&self, path: &VPath, content: &[u8]) -> Outcome<Use<'_>> {
-        let transfer = self.holder().transfer(path, content);
+        let transfer = self.own_transfer(path, content);
         if self.guest.link.admits(&transfer) { Ok(Use { visit: self, transfer }) } else { Err(self.spent()) }
     }
 
     /// Fails if the download of this version surely gets no use.
     pub(super) fn check_download(&self, path: &VPath, version: &str) -> Outcome<()> {
-        let admits = |holder: TransferHolder| self.guest.link.admits(&holder.transfer(path, version.as_bytes()));
-        if admits(self.holder()) || admits(self.address_holder()) { Ok(()) } else { Err(ended()) }
+        let link = &self.guest.link;
+        let own = self.own_transfer(path, version.as_bytes());
+        let left = self.address_holder().transfer(path, version.as_bytes());
+        if link.admits(&own) || link.admits(&left) { Ok(()) } else { Err(ended()) }
     }
 
     /// Must succeed before the first byte is sent.
@@ -96,7 +105,7 @@ impl Visit<'_> {
     pub(super) async fn begin_download(&self, turn: &Turn, download: &Download, version: &str) -> Outcome<()> {
         self.check_download(&download.path, version)?;
         let link = self.guest.link.id();
-        let own = self.holder().transfer(&download.path, version.as_bytes());
+        let own = self.own_transfer(&download.path, version.as_bytes());
         let left = self.address_holder().transfer(&download.path, version.as_bytes());
 
         let take_over = PortalStep::PassUse { link, from: left, to: own, is_shared: false };

@@ -20,6 +20,7 @@ use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
 use crate::path;
 use crate::sessions::Turn;
+use crate::transfer::download::version_digest;
 use crate::transfer::zip;
 use crate::tree::{Entry, Tree};
 
@@ -190,7 +191,16 @@ impl<'a> Selection<'a> {
 
     /// Lists all that would go. Fails if a rule keeps any of it, so that no removal stops halfway for that.
     async fn removable(&self) -> Outcome<Tree> {
-        let tree = Tree::of(self.session(), &self.chosen).await?;
+        let mut tree = Tree::of(self.session(), &self.chosen).await?;
+
+        // A store lists times in whole seconds, so only a stat shows the replacement of a file that has just come.
+        let is_listed = |entry: &Entry| entry.kind == FileKind::File && !self.chosen.contains(&entry.path);
+        let newest = tree.entries.iter().filter(|entry| is_listed(entry)).map(|entry| entry.modified).max();
+        for entry in &mut tree.entries {
+            if is_listed(entry) && Some(entry.modified) == newest {
+                entry.version = Some(version_digest(&self.session().lstat(&entry.path.absolute()).await?));
+            }
+        }
 
         for entry in &tree.entries {
             let needed =

@@ -67,14 +67,15 @@ fn form_page(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failur
     let title = format!("{verb} {}", path::shown(&path.absolute()));
 
     let rules = &holder.user.rules;
+    let has_options = call.core().has_guided_portal();
     let password = secret_field("password", "Password for guests");
     let content = html! {
         form.card.narrow.form method="post" {
             h1 { (ui::text(&title)) } p.soft { (explanation) }
             (problem(failure)) (csrf(call))
             (warnings(&guest::restrictions(&holder.user, rules.admits_guests_anywhere())))
-            (field(values, "label", "Label").hint("Only you and the operator see it.").text())
-            @if let Some(label) = subfolders {
+            @if has_options { (field(values, "label", "Label").hint("Only you and the operator see it.").text()) }
+            @if has_options && let Some(label) = subfolders {
                 label.check {
                     input type="checkbox" name="subfolders" value="yes" checked[values.has("subfolders")];
                     span { (label) }

@@ -261,7 +261,11 @@ fn check_extent(call: &Call, offset: u64, total: Option<u64>) -> Outcome<()> {
     let range = call.header("range");
     let size = total.unwrap_or(u64::MAX);
     require(range.is_empty() || headers::range(range, size) == Some(offset..size), &why("Range"))?;
-    require(matches!(call.header("upload-complete"), "" | "?1"), &why("Upload-Complete"))
+
+    for (name, if_whole) in [("Upload-Complete", "?1"), ("Upload-Incomplete", "?0"), ("X-Update-Range", "")] {
+        require(["", if_whole].contains(&call.header(name)), &why(name))?;
+    }
+    Ok(())
 }
 
 /// Returns the bytes of `Upload-Tag`, which need not be ASCII.

@@ -26,9 +26,18 @@ pub struct SentBytes {
 pub(crate) struct DownloadProgress {
     pub link: Option<LinkId>,
     pub place: FilePlace,
+    /// The file as it was last read, with the parts that have completed no download yet.
     pub sent: SentBytes,
     pub last_part: Option<LastPart>,
-    pub is_complete: bool,
+    pub completion: Option<Completion>,
+}
+
+/// The last time that a file was sent whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Completion {
+    pub size: u64,
+    pub modified: (i64, u32),
+    pub at_ms: u64,
 }
 
 /// A successful download that has reached the end of the file.
@@ -75,8 +84,13 @@ impl ByteRanges {
         }
     }
 
-    pub fn start(&self) -> u64 {
-        self.0.first().map_or(0, |range| range.start)
+    /// Returns the offset at which the last range begins.
+    pub fn last_start(&self) -> u64 {
+        self.0.last().map_or(0, |range| range.start)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Returns the offset after the last byte.

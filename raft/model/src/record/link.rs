@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use super::extensible::extensible;
 use crate::index::Indices;
-use crate::level::GUIDED_PORTAL;
 use crate::{
     HTTP, NO_OPEN_LINKS, Name, PortalRight, Root, SecretDigest, State, Status, StorageName, User, Username, WallTime,
 };
@@ -95,6 +94,8 @@ pub struct LinkOptions {
     pub folder: String,
     /// Whether the link was made while its owner had [`crate::GUESTS_ANYWHERE`].
     pub is_for_any_address: bool,
+    /// Whether the transfers name their guests, and end when they break. Earlier versions left broken ones listed.
+    pub tracks_transfers: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,7 +138,7 @@ impl Link {
 
     /// Returns whether an upload holds a use, which it may yet give back.
     pub fn has_running_upload(&self) -> bool {
-        self.spec.kind == LinkKind::Drop && !self.transfers.is_empty()
+        self.spec.kind == LinkKind::Drop && self.spec.options.tracks_transfers && !self.transfers.is_empty()
     }
 
     /// Returns whether guests are free from the owner's address rules.
@@ -173,7 +174,7 @@ impl State {
     /// Returns the link as its next guest finds it. An upload without a session has died with its node, and gives its
     /// use back.
     pub fn settled_link(&self, link: &Arc<Link>) -> Arc<Link> {
-        if self.feature_level() < GUIDED_PORTAL || !link.has_running_upload() || self.may_have_guest(link) {
+        if !link.has_running_upload() || self.may_have_guest(link) {
             return Arc::clone(link);
         }
 

@@ -46,7 +46,7 @@ impl Reader {
         }
 
         let mut sent = self.file.clone();
-        let size = range.end - range.start;
+        let size = range.end - range.start + sent.ranges.end() - sent.ranges.last_start();
         sent.ranges.add(range);
         details.push(Detail::Sent(sent.into()));
 
@@ -131,8 +131,10 @@ fn the_rest_of_a_grown_file_fires_again_but_a_look_at_it_does_not() {
     let second = reader.fetch(8..12);
     reader.file.size = 14;
     reader.fetch(10..14);
+    reader.file.size = 16;
+    let third = reader.fetch(12..16);
 
-    assert_eq!(reader.fired(), [first, second]);
+    assert_eq!(reader.fired(), [first, second, third]);
 }
 
 #[test]
@@ -141,7 +143,9 @@ fn a_long_last_part_fires_once_without_a_known_beginning() {
     reader.file.size = 4 << 20;
     reader.fetch(3 << 20..4 << 20);
     let resume = reader.fetch(2 << 20..4 << 20);
-    reader.record(0..3 << 20, FileStatus::Failed, 50);
+    reader.record(1 << 20..4 << 20, FileStatus::Ok, 50);
+    reader.record(0..4 << 20, FileStatus::Failed, 50);
+    reader.fetch(3 << 20..4 << 20);
 
     assert_eq!(reader.fired(), [resume]);
 }
@@ -153,4 +157,34 @@ fn a_whole_download_leaves_another_clients_part_standing() {
     let both = [reader.fetch(0..8), reader.fetch(4..8)];
 
     assert_eq!(reader.fired(), both);
+}
+
+#[test]
+fn a_client_that_follows_a_file_is_recognised_from_its_second_resume() {
+    let mut reader = Reader::new();
+    reader.fetch(6..8);
+    reader.file.size = 12;
+    let resume = reader.fetch(8..12);
+
+    assert_eq!(reader.fired(), [resume]);
+}
+
+#[test]
+fn reading_one_large_member_of_an_archive_is_a_look() {
+    let mut reader = Reader::new();
+    reader.file.size = 20 << 20;
+    reader.file.ranges.add(2 << 20..4 << 20);
+    reader.fetch((20 << 20) - 500..20 << 20);
+
+    assert!(reader.fired().is_empty());
+}
+
+#[test]
+fn the_parts_of_a_replaced_file_do_not_count_for_a_longer_one() {
+    let mut reader = Reader::new();
+    reader.fetch(0..7);
+    reader.file = SentBytes { file: (2, 2), size: 9, ..reader.file };
+    reader.fetch(6..9);
+
+    assert!(reader.fired().is_empty());
 }

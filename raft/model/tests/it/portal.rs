@@ -84,7 +84,9 @@ fn open_by_link(world: &mut World, link: LinkId) -> Option<SessionId> {
 
 fn create_link(world: &mut World, number: u8, max_uses: u32) -> Result<LinkId, Refusal> {
     step(world, PortalStep::IssueTicket(ticket(255)))?;
-    let create = PortalStep::CreateLink { spec: drop_link(number, max_uses), ticket: [255; 16] };
+    let mut spec = drop_link(number, max_uses);
+    spec.options.tracks_transfers = world.state.feature_level() >= level::GUIDED_PORTAL;
+    let create = PortalStep::CreateLink { spec, ticket: [255; 16] };
     step(world, create).map(|_| LinkId::of(&[number; 16]))
 }
 
@@ -292,4 +294,16 @@ fn a_link_is_found_by_its_folder_and_by_those_above_it() {
 
     step(&mut world, PortalStep::RevokeLink(link)).unwrap();
     assert_eq!(count(&world, "/in"), 0);
+}
+
+#[test]
+fn a_link_that_an_earlier_version_has_spent_stays_spent() {
+    let mut world = with_guided_portal();
+    let link = LinkId::of(&[1; 16]);
+    step(&mut world, PortalStep::IssueTicket(ticket(1))).unwrap();
+    step(&mut world, PortalStep::CreateLink { spec: drop_link(1, 1), ticket: [1; 16] }).unwrap();
+    step(&mut world, PortalStep::BeginTransfer { link, transfer: [1; 16] }).unwrap();
+
+    open_by_link(&mut world, link).unwrap();
+    assert!(step(&mut world, PortalStep::BeginTransfer { link, transfer: [2; 16] }).is_err());
 }

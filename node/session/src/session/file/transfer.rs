@@ -262,7 +262,7 @@ impl Transfer {
         }
 
         let whole = FileEvent { status: FileStatus::Ok, size: sent.size, ..download.clone() };
-        if sent.ranges.end() > 0 && !state.automations_of(&whole, &[Detail::ReachedEnd(true)]).is_empty() {
+        if !sent.ranges.is_empty() && !state.automations_of(&whole, &[Detail::ReachedEnd(true)]).is_empty() {
             details.push(Detail::Sent(Box::new(sent)));
         }
         details

@@ -3,7 +3,9 @@
 use super::file_event;
 use crate::apply::Scope;
 use crate::event::Detail;
-use crate::{DownloadProgress, FileEvent, FilePlace, FileStatus, LastPart, RecentDownloads, SentBytes};
+use crate::{
+    ByteRanges, Completion, DownloadProgress, FileEvent, FilePlace, FileStatus, LastPart, RecentDownloads, SentBytes,
+};
 
 /// The number of files whose downloads are remembered for each user.
 const MAX_FILES: usize = 128;
@@ -18,81 +20,110 @@ pub(in crate::apply) fn count_download(scope: &mut Scope<'_>, event: &FileEvent,
         return details;
     }
 
-    let mut progress = DownloadProgress {
-        link: event.protocol().link,
-        place: FilePlace::in_event(event, &event.path),
-        sent: SentBytes::clone(sent),
-        last_part: None,
-        is_complete: event.status == FileStatus::Ok && Detail::completes_download(&details),
-    };
     let mut files = scope.get::<RecentDownloads>(&event.username).map(|row| row.files.clone()).unwrap_or_default();
-    let earlier = find_earlier(&files, &progress).map(|at| files.remove(at));
+    let mut progress = take_progress(&mut files, event, sent);
+    let is_resume = is_resume(&progress, sent);
+    follow_change(&mut progress, sent);
 
-    if progress.is_complete {
-        // Another client may yet resume its own download.
-        if earlier.is_some_and(|earlier| is_unfinished(&earlier, sent)) {
-            return details;
-        }
-    } else {
-        if let Some(earlier) = earlier {
-            add_earlier(&mut progress, &earlier);
-        }
-        count_part(scope, event, &mut details, &mut progress);
+    if event.status == FileStatus::Ok && Detail::completes_download(&details) {
+        // The parts stay, because another client may yet resume them.
+        note_completion(&mut progress, event);
+    } else if !is_surplus(&progress, event) {
+        details.push(Detail::FileSize(sent.size));
+        progress.sent.ranges.add_all(&sent.ranges);
+        count_part(scope, event, &mut details, &mut progress, is_resume);
     }
 
     if files.len() == MAX_FILES {
-        files.remove(files.iter().position(|file| file.is_complete).unwrap_or(0));
+        files.remove(files.iter().position(|file| file.sent.ranges.is_empty()).unwrap_or(0));
     }
     files.push(progress);
     scope.beside_budget(|scope| scope.put(RecentDownloads { username: event.username.clone(), files }));
     details
 }
 
-/// Finds the file by its name, or else by its inode, because it may have been renamed.
-fn find_earlier(files: &[DownloadProgress], new: &DownloadProgress) -> Option<usize> {
-    let by_name = files.iter().position(|file| file.link == new.link && file.place == new.place);
-    by_name.or_else(|| files.iter().position(|file| file.link == new.link && file.sent.file == new.sent.file))
-}
+/// Takes the file's entry out of the list, or makes one. A renamed file is found by its inode.
+fn take_progress(files: &mut Vec<DownloadProgress>, event: &FileEvent, sent: &SentBytes) -> DownloadProgress {
+    let link = event.protocol().link;
+    let place = FilePlace::in_event(event, &event.path);
 
-fn is_unfinished(earlier: &DownloadProgress, sent: &SentBytes) -> bool {
-    !earlier.is_complete && (sent.size, sent.modified) == (earlier.sent.size, earlier.sent.modified)
-}
-
-/// Adds the earlier parts, if they still count.
-fn add_earlier(progress: &mut DownloadProgress, earlier: &DownloadProgress) {
-    let sent = &mut progress.sent;
-
-    if is_unfinished(earlier, sent) {
-        sent.ranges.add_all(&earlier.sent.ranges);
-        progress.last_part = earlier.last_part;
-    } else if sent.size > earlier.sent.size && (!earlier.is_complete || sent.ranges.start() == earlier.sent.size) {
-        // Clients follow a growing file by resuming it.
-        sent.ranges.add_all(&earlier.sent.ranges);
+    if let Some(at) = files.iter().position(|file| file.link == link && file.place == place) {
+        return files.remove(at);
     }
+
+    // Hard links and copies on a store share an inode, so the other name keeps its entry.
+    let known = files.iter().rfind(|file| file.link == link && file.sent.file == sent.file);
+    let unread = SentBytes { ranges: ByteRanges::default(), ..*sent };
+    let sent = known.map_or(unread, |file| file.sent.clone());
+    DownloadProgress { link, place, sent, last_part: None, completion: None }
 }
 
-/// Decides whether a part completes its file.
-fn count_part(scope: &mut Scope<'_>, event: &FileEvent, details: &mut Vec<Detail>, progress: &mut DownloadProgress) {
+/// Returns whether a last part is a resume by itself. Clients follow a growing file from exactly its earlier size.
+fn is_resume(earlier: &DownloadProgress, sent: &SentBytes) -> bool {
+    let start = sent.ranges.last_start();
+    let follows_growth = start == earlier.sent.size || earlier.completion.is_some_and(|last| start == last.size);
+    follows_growth || sent.ranges.end() - start > MAX_LOOK_BYTES
+}
+
+/// Forgets the earlier parts of a file that has changed, unless it has only grown.
+fn follow_change(progress: &mut DownloadProgress, now: &SentBytes) {
+    let earlier = &progress.sent;
+    if (now.size, now.modified) == (earlier.size, earlier.modified) {
+        return;
+    }
+
+    let has_grown = now.file == earlier.file && now.size > earlier.size;
+    let ranges = if has_grown { earlier.ranges.clone() } else { ByteRanges::default() };
+    progress.sent = SentBytes { ranges, ..*now };
+    progress.last_part = None;
+}
+
+/// Returns whether a part was already running when other parts completed the same content.
+fn is_surplus(progress: &DownloadProgress, event: &FileEvent) -> bool {
+    let content = (progress.sent.size, progress.sent.modified);
+    progress.completion.is_some_and(|last| (last.size, last.modified) == content && began_at_ms(event) < last.at_ms)
+}
+
+fn began_at_ms(event: &FileEvent) -> u64 {
+    event.at_ms.saturating_sub(event.elapsed_ms)
+}
+
+fn note_completion(progress: &mut DownloadProgress, event: &FileEvent) {
+    let SentBytes { size, modified, .. } = progress.sent;
+    progress.completion = Some(Completion { size, modified, at_ms: event.at_ms });
+}
+
+/// Decides whether the part that was just added completes its file.
+fn count_part(
+    scope: &mut Scope<'_>,
+    event: &FileEvent,
+    details: &mut Vec<Detail>,
+    progress: &mut DownloadProgress,
+    is_resume: bool,
+) {
     let size = progress.sent.size;
     let is_ok = event.status == FileStatus::Ok;
-    details.push(Detail::FileSize(size));
 
     if !is_ok {
         // A part that had ended before the broken download began is not its resume.
-        progress.last_part.take_if(|last| last.ended_at_ms <= event.at_ms.saturating_sub(event.elapsed_ms));
+        progress.last_part.take_if(|last| last.ended_at_ms <= began_at_ms(event));
     } else if details.contains(&Detail::ReachedEnd(true)) {
         progress.last_part = Some(LastPart { event: scope.state.last_event_number() + 1, ended_at_ms: event.at_ms });
-        if event.size > MAX_LOOK_BYTES {
+        if is_resume {
             progress.sent.ranges.add(0..size);
         }
     }
 
-    let Some(last) = progress.last_part else { return };
-    progress.is_complete = progress.sent.ranges.cover(size);
+    if !progress.sent.ranges.cover(size) {
+        return;
+    }
+    let Some(last) = progress.last_part.take() else { return };
+    progress.sent.ranges = ByteRanges::default();
+    note_completion(progress, event);
 
-    if progress.is_complete && is_ok {
+    if is_ok {
         details.push(Detail::Resumed);
-    } else if progress.is_complete {
+    } else {
         // The node has learned of the break only after the resume. The jobs name the resume's event.
         let resume = FileEvent { status: FileStatus::Ok, ..event.clone() };
         file_event(scope, last.event, &resume, &[Detail::Resumed, Detail::FileSize(size)]);
