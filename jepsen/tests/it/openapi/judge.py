@@ -122,6 +122,13 @@ seen.add(("delete", "/uploads/{username}/{id}"))
 assert expect(200, "GET", "/links/one", "/links/{username}") == []
 expect(404, "DELETE", "/links/one/0123456789ab", "/links/{username}/{id}")
 seen.add(("delete", "/links/{username}/{id}"))
+assert expect(200, "GET", "/links") == []
+partner = {"username": "partner", "permissions": {"/": ["*"]}, "filters": {"portal": ["password", "codes"]}}
+expect(201, "POST", "/users", body=partner | {"password": "a long password"})
+setup = "/users/partner/setup", "/users/{username}/setup"
+expect(200, "PUT", *setup, body={"password": True, "codes": True, "hours": 72})
+expect(200, "DELETE", *setup)
+expect(200, "DELETE", "/users/partner", "/users/{username}")
 assert expect(200, "GET", "/directories") == []
 expect(400, "DELETE", "/directories/edits/one", "/directories/edits/{username}")
 seen.add(("delete", "/directories/edits/{username}"))
