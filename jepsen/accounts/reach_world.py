@@ -256,8 +256,15 @@ class World:
                 owner = file.owner.name if file.owner.views else f"the removed {file.owner.name}"
                 self.report(f"{source} gives {party.name} the {part} of a file that {owner} put into {file.origin}")
 
+    def dismiss_blocking_jobs(self):
+        """Later files wait behind a job that the permissions forbid, until somebody dismisses it."""
+        for automation in self.node.get("automations"):
+            if automation["status"]["owed"] and automation["status"]["given_up"]:
+                self.node.cli("automation", "dismiss", automation["name"], "--all")
+
     def await_deliveries(self):
         def check():
+            self.dismiss_blocking_jobs()
             for automation in self.node.get("automations"):
                 assert automation["mail"] or automation["status"]["owed"] == 0, automation
 
