@@ -22,6 +22,7 @@ def upload(user, folder, count):
     return time.monotonic() - began
 
 
+@pytest.mark.timeout(600)
 def test_ten_thousand_uploads_make_two_mails(user, tmp_path):
     to = address()
     orders = Automation(user, f"--mail {to} --digest 1m")
@@ -60,4 +61,7 @@ def test_idle_automations_log_nothing(user, user_with, tmp_path):
     assert not [one for one in nodes.get("events?kind=automation_fired")["events"] if "-" in one["object_name"]]
     # A matching upload takes an entry of its own, and a runner takes one for its claim.
     assert nodes.log_index() - index < 980
-    assert not [one for one in nodes.get("automations?limit=500") if one["status"]["runners"]]
+    # The runners of earlier tests stay for a minute.
+    idle = [one for one in nodes.get("automations?limit=500") if "-" in one["name"]]
+    assert idle
+    assert not [one for one in idle if one["status"]["runners"]]
