@@ -12,7 +12,7 @@ import servers
 from cluster import Cluster, User
 from ftp_cluster import FtpCluster
 
-REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).parents[2] / "target/test-reports"))
+REPORTS = Path(os.environ.get("FLOTILLA_TEST_REPORTS", Path(__file__).resolve().parents[2] / "target/test-reports"))
 
 
 def pytest_terminal_summary(terminalreporter):
