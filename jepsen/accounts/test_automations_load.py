@@ -61,7 +61,9 @@ def test_idle_automations_log_nothing(user, user_with, tmp_path):
     assert not [one for one in nodes.get("events?kind=automation_fired")["events"] if "-" in one["object_name"]]
     # A matching upload takes an entry of its own, and a runner takes one for its claim.
     assert nodes.log_index() - index < 980
-    # The runners of earlier tests stay for a minute.
     idle = [one for one in nodes.get("automations?limit=500") if "-" in one["name"]]
     assert idle
     assert not [one for one in idle if one["status"]["runners"]]
+
+    # The runners of earlier tests stay for a minute.
+    soon(lambda: not any(one["status"]["runners"] for one in nodes.get("automations?limit=500")), 90)
