@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use openraft::storage::RaftLogReader;
 use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
@@ -157,20 +157,30 @@ fn spawn_start(
     engine.spawn(start(config, listener, leases))
 }
 
-/// Lets the only other node that has ever run refuse this data folder before its log grows (protocol rule 1.6).
+/// Lets the learners of a cluster with one voter refuse this data folder before its log grows (protocol rule 1.6).
 ///
-/// Such a cluster has one voter. A copy of that voter needs no peer in order to commit entries and take a lease.
-async fn greet_only_peer(config: &Config, tls: &Tls, us: &HelloContext, log: &mut LogStore) -> Result<(), StartError> {
+/// A copy of that voter needs no peer in order to commit entries and take a lease.
+async fn greet_learners(config: &Config, tls: &Tls, us: &HelloContext, log: &mut LogStore) -> Result<(), StartError> {
     let vote = log.read_vote().await.map_err(StartError::Store)?;
     let has_led = vote.is_some_and(|vote| vote.leader_id.voted_for == config.node.0);
 
+    // Learners become voters once two of them run.
     let roster = us.rosters.current();
-    let mut others = roster.members.iter().filter(|(node, member)| **node != config.node && member.start.is_some());
-    if has_led && let (Some((node, member)), None) = (others.next(), others.next()) {
-        // The handshake records a refusal. A peer that is down must not stop the start.
-        let address = (config.route)(*node, &member.address);
-        let _ = net::reach(tls, us, *node, &address, config.timing.connect).await;
+    let peers: Vec<_> = roster.members.iter().filter(|(node, _)| **node != config.node).collect();
+    let started = peers.iter().filter(|(_, member)| member.start.is_some()).count();
+    if !has_led || started > 1 {
+        return Ok(());
     }
+
+    // A peer without a known start is greeted too, because a copy's roster may be older than that start.
+    let mut greetings = Vec::new();
+    for (node, member) in peers {
+        let address = (config.route)(*node, &member.address);
+        greetings.push(async move { net::reach(tls, us, *node, &address, config.timing.connect).await });
+    }
+
+    // Each handshake records its refusal. A peer that is down must not stop the start.
+    join_all(greetings).await;
     Ok(())
 }
 
@@ -200,7 +210,7 @@ async fn start(config: Config, listener: StdListener, leases: tokio::runtime::Ha
     let network = NetworkFactory { peers: Arc::clone(&peers), call_timeout: config.timing.call };
     let stop = CancellationToken::new();
     let calls: Arc<dyn PeerRpc> = Arc::clone(&peers) as Arc<dyn PeerRpc>;
-    greet_only_peer(&config, &tls, &us, &mut log).await?;
+    greet_learners(&config, &tls, &us, &mut log).await?;
     let parts =
         core::CoreParts { settings, shared: Arc::clone(&shared), log, machine, calls, leases, us: Arc::clone(&us) };
     let core = Core::start(&config, parts, network).await?;

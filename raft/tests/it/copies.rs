@@ -108,13 +108,16 @@ async fn a_clone_is_refused_by_a_peer_that_never_led_and_its_original_goes_on() 
     assert!(handle.state().token("after").is_none(), "broken promise P4: the clone takes part");
 }
 
-/// Starts a cluster of node 1, and adds node 2 as a learner.
-async fn voter_and_learner() -> (Testbed, Vec<Running>) {
+/// Starts a cluster of node 1, and adds node 2 as a learner. Node 2 does not start yet.
+async fn voter_with_added_learner() -> (Testbed, Vec<Running>) {
     let bed = Testbed::tuned(2, |config| {
-        let is_founder = config.bootstrap;
-        config.peers.retain(|node, _| !is_founder || node.0 == 1);
+        if config.bootstrap {
+            config.peers.retain(|node, _| node.0 == 1);
+            // On a stalled machine, the learner must not count as out of reach.
+            config.timing.connect = LONG;
+        }
     });
-    let mut nodes = vec![bed.start(1).await];
+    let nodes = vec![bed.start(1).await];
     leader(&nodes).await;
 
     let address = bed.peers[&NodeId(2)].clone();
@@ -122,34 +125,38 @@ async fn voter_and_learner() -> (Testbed, Vec<Running>) {
         node: NodeId(2),
         name: address.name,
         public_key: address.public_key,
-        peer_address: address.peer,
+        peer_address: address.peer.clone(),
         admin_address: address.admin,
         sftp_address: address.sftp,
     });
     let added = nodes[0].handle.submit(request(), "test", learner, LONG).await.expect("a quorum");
     added.reply.expect("node 2 is added");
 
-    nodes.push(bed.start(2).await);
-    leader(&nodes).await;
+    // The voter writes its roster in the background. A copy without the learner's address can greet nobody.
+    let roster = bed.config(1).data_dir.join("ROSTER");
+    soon(|| fs::read(&roster).is_ok_and(|bytes| String::from_utf8_lossy(&bytes).contains(&address.peer))).await;
     (bed, nodes)
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_copy_of_the_only_voter_is_refused_before_it_commits_and_takes_no_lease() {
-    let (bed, mut nodes) = voter_and_learner().await;
+/// Kills the voter, and returns a copy of its folder.
+async fn copy_of_voter(bed: &Testbed, nodes: &mut [Running]) -> PathBuf {
     let old = bed.dir.path().join("old");
-    kill(&bed, &mut nodes, 1).await;
-    copy(&closed_folder(&bed, 1).await, &old);
+    kill(bed, nodes, 1).await;
+    copy(&closed_folder(bed, 1).await, &old);
+    old
+}
 
+/// Restarts the voter beside its running learner and lets it commit. Then puts the `old` copy in its place.
+async fn assert_copy_is_refused(bed: &Testbed, nodes: &mut [Running], old: &Path) {
     nodes[0] = bed.start(1).await;
-    leader(&nodes).await;
+    leader(nodes).await;
     nodes[0].handle.submit(request(), "test", put_token("later"), LONG).await.expect("the intact voter is welcome");
     soon(|| nodes[1].handle.state().token("later").is_some()).await;
 
     // The folder now equals a copy of the running node, so its starts prove nothing.
     fs::copy(bed.config(1).data_dir.join("START"), old.join("START")).expect("the running start");
-    kill(&bed, &mut nodes, 1).await;
-    put_back(&bed, 1, &old).await;
+    kill(bed, nodes, 1).await;
+    put_back(bed, 1, old).await;
     let copy = bed.start(1).await;
 
     let why = copy.handle.peer_refusal().borrow().clone().expect("broken promise P4: the copy is admitted");
@@ -158,4 +165,23 @@ async fn a_copy_of_the_only_voter_is_refused_before_it_commits_and_takes_no_leas
     // The copy leads itself, so it lets the old lease expire unless it takes a new one.
     soon(|| copy.handle.state().node(NodeId(1)).is_some_and(|row| !row.alive)).await;
     assert!(copy.handle.lease().is_none(), "broken promise P4: the copy has a lease");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_the_only_voter_is_refused_before_it_commits_and_takes_no_lease() {
+    let (bed, mut nodes) = voter_with_added_learner().await;
+    nodes.push(bed.start(2).await);
+    leader(&nodes).await;
+
+    let old = copy_of_voter(&bed, &mut nodes).await;
+    assert_copy_is_refused(&bed, &mut nodes, &old).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_of_the_only_voter_from_before_the_learners_first_start_is_refused_too() {
+    let (bed, mut nodes) = voter_with_added_learner().await;
+    let old = copy_of_voter(&bed, &mut nodes).await;
+
+    nodes.push(bed.start(2).await);
+    assert_copy_is_refused(&bed, &mut nodes, &old).await;
 }
