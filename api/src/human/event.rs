@@ -1,6 +1,6 @@
 //! The words for events, which the console and the command line share.
 
-use flotilla_model::{AutomationSpec, Outcome, RetentionRun};
+use flotilla_model::{AutomationSpec, CutReason, Outcome, RetentionRun};
 
 /// The sentence for each kind. The caller fills in the words in braces.
 const TEMPLATES: &[(&str, &str)] = &[
@@ -160,17 +160,34 @@ pub fn actor(actor: &str) -> String {
     actor.strip_prefix("token ").map_or_else(|| actor.to_owned(), |name| format!("The token “{name}”"))
 }
 
+/// Returns the sentence for the name of a [`CutReason`], as an event gives it. Other text stays as it is.
 pub fn cut_reason(reason: &str) -> &str {
-    match reason {
-        "UserDisabled" => "The user was disabled.",
-        "UserDeleted" => "The user was deleted.",
-        "UserChanged" => "The user's settings changed.",
-        "CredentialChanged" => "The password or key changed.",
-        "SessionLimitLowered" => "The session limit was lowered.",
-        "QuotaLowered" => "The quota was lowered.",
-        "Killed" => "An admin ended it.",
-        "EpochEnded" => "Its node failed or restarted.",
-        "FilesMoving" => "The files are moving.",
-        other => other,
+    let Ok(known) = serde_json::from_value(reason.into()) else { return reason };
+
+    match known {
+        CutReason::UserDisabled => "The user was disabled.",
+        CutReason::UserDeleted => "The user was deleted.",
+        CutReason::UserChanged => "The user's settings changed.",
+        CutReason::CredentialChanged => "The password or key changed.",
+        CutReason::SessionLimitLowered => "The session limit was lowered.",
+        CutReason::QuotaLowered => "The quota was lowered.",
+        CutReason::Killed => "An admin ended it.",
+        CutReason::EpochEnded => "Its node failed or restarted.",
+        CutReason::FilesMoving => "The files are moving.",
+        CutReason::AccessEnded => "Its login or link ended.",
+        CutReason::OwnerNeedsSlot => "The link's owner needed the session.",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cut_reason_becomes_a_sentence_and_other_text_stays() {
+        assert_eq!(cut_reason("Killed"), "An admin ended it.");
+        assert_eq!(cut_reason("AccessEnded"), "Its login or link ended.");
+        assert_eq!(cut_reason("the quota is full"), "the quota is full");
+        assert_eq!(cut_reason(""), "");
     }
 }
