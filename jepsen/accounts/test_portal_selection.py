@@ -240,6 +240,28 @@ def test_the_pages_of_a_sorted_folder_hold_each_file_once(user, column, order):
     assert seen == [file["name"] for file in files]
 
 
+def test_each_change_leads_back_to_the_folder_as_it_was_sorted(user):
+    browser = fill(user)
+    by_date = "/browse/in?sort=date&order=desc"
+
+    def address(pattern, page):
+        return html.unescape(re.search(pattern, page)[1])
+
+    def save(question, **fields):
+        cancel = address(r'href="([^"]*)">Cancel', question.text)
+        action = re.search(r'class="card narrow form" method="post" action="([^"]*)"', question.text)
+        target = html.unescape(action[1]) if action else question.request.path_url
+        answer = ok(browser.post(target, data=[*hidden_fields(question.text), *fields.items()]))
+        assert (cancel, answer.request.path_url) == (by_date, by_date)
+
+    toolbar = address(r'id="selection"[^>]* action="([^"]*)"', browser.get(by_date).text)
+    save(browser.submit(by_date, toolbar, entry="YS5jc3Y", **{"with": "move"}), to="/")  # The entry is `a.csv`.
+    for label, fields in [("Rename", {"name": "bush"}), ("Move", {"to": "/"}), ("Remove", {})]:
+        save(browser.get(address(rf'href="([^"]*)">{label}<', browser.get(by_date).text)), **fields)
+
+    assert stored(user) == {"a.csv", "bush/c", "bush/deep/d", "other"}
+
+
 def anonymous_memory(pid):
     return int(re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) << 10
 

@@ -9,7 +9,7 @@ use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
 use maud::{Markup, html};
 
-use super::folder::{Folder, cells};
+use super::folder::{Folder, cells, keep_order};
 use super::{
     after_files, csrf, done, field, framed, problem, queue, selection, taken_names, trail, upload_form, with_status,
 };
@@ -71,7 +71,7 @@ pub(crate) async fn show(call: &Call, folder: &VPath) -> Outcome {
                                 th { span.unseen { "Actions" } }
                             } }
                             tbody {
-                                @for entry in &listed.rows { (row(folder, entry, &may, has_links, toolbar.is_some())) }
+                                @for entry in &listed.rows { (row(call, folder, entry, &may, has_links, toolbar.is_some())) }
                                 @for entry in &kept { (kept_row(entry, toolbar.is_some())) }
                             }
                         }
@@ -111,6 +111,7 @@ fn retention(user: &User, folder: &VPath) -> Markup {
 }
 
 fn row(
+    call: &Call,
     folder: &VPath,
     entry: &DirEntry,
     may: &impl Fn(Permission) -> bool,
@@ -130,9 +131,9 @@ fn row(
     let actions = [
         (is_folder && may(Permission::Download), zip.clone(), "Download as ZIP"),
         (has_links && can_open && kind != FileKind::Symlink, share, "Share by link"),
-        (may(rename), format!("{page}?do=rename"), "Rename"),
-        (may(rename), selection::address_of(&path, "move"), "Move"),
-        (may(delete), remove, "Remove"),
+        (may(rename), keep_order(&format!("{page}?do=rename"), &call.query), "Rename"),
+        (may(rename), keep_order(&selection::address_of(&path, "move"), &call.query), "Move"),
+        (may(delete), keep_order(&remove, &call.query), "Remove"),
     ];
     let label = html! { (if is_folder { Icon::Folder } else { Icon::File }) (ui::text(&name)) };
     let link = html! {
@@ -199,7 +200,7 @@ fn question(call: &Call, holder: &Holder, path: &VPath, values: &Fields, failure
             @else { (field(values, "name", "Name").required().autofocus().text()) }
             div.row {
                 button.button.main.danger[button == "Remove"] { (button) }
-                a.button href=(path::url("/browse", &back)) { "Cancel" }
+                a.button href=(keep_order(&path::url("/browse", &back), &call.query)) { "Cancel" }
             }
         }
     };
@@ -229,7 +230,7 @@ pub(crate) async fn change(call: &Call, path: &VPath) -> Outcome {
         }
     };
     Ok(match changed.await {
-        Ok((result, folder)) => done(call, result, &path::url("/browse", &folder)),
+        Ok((result, folder)) => done(call, result, &keep_order(&path::url("/browse", &folder), &call.query)),
         Err(failure) => question(call, &holder, path, &form, Some(&failure)),
     })
 }

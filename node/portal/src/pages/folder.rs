@@ -92,6 +92,16 @@ impl Order {
     }
 }
 
+/// Adds the order of this request's `query` to an address, so that a form leads back to the folder as it was sorted.
+pub(super) fn keep_order(address: &str, query: &Fields) -> String {
+    if !query.has("sort") {
+        return address.to_owned();
+    }
+
+    let separator = if address.contains('?') { '&' } else { '?' };
+    format!("{address}{separator}{}", Order::of(query).fields().encode())
+}
+
 fn lowercase(name: &[u8]) -> String {
     String::from_utf8_lossy(name).to_lowercase()
 }

@@ -14,7 +14,7 @@ use flotilla_session::{DirEntry, FileKind, Files, Session, VPath};
 use http::StatusCode;
 use maud::{Markup, html};
 
-use super::folder::Folder;
+use super::folder::{Folder, keep_order};
 use super::{csrf, done, field, framed, problem, with_status};
 use crate::call::Call;
 use crate::failure::{Failure, Outcome, require};
@@ -49,7 +49,7 @@ pub(super) fn toolbar(call: &Call, folder: &VPath, may: &impl Fn(Permission) -> 
     actions.iter().find(|(is_allowed, ..)| *is_allowed)?;
 
     Some(html! {
-        form #selection .selection.row method="post" action={ (path::url("/browse", folder)) "?do=selected" } {
+        form #selection .selection.row method="post" action=(form_address(call, folder)) {
             (csrf(call))
             small role="status" { "With the selected:" }
             @for (_, action, label) in actions.iter().filter(|(is_allowed, ..)| *is_allowed) {
@@ -57,6 +57,10 @@ pub(super) fn toolbar(call: &Call, folder: &VPath, may: &impl Fn(Permission) -> 
             }
         }
     })
+}
+
+fn form_address(call: &Call, folder: &VPath) -> String {
+    keep_order(&format!("{}?do=selected", path::url("/browse", folder)), &call.query)
 }
 
 pub(super) fn check_box(entry: &DirEntry) -> Markup {
@@ -117,7 +121,7 @@ impl<'a> Selection<'a> {
     }
 
     fn folder_page(&self) -> String {
-        path::url("/browse", self.folder)
+        keep_order(&path::url("/browse", self.folder), &self.call.query)
     }
 
     /// Moves what it can, and asks again about the rest. A move replaces nothing.
@@ -272,7 +276,7 @@ impl<'a> Selection<'a> {
     fn question(&self, verb: &str, fields: Markup, failure: Option<&Failure>) -> Response {
         let title = format!("{verb} {}", ui::plural(self.chosen.len(), "item"));
         let content = html! {
-            form.card.narrow.form method="post" action={ (self.folder_page()) "?do=selected" } {
+            form.card.narrow.form method="post" action=(form_address(self.call, self.folder)) {
                 h1 { (title) }
                 (problem(failure)) (csrf(self.call))
                 ul {
