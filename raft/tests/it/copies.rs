@@ -13,11 +13,12 @@ use crate::cluster::{LONG, Running, Testbed, leader, put_token, request, soon};
 use crate::folder::copy;
 use crate::recover::{kill, recover_when_closed};
 
-/// Returns the folder of a killed node, once its last thread has unlocked it.
+/// Returns the folder of a killed node, once its last threads have unlocked it and have written the roster.
 async fn closed_folder(bed: &Testbed, node: u64) -> PathBuf {
     let folder = bed.config(node).data_dir;
     let lock = fs::File::open(folder.join("LOCK")).expect("the lock file");
     soon(|| flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok()).await;
+    soon(|| !folder.join("ROSTER.new").exists()).await;
     folder
 }
 
