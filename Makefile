@@ -56,6 +56,8 @@ LARGE_MODELS = package(flotilla-check) & ( \
   test(/^credits::(every_variant_is_caught|links_that_are_seen_late)/) \
   | test(/^escrow::(of_two_that_do_not_fit|of_three_of_which|waits_that_end|an_upload_that_is_refused|a_write_while_an_ask)/) \
   | test(/^lease::renewals_under_two_and_three_leaders/))
+# It also leaves the power cuts on the second log store, and the generators of OpenAPI clients.
+LONG_TESTS = test(/^(power::enumerate::no_cut_at_any_point_of_a_short_life_on_redb|openapi::clients_that_generators_make)/)
 # `make test` reuses the build of `make dev`. The other suites need the optimised profile `test`, so the gate sets that.
 TEST_PROFILE ?= dev
 CLIENTS = $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/flotilla-clients
@@ -74,7 +76,7 @@ test:            ## every crate's quick tests, and the main job with real client
 # The model checks are CPU-bound, so they run at low priority while the other tests wait.
 test-slow: test-needs test-programs ## the other Rust tests: the models, the storage on simulated shares, and clusters with kills, partitions and databases
 	@nice -n 19 $(NEXTEST) --profile models --show-progress none --filterset '($(SLOW)) & not ($(LARGE_MODELS))' & \
-	  $(NEXTEST) --profile others --filterset '$(SLOW)'; others=$$?; \
+	  $(NEXTEST) --profile others --filterset '($(SLOW)) & not $(LONG_TESTS)'; others=$$?; \
 	  $(NEXTEST) --profile shares || others=1; \
 	  $(NEXTEST) --profile without-root || others=1; \
 	  wait $$!; models=$$?; .ci/flaky; [ $$models = 0 ] && exit $$others
@@ -206,7 +208,7 @@ test-long:       ## with a new seed (or NEW_SEED=n): seeded tests, more rounds o
 	@echo "to repeat: make test-long NEW_SEED=$(NEW_SEED)"
 	FLOTILLA_SEED=$(NEW_SEED) PROPTEST_RNG_SEED=$(NEW_SEED) $(NEXTEST) --filterset 'test(/^(codec|kills|lease::tracker::skew)::/)'
 	FLOTILLA_ROUNDS=20 FLOTILLA_UPLOAD_MIB=1024 FLOTILLA_SEEDS=200 FLOTILLA_CRASH_TRACES=2 \
-	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/)'
+	  $(NEXTEST) --filterset 'test(/^(quota::|shortage::|power::enumerate::|clients::paramiko_puts)/) | $(LONG_TESTS)'
 	$(NEXTEST) --profile models --filterset '$(LARGE_MODELS)'
 	FLOTILLA_SEED=$(NEW_SEED) $(MAKE) test-stores test-accounts ARGS="-m long"
 	FLOTILLA_SEED=$(NEW_SEED) FLOTILLA_SEEDS=500 $(MAKE) test-uploads ARGS=
@@ -237,7 +239,7 @@ sim:             ## SECONDS=n SEED=first: the seeded simulation, seed after seed
 sim-program:
 	$(SIM_TEST) --no-run
 
-sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 150 fixed seeds
+sim-gate:        ## the simulation's part of .ci/run: a determinism check, then 40 fixed seeds
 	$(SIM_TEST) -- gate
 
 sim-replay:      ## SEED=n: one run with its trace

@@ -49,7 +49,7 @@ def swift_as_s3(swift):
     return servers.SwiftAsS3(swift)
 
 
-@pytest.fixture(params=["s3", "swift_as_s3", "swift", "tahoe"])
+@pytest.fixture(params=["s3", pytest.param("swift_as_s3", marks=pytest.mark.long), "swift", "tahoe"])
 def store(request):
     return request.getfixturevalue(request.param)
 

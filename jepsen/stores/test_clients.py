@@ -27,7 +27,14 @@ def make_tree(folder, monkeypatch):
         os.utime(folder / "tree" / name, (1e9, 1e9))
 
 
-@pytest.mark.parametrize("name, encrypted", [*((name, False) for name in ["s3", "swift_as_s3", "swift", "tahoe"]), ("s3", True), ("vault", True)])
+@pytest.mark.parametrize("name, encrypted", [
+    ("s3", False),
+    pytest.param("swift_as_s3", False, marks=pytest.mark.long),
+    ("swift", False),
+    pytest.param("tahoe", False, marks=pytest.mark.long),
+    ("s3", True),
+    ("vault", True),
+])
 def test_each_client_sends_a_tree_and_fetches_it(name, encrypted, request, user_on, tmp_path, monkeypatch):
     make_tree(tmp_path, monkeypatch)
     user = user_on(request.getfixturevalue(name), direct=True, encrypted=encrypted, quota_size=50 * MIB)

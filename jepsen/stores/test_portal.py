@@ -18,7 +18,7 @@ def cluster(tmp_path_factory):
     yield from PortalCluster(tmp_path_factory.mktemp("portal")).serve()
 
 
-@pytest.mark.parametrize("name", ["vault", "s3", "swift", "tahoe"])
+@pytest.mark.parametrize("name", ["vault", "s3", "swift", pytest.param("tahoe", marks=pytest.mark.long)])
 def test_files_and_links_work_and_a_broken_upload_starts_again(request, cluster, name):
     user = PortalUser(cluster, request.getfixturevalue(name), direct=True, quota_size=100 * MIB)
     client, plan = user.basic(node=1), {"upload-tag": "t", "upload-length": str(len(DATA))}

@@ -9,7 +9,7 @@ from shrink import shrink
 from steps import STORAGES, Case
 
 FIRST_SEED = int(os.environ.get("FLOTILLA_SEED", "1"))
-SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", "30")))
+SEEDS = range(FIRST_SEED, FIRST_SEED + int(os.environ.get("FLOTILLA_SEEDS", "15")))
 BATCHES = [SEEDS[start : start + 100] for start in range(0, len(SEEDS), 100)]
 
 

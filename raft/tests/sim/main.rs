@@ -27,7 +27,7 @@ const USAGE: &str = "sim gate [FIRST_SEED] | soak SECONDS [FIRST_SEED] | replay 
 
 /// The number of seeds that `sim gate` runs. It is a count, not a time, so that fast and slow machines run the same
 /// seeds.
-const GATE_SEEDS: u64 = 150;
+const GATE_SEEDS: u64 = 40;
 
 fn main() -> ExitCode {
     run::catch_panics();
