@@ -45,13 +45,18 @@ struct TermState {
 impl LeaderLeaseTask {
     pub async fn run(mut self) {
         let mut base = self.shared.term_base.subscribe();
+        let mut leadership = self.shared.leadership.subscribe();
         loop {
             let term = base.borrow_and_update().map(|base| base.term);
             match term {
                 Some(term) if self.leads(term) => self.lead(term).await,
                 _ => {
+                    // A term's first entry may be applied before this node learns that it leads. Both changes come
+                    // before the renewals, so that a new leader drops none.
                     tokio::select! {
+                        biased;
                         changed = base.changed() => if changed.is_err() { return },
+                        changed = leadership.changed() => if changed.is_err() { return },
                         // This node does not lead. It drops late renewals, and their senders retry elsewhere.
                         renewal = self.renewals.recv() => if renewal.is_none() { return },
                     }
