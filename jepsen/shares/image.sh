@@ -9,7 +9,7 @@ make_root() {
   local unit sources=/etc/apt/sources.list.d/debian.sources
   [ -e $sources ] || sources=/etc/apt/sources.list
   mmdebstrap --quiet --variant=apt --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
-    --include=systemd-sysv,kmod,busybox-static,netbase,openssh-server,nfs-kernel-server,acl,samba,cifs-utils,strace \
+    --include=systemd-sysv,kmod,busybox-static,netbase,openssh-server,nfs-kernel-server,acl,samba,cifs-utils,strace,iproute2 \
     "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$root" "$sources"
   install -D -m 600 "$image/key.pub" "$root/root/.ssh/authorized_keys"
 

@@ -1,7 +1,9 @@
 //! Compares Flotilla with other SFTP servers. They take turns in each row, and each figure is the median of its rounds.
 
 mod delay;
+mod listing;
 mod logins;
+mod nfs;
 mod rows;
 mod server;
 mod share;
@@ -11,7 +13,7 @@ mod transfer;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use futures::future::join_all;
 use tokio::time::sleep;
 
@@ -42,6 +44,12 @@ pub struct Options {
     pub figures: Option<PathBuf>,
 }
 
+impl Options {
+    fn wants_peer(&self, name: &str) -> bool {
+        self.peers.is_empty() || self.peers.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
+    }
+}
+
 /// A server's samples in one row, or its first failure.
 type Outcome = Result<Vec<Sample>>;
 
@@ -53,6 +61,11 @@ pub async fn run(options: &Options, size: &Size, wants: impl Fn(&str) -> bool) -
     }
     let (key, mut table) = (Key::create().await?, Table::default());
     for rows in rows.chunk_by(|a, b| a.setting == b.setting) {
+        if rows[0].setting == Setting::Nfs {
+            nfs::add_rows(&mut table, rows, options).await?;
+            continue;
+        }
+
         let servers = start_servers(options, rows[0].setting, &key).await?;
         for row in rows {
             println!("{}: {}", row.name, row.title);
@@ -72,8 +85,7 @@ async fn start_servers(options: &Options, setting: Setting, key: &Key) -> Result
         servers.push(Server::flotilla("baseline", binary, setting, key).await?);
     }
     let peers = PEERS.into_iter().filter(|name| setting == Setting::Tmpfs || *name == REFERENCE);
-    let is_wanted = |name: &str| options.peers.iter().any(|wanted| wanted.eq_ignore_ascii_case(name));
-    for name in peers.filter(|name| options.peers.is_empty() || is_wanted(name)) {
+    for name in peers.filter(|name| options.wants_peer(name)) {
         match Server::peer(name, setting, key).await {
             Ok(peer) => servers.push(peer),
             Err(error) => println!("{name} is MISSING: {error:#}"),
@@ -96,6 +108,13 @@ async fn measure(row: &Row, servers: &[Server], size: &Size) -> Result<Vec<Outco
         Work::Logins(logins) => {
             in_turns(servers, &mut outcomes, size, async |server, _| logins.run(server, size.load_time).await).await;
         }
+        Work::Listing(names) => {
+            // A listing mostly waits and varies little, so one round is enough.
+            for (server, outcome) in servers.iter().zip(&mut outcomes) {
+                *outcome = listing::run(server, names).await.map(|sample| vec![sample]);
+            }
+        }
+        Work::Counted { .. } => bail!("{} runs only in the virtual machine", row.name),
         Work::Transfer(transfer) => {
             let source = transfer.source()?;
             for (server, outcome) in servers.iter().zip(&mut outcomes) {

@@ -49,6 +49,7 @@ pub struct Size {
     pub small_files: usize,
     /// The number of small files on a link with delay.
     pub distant_files: usize,
+    pub listed_names: usize,
     /// The duration of a round of logins.
     pub load_time: Duration,
     /// The wait until the nodes have archived all events, which they do every 5 s.
@@ -71,6 +72,7 @@ const WHOLE: Size = Size {
     large_mib: 1024,
     small_files: 2000,
     distant_files: 50,
+    listed_names: 100_000,
     load_time: Duration::from_millis(1500),
     archive_time: Duration::from_millis(5500),
     held_sessions: [1000, 10_000],
@@ -86,6 +88,7 @@ const QUICK: Size = Size {
     large_mib: 16,
     small_files: 50,
     distant_files: 3,
+    listed_names: 1000,
     load_time: Duration::from_millis(200),
     archive_time: Duration::ZERO,
     held_sessions: [20, 100],

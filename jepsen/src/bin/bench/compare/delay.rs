@@ -9,6 +9,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::rows::Setting;
 use crate::median;
 
 /// Running relays. Dropping them closes their connections.
@@ -24,6 +25,14 @@ impl Relays {
         let quality = Quality { delay_ms: round_trip_ms / 2 - 1, ..Quality::default() };
         self.0.spawn(wire::serve(listener, ([127, 0, 0, 1], port).into(), watch::channel(quality).1));
         Ok(own)
+    }
+
+    /// Returns the port through which a client reaches a server's `port` in this setting.
+    pub async fn for_client(&mut self, setting: Setting, port: u16) -> Result<u16> {
+        match (setting, setting.round_trip_ms()) {
+            (Setting::DistantClient, Some(round_trip_ms)) => self.add(port, round_trip_ms).await,
+            _ => Ok(port),
+        }
     }
 }
 

@@ -53,12 +53,13 @@ impl Logins {
             }
             Ok(times.len() as f64)
         };
-        let sample = server.measure(work).await?;
+        let sample =
+            if self.is_lone { server.measure_without_idling(work).await? } else { server.measure(work).await? };
         let client = (client_cpu_ms() - before) / times.len() as f64;
         let [p50, p99] = [0.5, 0.99].map(|share| percentile(times.clone(), share));
         Ok(Sample {
             value: if self.is_lone { 1e3 / p50 } else { sample.value },
-            note: format!("; last round: p50 {p50:.1} ms, p99 {p99:.1} ms, client CPU {client:.2} ms"),
+            note: format!("; last round: p50 {p50:.1} ms, p99 {p99:.1} ms, client CPU {client:.2} ms{}", sample.note),
             ..sample
         })
     }

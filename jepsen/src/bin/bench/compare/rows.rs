@@ -26,6 +26,8 @@ pub enum Setting {
     DistantNodes,
     /// The files are on a share.
     Share,
+    /// One node, its client and an NFS server run in a virtual machine.
+    Nfs,
 }
 
 #[derive(Clone, Copy)]
@@ -34,16 +36,24 @@ pub enum Work {
     Memory(&'static str),
     Logins(Logins),
     Transfer(Transfer),
+    /// Lists a folder with this number of names.
+    Listing(usize),
+    /// Reads a line of `jepsen/shares/count.sh`.
+    Counted {
+        title: &'static str,
+        unit: &'static str,
+    },
 }
 
 pub fn all(size: &Size) -> Vec<Row> {
-    use Setting::{Disk, DistantClient, DistantNodes, Share, Tmpfs};
+    use Setting::{Disk, DistantClient, DistantNodes, Nfs, Share, Tmpfs};
     use Verb::{Get, Put, PutAndSync, Replace};
     let logins = |clients, stores| Work::Logins(Logins { clients, stores, is_lone: false });
     let files = |verb, sessions, count, bytes| Work::Transfer(Transfer { verb, sessions, count, bytes });
     let small = |verb, sessions| files(verb, sessions, size.small_files / sessions, SMALL_FILE_BYTES);
     let few = |verb| files(verb, 1, size.distant_files, SMALL_FILE_BYTES);
     let large = |verb| files(verb, 1, 1, size.large_mib << 20);
+    let requests = |title| Work::Counted { title, unit: "requests/file" };
     let rows = [
         ("memory-resident", Tmpfs, Work::Memory("Rss")),
         ("memory-anonymous", Tmpfs, Work::Memory("Anonymous")),
@@ -62,6 +72,13 @@ pub fn all(size: &Size) -> Vec<Row> {
         ("disk-sync-1", Disk, small(PutAndSync, 1)),
         ("disk-sync-8", Disk, small(PutAndSync, 8)),
         ("share-up", Share, few(Put)),
+        ("nfs-new", Nfs, requests("a new file")),
+        ("nfs-replace", Nfs, requests("a replaced file")),
+        ("nfs-down", Nfs, requests("a download")),
+        ("nfs-rename", Nfs, requests("an upload and its rename")),
+        ("nfs-remove", Nfs, requests("a removal")),
+        ("nfs-list", Nfs, Work::Counted { title: "a listing", unit: "waits in a row/name" }),
+        ("delay-list", DistantClient, Work::Listing(size.listed_names)),
         ("delay-small-up", DistantClient, few(Put)),
         ("delay-small-down", DistantClient, few(Get)),
         ("delay-large-up", DistantClient, large(Put)),
@@ -107,7 +124,7 @@ impl Setting {
 
     pub fn round_trip_ms(self) -> Option<u64> {
         match self {
-            Setting::Tmpfs | Setting::Disk | Setting::Share => None,
+            Setting::Tmpfs | Setting::Disk | Setting::Share | Setting::Nfs => None,
             Setting::DistantClient => Some(50),
             Setting::DistantNodes => Some(2),
         }
@@ -120,6 +137,7 @@ impl Setting {
             Setting::DistantClient => ", 50 ms away",
             Setting::DistantNodes => ", nodes 2 ms apart",
             Setting::Share => ", on sshfs 1 ms away",
+            Setting::Nfs => ", on NFS",
         }
     }
 }
@@ -135,6 +153,8 @@ impl Work {
                 format!("logins that store 1 KiB, {clients} at a time")
             }
             Work::Transfer(transfer) => transfer.title(),
+            Work::Listing(names) => format!("a listing of {names} names"),
+            Work::Counted { title, .. } => title.to_owned(),
         }
     }
 
@@ -145,6 +165,8 @@ impl Work {
             Work::Logins(_) => ["logins/s", "CPU ms/login"],
             Work::Transfer(transfer) if transfer.is_large() => ["MiB/s", "CPU ms/MiB"],
             Work::Transfer(_) => ["files/s", "CPU ms/file"],
+            Work::Listing(_) => ["names/s", "CPU ms/name"],
+            Work::Counted { unit, .. } => [unit, ""],
         }
     }
 }

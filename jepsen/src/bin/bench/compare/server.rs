@@ -115,6 +115,21 @@ impl Server {
         })
     }
 
+    /// Like [`Self::measure`], for work with long pauses. Subtracts the CPU time that the server then uses at rest, in a
+    /// period of the same length.
+    pub async fn measure_without_idling(&self, work: impl Future<Output = Result<f64>>) -> Result<Sample> {
+        let sample = self.measure(work).await?;
+
+        let rest = async {
+            tokio::time::sleep(Duration::from_secs_f64(sample.units / sample.value)).await;
+            Ok(sample.units)
+        };
+        let idling_ms = self.measure(rest).await?.cpu_ms.unwrap_or_default();
+
+        let note = format!("; subtracted for idling: {idling_ms:.2} ms");
+        Ok(Sample { cpu_ms: sample.cpu_ms.map(|ms| ms - idling_ms), note, ..sample })
+    }
+
     /// Returns the number of requests to the share. Without one, returns that of log entries without lease renewals.
     async fn count(&self) -> Result<Option<f64>> {
         let (None, Program::Flotilla { lab, .. }) = (&self.share, &self.program) else {

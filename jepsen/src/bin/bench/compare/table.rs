@@ -62,6 +62,11 @@ impl Table {
         }
     }
 
+    /// Returns the title of a peer's column, which may include its version.
+    pub fn title_of(&self, peer: &str) -> String {
+        self.servers.iter().find(|title| title.starts_with(peer)).map_or(peer, String::as_str).to_owned()
+    }
+
     pub fn markdown(&self) -> String {
         let rule = "---|".repeat(self.servers.len() + 2);
         let mut text = format!("| work | unit | {} |\n|{rule}\n", self.servers.join(" | "));

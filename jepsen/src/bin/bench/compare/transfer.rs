@@ -128,10 +128,7 @@ impl Transfer {
     async fn time(self, server: &Server, round: usize, batches: Vec<String>) -> Result<Sample> {
         let (mut relays, mut sessions) = (Relays::default(), Vec::new());
         for (batch, &port) in batches.into_iter().zip(server.ports.iter().cycle().skip(round + 1)) {
-            let port = match (server.setting, server.setting.round_trip_ms()) {
-                (Setting::DistantClient, Some(round_trip_ms)) => relays.add(port, round_trip_ms).await?,
-                _ => port,
-            };
+            let port = relays.for_client(server.setting, port).await?;
             sessions.push(finish(connect(server, port).await?, batch));
         }
         server.measure(async { try_join_all(sessions).await.map(|_| self.units() as f64) }).await
@@ -147,7 +144,7 @@ fn put(verb: &str, source: &Path, folder: &str) -> String {
 }
 
 /// Starts `sftp`, and waits until it has logged in or ended. A distant client keeps its default cipher.
-async fn connect(server: &Server, port: u16) -> Result<Child> {
+pub async fn connect(server: &Server, port: u16) -> Result<Child> {
     let mut command = Command::new("sftp");
     command.args(["-F", "none", "-b", "-", "-P", &port.to_string(), "-i"]).arg(server.key.file()).args(SSH_OPTIONS);
     command.args((server.setting != Setting::DistantClient).then_some("-oCiphers=aes128-gcm@openssh.com"));
@@ -161,10 +158,11 @@ async fn connect(server: &Server, port: u16) -> Result<Child> {
     Ok(sftp)
 }
 
-/// Runs a batch, and waits until `sftp` has ended.
-async fn finish(mut sftp: Child, batch: String) -> Result<()> {
+/// Runs a batch, and waits until `sftp` has ended. Returns what it has printed.
+pub async fn finish(mut sftp: Child, batch: String) -> Result<String> {
     let written = sftp.stdin.take().context("a pipe was asked for")?.write_all(batch.as_bytes()).await;
     let output = timeout(TIMEOUT, sftp.wait_with_output()).await.context("sftp did not finish")??;
     ensure!(output.status.success(), "sftp: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(written?)
+    written?;
+    Ok(String::from_utf8(output.stdout)?)
 }
