@@ -30,6 +30,7 @@ mod life_restart;
 mod logs;
 mod malformed;
 mod manual;
+mod memory;
 mod mount_options;
 mod openapi;
 mod order;

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// The crates from lowest to highest. A crate may depend only on earlier ones.
-const ORDER: [&str; 28] = [
+const ORDER: [&str; 29] = [
+    "base2histogram",
     "flotilla-macros",
     "flotilla-russh",
     "flotilla-model",
