@@ -117,6 +117,8 @@ pub struct Config {
     /// Whether the client's SYMLINK has the link before the target. The SFTP specification has that order, and OpenSSH
     /// has the reverse.
     pub links_come_first: bool,
+    /// Whether the client is known to take larger NAME replies than the specification asks for.
+    pub large_listings: bool,
 }
 
 impl Default for Config {
@@ -133,6 +135,7 @@ impl Default for Config {
             node_replies: Budget::of_this_process(),
             finish_limit: Duration::from_secs(10),
             links_come_first: false,
+            large_listings: false,
         }
     }
 }

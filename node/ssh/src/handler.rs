@@ -10,6 +10,7 @@ mod handshake;
 mod host_keys;
 mod keys;
 mod links;
+mod listings;
 mod login;
 mod outlet;
 mod peer;

@@ -79,7 +79,10 @@ impl Engine {
             Request::Open { id, path, flags, attributes } => {
                 self.on_path(id, PathWork::Open { path: path.into(), flags, attributes }, inline).await
             }
-            Request::OpenDir { id, path } => self.on_path(id, PathWork::OpenDir { path: path.into() }, inline).await,
+            Request::OpenDir { id, path } => {
+                let large_replies = self.shared.config.large_listings;
+                self.on_path(id, PathWork::OpenDir { path: path.into(), large_replies }, inline).await
+            }
             Request::Stat { id, path } => self.on_path(id, PathWork::Stat { path: path.into() }, inline).await,
             Request::LinkStat { id, path } => self.on_path(id, PathWork::LinkStat { path: path.into() }, inline).await,
             Request::SetStat { id, path, attributes: wanted } => {

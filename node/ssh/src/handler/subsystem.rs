@@ -14,7 +14,7 @@ use tracing::Instrument;
 
 use super::channels::{ChannelStage, SftpChannel, Slot, end, spawn_end};
 use super::outlet::{InlineSender, Outlet};
-use super::{Handler, HandlerError, links, refuse};
+use super::{Handler, HandlerError, links, listings, refuse};
 
 /// The maximum number of bytes buffered before the engine starts. Clients send INIT without waiting for our answer, but
 /// have no reason to send more than a few requests.
@@ -72,6 +72,7 @@ impl Handler {
         };
         let mut config = self.peer.shared.config.engine.clone();
         config.links_come_first = links::come_first(session.remote_sshid());
+        config.large_listings = listings::may_be_large(session.remote_sshid());
         let stage = begin(id, files, handle, outlet, config, session)?;
         self.channels.stages.insert(id, stage);
         Ok(())

@@ -17,7 +17,7 @@ const NAME_REPLY_BYTES: usize = 2 * 4096 + 32;
 #[derive(Debug)]
 pub(in crate::engine) enum PathWork {
     Open { path: Vec<u8>, flags: OpenFlags, attributes: SetStat },
-    OpenDir { path: Vec<u8> },
+    OpenDir { path: Vec<u8>, large_replies: bool },
     Stat { path: Vec<u8> },
     LinkStat { path: Vec<u8> },
     SetStat { path: Vec<u8>, wanted: SetStat },
@@ -43,7 +43,7 @@ impl PathWork {
     pub fn paths(&self) -> (&[u8], Option<&[u8]>) {
         match self {
             Self::Open { path, .. }
-            | Self::OpenDir { path }
+            | Self::OpenDir { path, .. }
             | Self::Stat { path }
             | Self::LinkStat { path }
             | Self::SetStat { path, .. }
@@ -97,7 +97,7 @@ impl PathWork {
         let done = |()| reply::ok(id);
         match self {
             Self::Open { path, flags, attributes } => open(files, path, flags, attributes).await,
-            Self::OpenDir { path } => open_dir(files, path).await,
+            Self::OpenDir { path, large_replies } => open_dir(files, path, large_replies).await,
             Self::Stat { path } => {
                 Outcome::of(files.stat_as(&path, StatView::SftpStat).await, |shown| match shown.size_withheld {
                     None => reply::attributes(id, &shown.stat),
@@ -138,10 +138,10 @@ async fn open(files: &dyn Files, path: Vec<u8>, flags: OpenFlags, attributes: Se
     }
 }
 
-async fn open_dir(files: &dyn Files, path: Vec<u8>) -> Outcome {
+async fn open_dir(files: &dyn Files, path: Vec<u8>, large_replies: bool) -> Outcome {
     match files.open_dir(&path).await {
         Ok(source) => {
-            let listing = Listing::new(files, &path, source).await;
+            let listing = Listing::new(files, &path, source, large_replies).await;
             Outcome::Opened { target: Target::Directory(Arc::new(Mutex::new(listing))), path }
         }
         Err(failure) => failure.into(),
