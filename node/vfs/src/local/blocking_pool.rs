@@ -49,14 +49,17 @@ impl BlockingPool {
         }
     }
 
+    /// Returns whether at least half of the storage's threads are in use.
+    pub fn is_busy(&self) -> bool {
+        lock(&self.0).threads >= max_threads() / 2
+    }
+
     /// Queues a job. Outside a runtime, runs it immediately.
     pub fn submit(&self, job: Job) {
         let Ok(runtime) = Handle::try_current() else { return job() };
-        let max_threads =
-            MAX_THREADS_PER_STORAGE.min(MAX_TOTAL_THREADS / OPEN_STORAGES.load(Ordering::Relaxed).max(1)).max(1);
         let mut queue = lock(&self.0);
         queue.waiting.push_back(job);
-        if queue.threads < max_threads {
+        if queue.threads < max_threads() {
             queue.threads += 1;
             let thread = Thread { queue: Arc::clone(&self.0), is_over: false };
             drop(queue);
@@ -69,6 +72,11 @@ impl Drop for BlockingPool {
     fn drop(&mut self) {
         OPEN_STORAGES.fetch_sub(1, Ordering::Relaxed);
     }
+}
+
+fn max_threads() -> usize {
+    let storages = OPEN_STORAGES.load(Ordering::Relaxed).max(1);
+    (MAX_TOTAL_THREADS / storages).clamp(1, MAX_THREADS_PER_STORAGE)
 }
 
 fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
@@ -139,6 +147,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         assert!(lock(&hangs.0).threads <= MAX_THREADS_PER_STORAGE);
+        assert!(hangs.is_busy() && !healthy.is_busy());
         assert_eq!(healthy.run(|| 7).await, 7);
         assert_eq!(tokio::task::spawn_blocking(|| 8).await.unwrap(), 8);
         drop(thaw);

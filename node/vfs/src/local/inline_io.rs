@@ -68,6 +68,13 @@ impl InlineIo {
         self.pool.run(work).await
     }
 
+    /// Runs optional work on a blocking thread. Drops the work instead if other requests may need the thread.
+    pub async fn run_unless_busy(&self, work: impl FnOnce() + Send + 'static) {
+        if !self.pool.is_busy() {
+            self.pool.run(work).await;
+        }
+    }
+
     /// Drops a value that holds a file descriptor. On a remote file system the drop runs on a blocking thread, because
     /// closing the file may block.
     pub fn dispose(&self, last: impl Send + 'static) {

@@ -1,40 +1,48 @@
-//! Lists a folder in batches. Each batch reads and stats only as many entries as requested.
+//! Lists a folder in batches. Each batch stats only as many entries as requested.
+
+mod batch;
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rustix::fs::{Dir as Names, Mode, OFlags};
+use futures::future::join_all;
+use rustix::fs::{Mode, OFlags, RawDir};
+use rustix::io::Errno;
 
 use crate::{Dir, DirEntry, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::Shared;
+use super::descriptor::Descriptor;
 use super::fs_kind::FsKind;
 use super::internal_dir::is_internal;
 use super::resolve::check_path;
 use super::root::OpenRoot;
-use super::system::{Identity, file_stat, guarded, identity, lstat_cached, stat_of, vfs_error};
+use super::system::{Identity, file_stat, guarded, identity, stat_of, vfs_error};
 use super::temporary_names::is_temporary;
+use batch::Batch;
+
+/// The buffer for one `getdents`.
+const NAME_BUFFER_BYTES: usize = 8 << 10;
+/// The number of lookups that one listing runs at once on a share, where each may cost a round trip.
+const THREADS_ON_SHARE: usize = 8;
 
 /// An open listing.
 pub(super) struct Listing {
     shared: Arc<Shared>,
-    /// The directory reader. It is `None` while a job has taken it to read a batch.
+    /// The directory reader. It is `None` during a batch, and after one that failed or was cancelled.
     open: Option<DirReader>,
     /// Whether a batch has been read. Later batches are then probably cached.
     begun: bool,
 }
 
-impl Listing {
-    pub fn new(shared: Arc<Shared>, open: DirReader) -> Self {
-        Self { shared, open: Some(open), begun: false }
-    }
-}
-
 pub(super) struct DirReader {
-    names: Names,
+    folder: Arc<Descriptor>,
     fs_kind: FsKind,
     /// The identity of `.flotilla`, if it is in this folder.
     hidden: Option<Identity>,
+    /// The names that were read, but not looked up yet.
+    names: Vec<Vec<u8>>,
+    is_at_end: bool,
 }
 
 impl OpenRoot {
@@ -53,70 +61,94 @@ impl OpenRoot {
             Some(internal_dir) if identity(&stat_of(guard, &folder)?) == self.identity => Some(internal_dir),
             _ => None,
         };
-        guard_names(folder, guard).map(|names| DirReader { names, fs_kind: self.shared.fs_kind, hidden })
+        let folder = Descriptor::new(folder, &self.shared.io);
+        Ok(DirReader { folder, fs_kind: self.shared.fs_kind, hidden, names: Vec::new(), is_at_end: false })
     }
-}
-
-fn guard_names(folder: std::os::fd::OwnedFd, guard: &GuardRef) -> VfsResult<Names> {
-    guard.check()?;
-    Names::new(folder).map_err(vfs_error)
 }
 
 impl DirReader {
-    fn read(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
-        let mut batch = Vec::with_capacity(max.min(1024));
-        while batch.len() < max {
-            guard.check()?;
-            let Some(entry) = self.names.read() else { break };
-            let entry = entry.map_err(vfs_error)?;
-            if let Some(entry) = self.stat_entry(entry.file_name().to_bytes(), guard)? {
-                batch.push(entry);
+    /// Reads until `wanted` names wait for their lookup, or the folder ends.
+    fn read_names(&mut self, wanted: usize, guard: &GuardRef) -> VfsResult<()> {
+        let mut buffer = Vec::with_capacity(NAME_BUFFER_BYTES);
+        let mut entries = RawDir::new(&**self.folder, buffer.spare_capacity_mut());
+
+        // The buffer must be used up, because the descriptor's position lies behind it.
+        while !self.is_at_end && (self.names.len() < wanted || !entries.is_buffer_empty()) {
+            if entries.is_buffer_empty() {
+                guard.check()?;
+            }
+
+            match entries.next() {
+                // A folder that was removed is empty.
+                None | Some(Err(Errno::NOENT)) => self.is_at_end = true,
+                Some(Err(Errno::INTR)) => {}
+                Some(Err(errno)) => return Err(vfs_error(errno)),
+                Some(Ok(entry)) if self.hides(entry.file_name().to_bytes()) => {}
+                Some(Ok(entry)) => self.names.push(entry.file_name().to_bytes().to_vec()),
             }
         }
-        Ok(batch)
+        Ok(())
     }
 
-    /// Stats an entry. Returns `None` if it is hidden, or was removed since its name was read.
-    fn stat_entry(&self, name: &[u8], guard: &GuardRef) -> VfsResult<Option<DirEntry>> {
-        if matches!(name, b"." | b"..")
-            || (self.hidden.is_some() && is_internal(name))
-            || is_temporary(self.fs_kind, name)
-        {
-            return Ok(None);
-        }
-        let folder = self.names.fd().map_err(vfs_error)?;
-        let Some(stat) = lstat_cached(guard, folder, name)? else { return Ok(None) };
-        if self.hidden == Some(identity(&stat)) {
-            return Ok(None);
-        }
-        Ok(Some(DirEntry { name: name.to_vec(), stat: file_stat(&stat) }))
+    fn hides(&self, name: &[u8]) -> bool {
+        matches!(name, b"." | b"..") || (self.hidden.is_some() && is_internal(name)) || is_temporary(self.fs_kind, name)
     }
 }
 
-impl Drop for Listing {
-    fn drop(&mut self) {
-        if let Some(open) = self.open.take() {
-            self.shared.io.dispose(open);
+impl Listing {
+    pub fn new(shared: Arc<Shared>, open: DirReader) -> Self {
+        Self { shared, open: Some(open), begun: false }
+    }
+
+    /// The first batch may have to read the folder and each inode from disk.
+    async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        if self.begun { self.shared.io.run(work).await } else { self.shared.io.run_blocking(work).await }
+    }
+
+    /// Looks up at most `max` of the waiting names. Leaves out entries that are hidden, or were removed meanwhile.
+    async fn look_up(&self, open: &mut DirReader, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
+        let names = Vec::from_iter(open.names.iter().take(max).cloned());
+        let threads = if open.fs_kind.is_remote() { names.len().min(THREADS_ON_SHARE) } else { 1 };
+        let batch = Batch::new(&open.folder, names, guard);
+
+        let helpers = (1..threads).map(|_| self.shared.io.run_unless_busy(batch.worker()));
+        futures::join!(self.run(batch.worker()), join_all(helpers));
+
+        let found = batch.take_results()?;
+        let mut entries = Vec::with_capacity(found.len());
+        for (name, stat) in open.names.drain(..found.len()).zip(found) {
+            if let Some(stat) = stat
+                && open.hidden != Some(identity(&stat))
+            {
+                entries.push(DirEntry { name, stat: file_stat(&stat) });
+            }
         }
+        Ok(entries)
     }
 }
 
 #[async_trait]
 impl Dir for Listing {
     async fn next(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
+        guard.check()?;
         let mut open = self.open.take().ok_or(VfsError::Invalid("an earlier read of this folder was given up"))?;
-        let guard = guard.clone();
-        let read = move || {
-            let batch = open.read(max, &guard);
-            (open, batch)
-        };
-        // The first batch may have to read the folder and each inode from disk.
-        let (open, batch) = if std::mem::replace(&mut self.begun, true) {
-            self.shared.io.run(read).await
-        } else {
-            self.shared.io.run_blocking(read).await
-        };
+        let mut entries = Vec::new();
+
+        // All names of a batch may have gone, and an empty result would end the listing.
+        while entries.is_empty() && max > 0 {
+            if open.names.len() < max && !open.is_at_end {
+                let guard = guard.clone();
+                open = self.run(move || open.read_names(max, &guard).map(|()| open)).await?;
+            }
+            if open.names.is_empty() {
+                break;
+            }
+
+            entries = self.look_up(&mut open, max, guard).await?;
+        }
+
         self.open = Some(open);
-        batch
+        self.begun = true;
+        Ok(entries)
     }
 }
