@@ -177,7 +177,7 @@ impl Shared {
         probe::require_openat2(&folder)?;
         require_proc()?;
         let stat = stat_of(&NoGuard::shared(), &folder)?;
-        let fs_kind = fs_kind::FsKind::of(&folder);
+        let fs_kind = fs_kind::FsKind::of(&folder, stat.stx_mnt_id);
         let probe::Features { mut capability, can_link, replaces_open_files } =
             internal_dir::with_probe_folder(fs_kind, &folder, |internal_dir| probe::probe(fs_kind, internal_dir))
                 .map_err(|error| match error {

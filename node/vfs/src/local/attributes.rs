@@ -57,7 +57,7 @@ pub(super) fn copy_attributes(
         narrow_owning_group(acl, (was.stx_mode & 0o007) as u8);
     }
     let mut acl = set_acl(new, ACL, posix_acl.as_deref(), guard)?;
-    if fs_kind == FsKind::Nfs && acl == Copied::Same {
+    if fs_kind.is_nfs() && acl == Copied::Same {
         acl = set_acl(new, NFS4_ACL, read_acl(old, NFS4_ACL, guard)?.as_deref(), guard)?;
     }
 

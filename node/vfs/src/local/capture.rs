@@ -5,11 +5,14 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use rustix::fs::AtFlags;
+use rustix::fs::{AtFlags, Statx};
 use rustix::io::Errno;
+use sha2::{Digest, Sha256};
 
 use crate::{CapturedFile, CreditClaim, Durability, FileKind, GuardRef, VfsError, VfsResult};
 
+use super::fs_kind::fstat_fresh;
+use super::resolve::open_path_at;
 use super::staging::StagingFolder;
 use super::system::{attempt, guarded, inode_name, kind, vfs_error};
 
@@ -56,13 +59,15 @@ impl LocalCapture {
         };
         let Some(name) = self.name.as_deref() else { return Ok(None) };
         // A fence may have unlinked the file already. It then stays charged until a scan.
-        let Some(stat) = self.folder.lstat(name, guard)? else { return Ok(None) };
+        let (stat, handle) = match self.identify(name, guard) {
+            Err(VfsError::NotFound) => return Ok(None),
+            found => found?,
+        };
         let bytes = match kind(&stat) {
             FileKind::File => Some(stat.stx_size),
             FileKind::Symlink => Some(0),
             FileKind::Directory | FileKind::Other => None,
         };
-        let handle = self.folder.fs_kind.handle(guard, &self.folder.folder, name)?;
         match attempt(guard, || rustix::fs::unlinkat(&self.folder.folder, name, AtFlags::empty()))? {
             Ok(()) => {}
             // A fence unlinked it between the two calls. Fences credit nothing, so the credit is still ours.
@@ -73,6 +78,28 @@ impl LocalCapture {
         let is_credited = stat.stx_nlink == 1 && !self.sync_failed;
         Ok(bytes.filter(|_| is_credited).map(|bytes| CreditClaim { bytes, files: 1, inode: inode_name(&stat), handle }))
     }
+
+    /// Returns the file's attributes as the server has them now, and on NFS a digest of its handle.
+    fn identify(&self, name: &str, guard: &GuardRef) -> VfsResult<(Statx, Option<u64>)> {
+        if !self.folder.fs_kind.is_nfs() {
+            let stat = self.folder.lstat(name, guard)?.ok_or(VfsError::NotFound)?;
+            return Ok((stat, None));
+        }
+
+        // One lookup serves both questions.
+        let file = open_path_at(self.folder.fs_kind, (&self.folder.folder, name.as_bytes()), guard)?;
+        let stat = fstat_fresh(guard, &file)?;
+
+        guard.check()?;
+        Ok((stat, digest_of_handle(&file)))
+    }
+}
+
+/// Unlike an inode number, an NFS handle is never reused (RFC 8881, 4.2.2). Returns `None` if the system call is
+/// forbidden.
+fn digest_of_handle(file: &OwnedFd) -> Option<u64> {
+    let (found, _mount) = name_to_handle_at::name_to_handle_at(file, "".as_ref(), nix::libc::AT_EMPTY_PATH).ok()?;
+    Sha256::digest(found.handle).first_chunk().copied().map(u64::from_le_bytes)
 }
 
 #[async_trait]

@@ -57,6 +57,11 @@ pub(super) fn missing() -> VfsError {
 impl OpenRoot {
     /// Returns this root if its directory still has its path, or else the directory that is there now. Creates nothing.
     pub(super) fn look_up(self: &Arc<Self>, guard: &GuardRef) -> VfsResult<Option<Arc<OpenRoot>>> {
+        // No lookup leads to the storage's top folder, so none renews its group and its ACL.
+        if self.path.is_empty() && self.shared.fs_kind.has_fresh_lookups() {
+            self.shared.fs_kind.refresh(guard, &self.folder)?;
+        }
+
         if self.path.is_empty() || self.is_cached_at_path(guard)? {
             return Ok(Some(Arc::clone(self)));
         }

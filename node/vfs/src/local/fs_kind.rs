@@ -3,16 +3,20 @@
 //! The kernel caches remote names and attributes for 3 to 60 s on NFS (`actimeo` and `lookupcache` in `nfs(5)`), and
 //! for as long as the server allows on FUSE. Lookups that affect the quota or an operation's outcome go through this
 //! module to get fresh data. Only listings and the identity of open files use the cache.
+//!
+//! NFS with `lookupcache=none` needs no help. Each lookup asks the server, and the reply renews the file's attributes.
+//! The kernel leaves the request out only under a delegation, which the server recalls before any change
+//! (`nfs_do_lookup_revalidate` in Linux's `fs/nfs/dir.c`).
 
 use std::os::fd::{AsFd, OwnedFd};
 
 use rustix::fs::{AtFlags, Mode, OFlags, ResolveFlags, Statx};
 use rustix::io::Errno;
-use sha2::{Digest, Sha256};
 
 use crate::{Durability, GuardRef, Stopped, VfsResult};
 
-use super::system::{attempt, guarded, statx_mask, vfs_error};
+use super::mount_options::lacks_lookup_cache;
+use super::system::{attempt, guarded, lstat_cached, statx_mask, vfs_error};
 
 /// The `statfs` types of file systems whose metadata and page cache are local: ext4, XFS, Btrfs, F2FS and overlayfs.
 const LOCAL: [u64; 5] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x794c_7630];
@@ -27,17 +31,21 @@ pub(super) enum FsKind {
     Memory,
     /// A local disk.
     Disk,
-    Nfs,
+    Nfs {
+        /// Whether the mount is known to have `lookupcache=none`. A remount cannot change that option.
+        has_fresh_lookups: bool,
+    },
     Smb,
     /// Ceph, FUSE or an unknown file system.
     OtherRemote,
 }
 
 impl FsKind {
-    pub fn of(folder: &OwnedFd) -> Self {
+    /// `mount` is the folder's mount id from `statx`.
+    pub fn of(folder: &OwnedFd, mount: u64) -> Self {
         match rustix::fs::fstatfs(folder).map(|fs| fs.f_type as u64) {
             Ok(TMPFS) => FsKind::Memory,
-            Ok(NFS) => FsKind::Nfs,
+            Ok(NFS) => FsKind::Nfs { has_fresh_lookups: lacks_lookup_cache(mount) },
             Ok(kind) if LOCAL.contains(&kind) => FsKind::Disk,
             Ok(kind) if SMB.contains(&kind) => FsKind::Smb,
             _ => FsKind::OtherRemote,
@@ -45,7 +53,16 @@ impl FsKind {
     }
 
     pub fn is_remote(self) -> bool {
-        matches!(self, FsKind::Nfs | FsKind::Smb | FsKind::OtherRemote)
+        matches!(self, FsKind::Nfs { .. } | FsKind::Smb | FsKind::OtherRemote)
+    }
+
+    pub fn is_nfs(self) -> bool {
+        matches!(self, FsKind::Nfs { .. })
+    }
+
+    /// Returns whether a plain lookup finds the file that has the name now, and its current attributes.
+    pub fn has_fresh_lookups(self) -> bool {
+        matches!(self, FsKind::Memory | FsKind::Disk | FsKind::Nfs { has_fresh_lookups: true })
     }
 
     /// Returns whether a file must be synced before it is published and when it is closed. A remote server reports
@@ -57,8 +74,8 @@ impl FsKind {
     /// Makes the kernel revalidate its cache entry for a name, including a negative entry.
     pub fn revalidate(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> Result<(), Stopped> {
         match self {
-            FsKind::Memory | FsKind::Disk => Ok(()),
-            FsKind::Nfs => self.refresh(guard, folder),
+            FsKind::Memory | FsKind::Disk | FsKind::Nfs { has_fresh_lookups: true } => Ok(()),
+            FsKind::Nfs { has_fresh_lookups: false } => self.refresh(guard, folder),
             // Linking a folder always fails, but the kernel first checks with the server whether the new name is free.
             FsKind::Smb | FsKind::OtherRemote => {
                 attempt(guard, || rustix::fs::linkat(&folder, c".", &folder, name, AtFlags::empty())).map(drop)
@@ -79,6 +96,10 @@ impl FsKind {
 
     /// Runs an uncached `lstat` on a name in a folder. Returns `None` if the name does not exist.
     pub fn lstat(self, guard: &GuardRef, folder: impl AsFd, name: &[u8]) -> VfsResult<Option<Statx>> {
+        if self.has_fresh_lookups() {
+            return lstat_cached(guard, folder, name);
+        }
+
         self.revalidate(guard, &folder, name)?;
         let how = AtFlags::SYMLINK_NOFOLLOW | AtFlags::STATX_FORCE_SYNC;
         match attempt(guard, || rustix::fs::statx(&folder, name, how, statx_mask()))? {
@@ -86,17 +107,6 @@ impl FsKind {
             Err(Errno::NOENT | Errno::STALE) => Ok(None),
             Err(errno) => Err(vfs_error(errno)),
         }
-    }
-
-    /// Returns a digest of a file's NFS handle. Unlike an inode number, a handle is never reused (RFC 8881, 4.2.2).
-    /// Returns `None` on other file systems, or if the system call is forbidden.
-    pub fn handle(self, guard: &GuardRef, folder: impl AsFd, name: &str) -> Result<Option<u64>, Stopped> {
-        if self != FsKind::Nfs {
-            return Ok(None);
-        }
-        let ask = || name_to_handle_at::name_to_handle_at(&folder, name.as_ref(), 0).map_err(|_| Errno::NOTSUP);
-        let digest = attempt(guard, ask)?.ok().map(|(file, _mount)| Sha256::digest(file.handle));
-        Ok(digest.and_then(|digest| digest.first_chunk().copied()).map(u64::from_le_bytes))
     }
 
     /// Opens a name in a folder, without following symlinks or crossing mounts.

@@ -58,7 +58,7 @@ pub(super) fn has_setgid(folder: &Statx) -> bool {
 }
 
 pub(super) fn has_default_acl(fs_kind: FsKind, folder: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
-    if fs_kind == FsKind::Nfs
+    if fs_kind.is_nfs()
         && let Some(acl) = read_acl(folder, NFS4_ACL, guard)?
     {
         // An ACL that cannot be read may restrict.

@@ -82,7 +82,7 @@ fn try_all(fs_kind: FsKind, internal_dir: BorrowedFd<'_>, names: &Names) -> VfsR
         symlinks,
     };
     let replaces_open_files = match fs_kind {
-        FsKind::Memory | FsKind::Disk | FsKind::Nfs => true,
+        FsKind::Memory | FsKind::Disk | FsKind::Nfs { .. } => true,
         // A probe cannot show what another machine's open file does.
         FsKind::Smb => false,
         FsKind::OtherRemote => can_replace_open_file(internal_dir, names)?,

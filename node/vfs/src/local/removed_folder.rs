@@ -45,7 +45,7 @@ pub(super) fn see_folders(
         }
 
         let mut acls = Vec::new();
-        for name in [ACL, DEFAULT_ACL].into_iter().chain((fs_kind == FsKind::Nfs).then_some(NFS4_ACL)) {
+        for name in [ACL, DEFAULT_ACL].into_iter().chain(fs_kind.is_nfs().then_some(NFS4_ACL)) {
             acls.push((name, read_acl(&folder, name, guard)?));
         }
         seen.push(SeenFolder { stat: stat_of(guard, &folder)?, acls });

@@ -128,7 +128,9 @@ impl OpenRoot {
             return Err(VfsError::NameTooLong);
         }
         match self.open_cached(path, flags, guard) {
-            Err(VfsError::NotFound) if self.shared.fs_kind.is_remote() => self.open_revalidated(path, flags, guard),
+            Err(VfsError::NotFound) if !self.shared.fs_kind.has_fresh_lookups() => {
+                self.open_revalidated(path, flags, guard)
+            }
             found => found,
         }
     }

@@ -40,12 +40,12 @@ mod tests {
     #[test]
     fn a_shares_names_are_temporary_only_on_a_share() {
         for name in [".nfs00000000000208980000005e", ".NFS12AB", ".nfs.20051029.1c3f", ".__smb005B"] {
-            assert!(is_temporary(FsKind::Nfs, name.as_bytes()), "{name}");
+            assert!(is_temporary(FsKind::Nfs { has_fresh_lookups: true }, name.as_bytes()), "{name}");
             assert!(!is_temporary(FsKind::Disk, name.as_bytes()), "{name}");
         }
 
         for name in [".nfs", ".nfsd", ".nfs-settings", "a.nfs0001", ".nfs0001.txt"] {
-            assert!(!is_temporary(FsKind::Nfs, name.as_bytes()), "{name}");
+            assert!(!is_temporary(FsKind::Nfs { has_fresh_lookups: true }, name.as_bytes()), "{name}");
         }
         assert!(is_temporary(FsKind::Disk, new_upload_name().as_bytes()));
     }
