@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use flotilla_cluster::{Clock, Cluster, EventArchive, SystemClock};
 use flotilla_model::NodeId;
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
 use crate::error::{ArchiveError, Result, blocking};
@@ -55,7 +56,12 @@ impl Upkeep {
         }
     }
 
-    pub async fn run(mut self) {
+    /// The future is boxed, so that it is compiled here and not in the program's crate.
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.run_rounds())
+    }
+
+    async fn run_rounds(mut self) {
         loop {
             if let Err(error) = self.round().await {
                 tracing::warn!(sender = "history", %error, "the archive's upkeep failed");

@@ -8,6 +8,7 @@ use flotilla_cluster::Cluster;
 use flotilla_net::penalties::Offence;
 use flotilla_net::{Admission, Arrival, OpenConnection, Refusal, Shutdown, accept, listener};
 use flotilla_session::{Connection, Core, EndReason, Protocol};
+use futures::future::BoxFuture;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
@@ -68,7 +69,13 @@ impl FtpServer {
 
     /// Serves until `drain` is cancelled, and returns when all connections have ended, relayed ones included. They get
     /// `config.drain` to finish, and the data ports stay open meanwhile.
-    pub async fn run(self, drain: CancellationToken) {
+    ///
+    /// The future is boxed, so that it is compiled here and not in the program's crate.
+    pub fn run(self, drain: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.serve(drain))
+    }
+
+    async fn serve(self, drain: CancellationToken) {
         let data_loops = self.data_ports.start();
         let mut loops = JoinSet::new();
         for (listener, listen) in self.listeners.into_iter().zip(self.shared.config.listen.clone()) {

@@ -9,6 +9,7 @@ use flotilla_net::listener::{self, Listen};
 use flotilla_net::trusted_proxies::TrustedProxies;
 use flotilla_net::{Admission, Shutdown, accept};
 use flotilla_session::{Core, Protocol};
+use futures::future::BoxFuture;
 use rustls::ServerConfig;
 use rustls::server::ResolvesServerCert;
 use tokio::net::TcpListener;
@@ -76,7 +77,13 @@ impl PortalServer {
     }
 
     /// Serves until `drain` is cancelled, and returns when all connections have ended.
-    pub async fn run(self, drain: CancellationToken) {
+    ///
+    /// The future is boxed, so that it is compiled here and not in the program's crate.
+    pub fn run(self, drain: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.serve(drain))
+    }
+
+    async fn serve(self, drain: CancellationToken) {
         let mut loops = JoinSet::new();
         for (listener, listen) in self.listeners.into_iter().zip(&self.portal.config.listen) {
             let (portal, proxy) = (Arc::clone(&self.portal), listen.proxy_protocol);

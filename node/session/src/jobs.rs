@@ -14,11 +14,19 @@ mod slotless;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
+
 use crate::Core;
 
 /// Runs all jobs until the future is dropped. Retention looks for expired files once per `retention_interval`, unless
 /// that is zero.
-pub async fn run(core: Arc<Core>, retention_interval: Duration) {
+///
+/// The future is boxed, so that it is compiled here and not in the program's crate.
+pub fn run(core: Arc<Core>, retention_interval: Duration) -> BoxFuture<'static, ()> {
+    Box::pin(run_all(core, retention_interval))
+}
+
+async fn run_all(core: Arc<Core>, retention_interval: Duration) {
     tokio::join!(
         hooks::run(&core),
         rechecks::run(&core),

@@ -7,6 +7,7 @@ use flotilla_cluster::Cluster;
 use flotilla_net::listener::{self, ProxyProtocol};
 use flotilla_net::{Admission, ReloadableConfig, Shutdown, accept};
 use flotilla_session::{Core, Protocol};
+use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -100,7 +101,13 @@ impl SshServer {
     ///
     /// On cancellation, the server stops accepting and closes the connections that have no running transfer. Running
     /// transfers get `limits.drain` to finish, and their connections are then closed by force.
-    pub async fn run(self, drain: CancellationToken) {
+    ///
+    /// The future is boxed, so that it is compiled here and not in the program's crate.
+    pub fn run(self, drain: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.serve(drain))
+    }
+
+    async fn serve(self, drain: CancellationToken) {
         let mut loops = JoinSet::new();
         for (listener, proxy) in self.listeners {
             let shared = Arc::clone(&self.shared);
