@@ -72,6 +72,24 @@ pub enum UploadStart<'a> {
     Move { from: &'a [u8], of: &'a FileStat, replaces: bool },
 }
 
+/// The result of [`Root::look_up`]. It must not outlive the client's request.
+#[derive(Default)]
+pub struct Lookup {
+    /// What has the name, if anything.
+    pub stat: Option<FileStat>,
+    pub(crate) destination: Option<crate::local::Destination>,
+}
+
+impl Lookup {
+    pub(crate) fn of(stat: VfsResult<FileStat>) -> VfsResult<Lookup> {
+        match stat {
+            Ok(stat) => Ok(Lookup { stat: Some(stat), destination: None }),
+            Err(VfsError::NotFound) => Ok(Lookup::default()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
 /// The writers that [`Root::has_writer`] looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Writers {
@@ -254,9 +272,14 @@ pub trait Root: Send + Sync + 'static {
     /// Follows a symlink at `path` for at most 8 hops. Fails early if the destination is a directory or has no parent
     /// folder. An upload that replaces a file inherits that file's mode, owner and ACL.
     async fn stage(&self, path: &[u8], mode: u32, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>>;
-    /// Like [`Self::stage`], for a name that the caller has just found free. Publishing judges what is there by then.
-    async fn stage_new(
+    /// Looks at a name that may get an upload. Does not follow a final symlink.
+    async fn look_up(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Lookup> {
+        Lookup::of(self.stat(path, false, guard).await)
+    }
+    /// Like [`Self::stage`], but may reuse this request's lookup of `path`. Publishing judges what has the name by then.
+    async fn stage_after(
         &self,
+        _lookup: Lookup,
         path: &[u8],
         mode: u32,
         epoch: u64,
@@ -346,6 +369,10 @@ pub trait Dir: Send + Sync {
 pub trait File: Send + Sync + 'static {
     /// Returns the identity of the open file.
     fn inode(&self) -> InodeName;
+    /// Returns the path at which [`Root::open`] found an existing file, with symlinks resolved, if the storage knows it.
+    fn real_path(&self) -> Option<&[u8]> {
+        None
+    }
     /// Appends up to `len` cached bytes to `out` without blocking, and returns their number, or 0 at the end of the
     /// file. Returns `None` if the read might block. The caller must check its guard just before.
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>>;

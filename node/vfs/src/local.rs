@@ -23,6 +23,7 @@ mod blocking_pool;
 mod capture;
 mod current_root;
 mod descriptor;
+mod destination;
 mod durable;
 mod exchange;
 mod fence;
@@ -71,6 +72,7 @@ mod temporary_names;
 mod walk;
 mod writers;
 
+pub(crate) use destination::Destination;
 pub use mount_options::{NeededOption, missing_mount_options};
 pub use rename_into::RenameTarget;
 pub use root::LocalRoot;

@@ -179,6 +179,9 @@ impl<T: File + ?Sized> File for Troubled<T> {
     fn inode(&self) -> InodeName {
         self.inner.inode()
     }
+    fn real_path(&self) -> Option<&[u8]> {
+        self.inner.real_path()
+    }
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
         self.inner.read_now(offset, len, out)
     }

@@ -78,6 +78,10 @@ impl File for Reader {
         self.inner.inode()
     }
 
+    fn real_path(&self) -> Option<&[u8]> {
+        self.inner.real_path()
+    }
+
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {
         let Some((wanted, key)) = BlockRange::new(offset, len, self.size).zip(self.key.as_ref()) else {
             return Some(Ok(0));

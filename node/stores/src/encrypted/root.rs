@@ -112,14 +112,21 @@ impl Root for EncryptedRoot {
         Ok(self.upload(self.inner.stage(path, mode, epoch, guard).await?, None))
     }
 
-    async fn stage_new(
+    async fn look_up(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Lookup> {
+        let mut lookup = self.inner.look_up(path, guard).await?;
+        lookup.stat = lookup.stat.map(sizes::stat);
+        Ok(lookup)
+    }
+
+    async fn stage_after(
         &self,
+        lookup: Lookup,
         path: &[u8],
         mode: u32,
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<Arc<dyn StagedUpload>> {
-        Ok(self.upload(self.inner.stage_new(path, mode, epoch, guard).await?, None))
+        Ok(self.upload(self.inner.stage_after(lookup, path, mode, epoch, guard).await?, None))
     }
 
     async fn stage_as(

@@ -14,7 +14,7 @@ use super::root::OpenRoot;
 use super::system::{attempt, identity, stat_of, statx_mask};
 
 /// How long a share's cached lookup of a root is trusted. A fresh one costs a round trip for each component.
-const REVALIDATE_AFTER: Duration = Duration::from_secs(1);
+pub(super) const REVALIDATE_AFTER: Duration = Duration::from_secs(1);
 /// The time that a job gets between renaming a root's directory away and making the new one.
 const ROTATION_TIME: Duration = Duration::from_secs(1);
 

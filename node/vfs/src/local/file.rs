@@ -32,6 +32,7 @@ pub(super) struct LocalFile {
     shared: Arc<Shared>,
     descriptor: Arc<Descriptor>,
     inode: InodeName,
+    real_path: Option<Vec<u8>>,
     reader: Reader,
     /// Whether all writes append.
     appends: bool,
@@ -53,11 +54,17 @@ impl LocalFile {
             shared,
             descriptor,
             inode,
+            real_path: None,
             reader: Reader::default(),
             appends: false,
             appender: Arc::default(),
             named_in,
         }
+    }
+
+    pub(super) fn found_at(mut self, real_path: Option<Vec<u8>>) -> Self {
+        self.real_path = real_path;
+        self
     }
 
     /// Sets whether all writes append.
@@ -79,6 +86,10 @@ impl Drop for LocalFile {
 impl File for LocalFile {
     fn inode(&self) -> InodeName {
         self.inode
+    }
+
+    fn real_path(&self) -> Option<&[u8]> {
+        self.real_path.as_deref()
     }
 
     fn read_now(&self, offset: u64, len: usize, out: &mut Vec<u8>) -> Option<VfsResult<usize>> {

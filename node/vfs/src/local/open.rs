@@ -1,7 +1,6 @@
 //! Opens a regular file in place, or creates one with EXCL.
 
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
 
 use rustix::fs::{Mode, OFlags};
 
@@ -10,7 +9,8 @@ use crate::{FileKind, GuardRef, InodeName, OpenHow, VfsError, VfsResult};
 use super::attributes::fix_mode;
 use super::file::LocalFile;
 use super::inherit::NewMode;
-use super::resolve::{Access, HOPS};
+use super::real_path::join;
+use super::resolve::{Access, HOPS, ResolvedPath};
 use super::root::OpenRoot;
 use super::system::{inode_name, kind, stat_of};
 use super::writers::mark_writer_at;
@@ -45,24 +45,34 @@ impl OpenRoot {
     /// Opens an existing file. A handle for writing also holds the parent folder and syncs it with the file, because
     /// the node that created the file may never sync that folder.
     fn open_existing(&self, path: &[u8], how: OpenHow, guard: &GuardRef) -> VfsResult<LocalFile> {
-        let (file, folder) = if how.write || how.append {
-            match self.open_followed(path, how, Access::Sync, guard) {
-                // We cannot have created a file in an unreadable folder, so it needs no sync.
-                Err(VfsError::Denied) => (self.open_followed(path, how, Access::Names, guard)?.0, None),
-                found => found.map(|(file, folder)| (file, Some(folder)))?,
-            }
-        } else {
-            (self.open_followed(path, how, Access::Names, guard)?.0, None)
-        };
+        let mut access = if how.write || how.append { Access::Sync } else { Access::Names };
+        let mut opened = self.open_followed(path, how, access, guard);
+
+        // We cannot have created a file in an unreadable folder, so it needs no sync.
+        if access == Access::Sync && matches!(opened, Err(VfsError::Denied)) {
+            access = Access::Names;
+            opened = self.open_followed(path, how, access, guard);
+        }
+        let (file, resolved) = opened?;
+
         let stat = stat_of(guard, &file)?;
         match kind(&stat) {
-            FileKind::File => Ok(LocalFile::new(self.shared.clone(), file, inode_name(&stat), folder)),
-            FileKind::Directory => Err(VfsError::IsDirectory),
-            _ => Err(VfsError::SpecialFile),
+            FileKind::File => {}
+            FileKind::Directory => return Err(VfsError::IsDirectory),
+            _ => return Err(VfsError::SpecialFile),
         }
+
+        let real_path = match self.path_below(&resolved.folder, guard) {
+            Ok(folder) => Some(join(folder, &resolved.name)),
+            Err(error @ VfsError::Stopped(_)) => return Err(error),
+            // The folder has just left the root, or its path is too long.
+            Err(_) => None,
+        };
+        let named_in = (access == Access::Sync).then_some(resolved.folder);
+        Ok(LocalFile::new(self.shared.clone(), file, inode_name(&stat), named_in).found_at(real_path))
     }
 
-    /// Opens a file and returns it with its parent folder. Symlinks are followed one at a time, so that each target is
+    /// Opens a file and returns it with its folder and name. Symlinks are followed one at a time, so that each target is
     /// authorized before it is opened.
     fn open_followed(
         &self,
@@ -70,7 +80,7 @@ impl OpenRoot {
         how: OpenHow,
         access: Access,
         guard: &GuardRef,
-    ) -> VfsResult<(OwnedFd, Arc<OwnedFd>)> {
+    ) -> VfsResult<(OwnedFd, ResolvedPath)> {
         if path.is_empty() {
             return Err(VfsError::IsDirectory);
         }
@@ -80,7 +90,7 @@ impl OpenRoot {
                 Err(VfsError::LinkLoop) => resolved = self.hop(&resolved, access, guard)?,
                 // The file has lost its name meanwhile, so the name is opened again.
                 Ok(file) if (how.write || how.append) && !mark_writer_at(&resolved, &file, guard)? => {}
-                other => return Ok((other?, resolved.folder)),
+                other => return Ok((other?, resolved)),
             }
         }
         Err(VfsError::LinkLoop)

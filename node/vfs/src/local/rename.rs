@@ -1,5 +1,7 @@
 //! Renames an entry without replacing the target (protocol rule 8.9).
 
+use std::sync::Arc;
+
 use rustix::fs::{RenameFlags, Statx};
 
 use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
@@ -8,7 +10,7 @@ use super::aside::{Aside, Goal};
 use super::make_dir::access;
 use super::resolve::ResolvedPath;
 use super::root::OpenRoot;
-use super::system::{guarded, identity, kind, lstat_cached, stat_of};
+use super::system::{guarded, identity, kind, lstat_cached};
 
 /// A rename that the user may make. The two roots are on one mount.
 pub(super) struct Rename<'a> {
@@ -77,7 +79,7 @@ impl OpenRoot {
         guard: &GuardRef,
     ) -> VfsResult<()> {
         let from = &self.resolve(from, access(durability), guard)?;
-        let to = &self.resolve(to, access(durability), guard)?;
+        let to = &self.resolve_beside(from, to, access(durability), guard)?;
         let source = self.authorize_move(from, to, guard)?;
 
         Rename { source_root: self, from, source, target_root: self, to, epoch, guard }.to_free_name()?;
@@ -92,7 +94,7 @@ impl OpenRoot {
         guard: &GuardRef,
     ) -> VfsResult<()> {
         let from = &self.resolve(from, access(durability), guard)?;
-        let to = &self.resolve(to, access(durability), guard)?;
+        let to = &self.resolve_beside(from, to, access(durability), guard)?;
         self.shared.require_free(guard, to.place())?;
         self.authorize_move(from, to, guard)?;
 
@@ -127,9 +129,7 @@ impl OpenRoot {
         match durability {
             Durability::Close => {
                 self.shared.sync_folder(&to.folder, guard)?;
-                let [here, there] = [from, to].map(|end| stat_of(guard, &end.folder).map(|found| identity(&found)));
-                // Some shares do not tell their folders apart by inode.
-                let is_same = from.folder_path == to.folder_path && here? == there?;
+                let is_same = Arc::ptr_eq(&from.folder, &to.folder);
                 if is_same { Ok(()) } else { self.shared.sync_folder(&from.folder, guard) }
             }
             Durability::None => match lstat_cached(guard, &to.folder, &to.name)? {

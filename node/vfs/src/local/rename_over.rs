@@ -28,8 +28,9 @@ impl OpenRoot {
         durability: Durability,
         guard: &GuardRef,
     ) -> VfsResult<Option<LocalCapture>> {
+        self.refuse_stranded(to, guard)?;
         let from = &self.resolve(from, Access::Sync, guard)?;
-        let to = &self.resolve(to, Access::Sync, guard)?;
+        let to = &self.resolve_beside(from, to, Access::Sync, guard)?;
         let source = self.authorize_move(from, to, guard)?;
 
         Rename { source_root: self, from, source, target_root: self, to, epoch, guard }.over_target(durability)

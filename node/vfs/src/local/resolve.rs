@@ -164,12 +164,37 @@ impl OpenRoot {
         self.resolve_raw(path, access, guard)
     }
 
+    /// Like [`Self::resolve`], but reuses the folder of `other` if both paths name the same one.
+    pub(super) fn resolve_beside(
+        &self,
+        other: &ResolvedPath,
+        path: &[u8],
+        access: Access,
+        guard: &GuardRef,
+    ) -> VfsResult<ResolvedPath> {
+        check_path(path)?;
+        if split(path).0 != other.folder_path {
+            return self.resolve_raw(path, access, guard);
+        }
+
+        self.resolve_with(path, |_| Ok(Arc::clone(&other.folder)), guard)
+    }
+
     fn resolve_raw(&self, path: &[u8], access: Access, guard: &GuardRef) -> VfsResult<ResolvedPath> {
+        self.resolve_with(path, |folder| self.folder(folder, access, guard), guard)
+    }
+
+    fn resolve_with(
+        &self,
+        path: &[u8],
+        open_folder: impl FnOnce(&[u8]) -> VfsResult<Arc<OwnedFd>>,
+        guard: &GuardRef,
+    ) -> VfsResult<ResolvedPath> {
         let (folder_path, name) = split(path);
         if name.is_empty() || is_temporary(self.shared.fs_kind, name) {
             return Err(VfsError::Denied);
         }
-        let folder = self.folder(folder_path, access, guard);
+        let folder = open_folder(folder_path);
         let folder = folder.map_err(|error| self.mask_missing(folder_path, name, error, guard))?;
         self.refuse_internal_name(&folder, name, guard)?;
         self.authorize(&folder, name, NameUse::Operate, guard)?;

@@ -8,8 +8,8 @@ use std::time::Instant;
 use async_trait::async_trait;
 
 use crate::{
-    CapturedFile, Dir, Durability, File, FileStat, GuardRef, OpenHow, Root, SetStat, Space, StagedUpload, VfsResult,
-    Writers,
+    CapturedFile, Dir, Durability, File, FileStat, GuardRef, Lookup, OpenHow, Root, SetStat, Space, StagedUpload,
+    VfsError, VfsResult, Writers,
 };
 
 use super::Shared;
@@ -167,16 +167,28 @@ impl Root for LocalRoot {
         Ok(Arc::new(Upload(self.io().run(stage).await?)))
     }
 
-    async fn stage_new(
+    async fn look_up(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Lookup> {
+        let (root, path, guard) = owned_args(self, path, guard);
+        self.io().run(move || root.get(&guard)?.look_at_destination(&path, &guard)).await
+    }
+
+    async fn stage_after(
         &self,
+        lookup: Lookup,
         path: &[u8],
         mode: u32,
         epoch: u64,
         guard: &GuardRef,
     ) -> VfsResult<Arc<dyn StagedUpload>> {
-        let (root, path, guard) = owned_args(self, path, guard);
-        let stage = move || root.get(&guard)?.free_target(&path, &guard)?.stage(mode, epoch, &guard);
-        Ok(Arc::new(Upload(self.io().run(stage).await?)))
+        if let Some(destination) = lookup.destination {
+            let guard = guard.clone();
+            match self.io().run(move || destination.stage(mode, epoch, &guard)).await {
+                Err(VfsError::NotFound) => {}
+                staged => return Ok(Arc::new(Upload(staged?))),
+            }
+        }
+
+        self.stage(path, mode, epoch, guard).await
     }
 
     async fn resume(&self, path: &[u8], file: &str, epoch: u64, guard: &GuardRef) -> VfsResult<Arc<dyn StagedUpload>> {

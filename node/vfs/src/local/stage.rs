@@ -149,12 +149,7 @@ impl OpenRoot {
         self.target_at(found.resolved, found.stat.is_none(), guard)
     }
 
-    /// Like [`Self::target`], without another look at a name that was just found free.
-    pub(super) fn free_target(self: &Arc<Self>, path: &[u8], guard: &GuardRef) -> VfsResult<Target> {
-        self.target_at(self.resolve(path, Access::Sync, guard)?, true, guard)
-    }
-
-    fn target_at(self: &Arc<Self>, at: ResolvedPath, was_free: bool, guard: &GuardRef) -> VfsResult<Target> {
+    pub(super) fn target_at(self: &Arc<Self>, at: ResolvedPath, was_free: bool, guard: &GuardRef) -> VfsResult<Target> {
         let folder = stat_of(guard, &at.folder)?;
         let folder_inode = inode_name(&folder);
         let gives_group = may_give_group(at.fs_kind, &folder);

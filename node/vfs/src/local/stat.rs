@@ -13,11 +13,7 @@ impl OpenRoot {
         if path.is_empty() {
             return Ok(file_stat(&fstat_fresh(guard, &self.folder)?));
         }
-        if self.shared.stranded.has_file_for(&self.path, path) {
-            // "Not found" would make a job give the file up, and a mirror delete its copy.
-            self.resolve(path, Access::Names, guard)?;
-            return Err(VfsError::Io(std::io::Error::other("a rename of the file is unfinished")));
-        }
+        self.refuse_stranded(path, guard)?;
         if !follow {
             return Ok(file_stat(&self.resolve(path, Access::Names, guard)?.stat(guard)?));
         }
@@ -31,5 +27,16 @@ impl OpenRoot {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// Fails if a failed rename has yet to put a file back at `path`. "Not found" would make a job give the file up, and
+    /// a mirror delete its copy.
+    pub(super) fn refuse_stranded(&self, path: &[u8], guard: &GuardRef) -> VfsResult<()> {
+        if !self.shared.stranded.has_file_for(&self.path, path) {
+            return Ok(());
+        }
+
+        self.resolve(path, Access::Names, guard)?;
+        Err(VfsError::Io(std::io::Error::other("a rename of the file is unfinished")))
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flotilla_vfs::{
-    Dir, Durability, File, FileStat, GuardRef, InodeName, OpenHow, Root, SetStat, Space, StagedUpload, VfsResult,
-    Writers,
+    Dir, Durability, File, FileStat, GuardRef, InodeName, Lookup, OpenHow, Root, SetStat, Space, StagedUpload,
+    VfsResult, Writers,
 };
 
 use super::Mount;
@@ -108,6 +108,10 @@ impl ReadOnly<dyn Root> {
 
     pub async fn stat(&self, path: &[u8], follow: bool, guard: &GuardRef) -> VfsResult<FileStat> {
         self.0.stat(path, follow, guard).await
+    }
+
+    pub async fn look_up(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Lookup> {
+        self.0.look_up(path, guard).await
     }
 
     pub async fn open_dir(&self, path: &[u8], guard: &GuardRef) -> VfsResult<Box<dyn Dir>> {

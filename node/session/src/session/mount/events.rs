@@ -82,8 +82,17 @@ impl Mount {
         if self.root.has_objects() {
             return Vec::new();
         }
-        let real = self.real_path(work, path).await.ok().filter(|real| real != path);
-        real.map(|real| self.client_path(&real).absolute()).unwrap_or_default()
+
+        let real = self.real_path(work, path).await.ok();
+        self.target_unless_same(path, real.as_ref().map(VPath::as_bytes))
+    }
+
+    /// Like [`Self::link_target`], for a path that is known to lead to `real`.
+    pub(crate) fn target_unless_same(&self, path: &VPath, real: Option<&[u8]>) -> Vec<u8> {
+        match real {
+            Some(real) if real != path.as_bytes() => self.client_path(&VPath::from_storage(real.to_vec())).absolute(),
+            _ => Vec::new(),
+        }
     }
 
     /// Reports that a stored file was given another size. `target` is from [`Self::link_target`].

@@ -33,8 +33,8 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
         Ok(file) => file,
         Err(error) => return Err(mount.explain(work, &path, mount.failure(error)).await),
     };
+    let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(work, file).await?;
-    let target = mount.link_target(work, &path).await;
     let transfer = Transfer::new(path, rights.reached()).fetching(&stat).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), file, transfer, true, None, handle))
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use flotilla_drafts::Start;
 use flotilla_model::{Permission, UploadTag};
-use flotilla_vfs::SetStat;
+use flotilla_vfs::{Lookup, SetStat};
 
 use super::resume;
 use super::stage::{Begin, stage};
@@ -20,8 +20,8 @@ pub(super) struct TargetState<'a> {
     pub found: &'a Found,
     /// Whether the cut draft is continued.
     pub continues: bool,
-    /// Whether nothing has the name, not even a symlink.
-    pub is_free: bool,
+    /// The OPEN's first look at the name.
+    pub lookup: Lookup,
 }
 
 /// Begins a draft, or continues a cut one.
@@ -32,7 +32,7 @@ pub(super) async fn begin(
     path: VPath,
     flags: OpenFlags,
     attributes: SetStat,
-    TargetState { found, continues, is_free }: TargetState<'_>,
+    TargetState { found, continues, lookup }: TargetState<'_>,
 ) -> Result<Arc<UploadHandle>, FileError> {
     let handle = mount.session.take_handle()?;
     let is_staged = !found.state.uploads_in_place || flags.whole.is_some() || continues;
@@ -45,7 +45,10 @@ pub(super) async fn begin(
         if !replaces {
             mount.end_earlier_notes_at(change, &path).await?;
         }
-        stage(mount, change, rights, &path, attributes, if is_free { Begin::AtFreeName } else { Begin::Empty }).await?
+
+        // The search for notes may have looked again, and found something else.
+        let begin = if lookup.stat == found.stored { Begin::After(Box::new(lookup)) } else { Begin::Empty };
+        stage(mount, change, rights, &path, attributes, begin).await?
     };
 
     upload.set_old_version(found.stored.clone());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flotilla_drafts::{Action, NameState, Start, decide};
 use flotilla_model::Permission;
-use flotilla_vfs::{Durability, FileKind, FileStat, OpenHow, VfsError};
+use flotilla_vfs::{Durability, FileKind, FileStat, Lookup, OpenHow, VfsError};
 
 use super::first_change::{self, Opened};
 use super::open_upload::TargetState;
@@ -42,12 +42,13 @@ pub(super) async fn run(
 
     // The storage itself refuses an exclusive creation at a taken name.
     let is_exclusive = flags.create && flags.exclusive;
-    let (kind, stored) = if is_exclusive { None } else { existing(mount, work, &path, flags).await? }.unzip();
+    let Existing { kind, stored, lookup } =
+        if is_exclusive { Existing::default() } else { existing(mount, work, &path, flags).await? };
     if kind.is_some() && flags.whole.is_some_and(|whole| whole.is_exclusive) {
         return Err(FileError::Exists);
     }
 
-    let found = mount.find_for_writing(work, &path, flags, stored.flatten()).await?;
+    let found = mount.find_for_writing(work, &path, flags, stored).await?;
     let action = decide(flags.into(), found.state, flags.start())?;
     let kind = kind.or(found.stored.as_ref().map(|_| ExistingKind::File));
     let rights = authorize(mount, work, &path, flags.read && (kind.is_some() || action == Action::Continue), kind)?;
@@ -56,7 +57,7 @@ pub(super) async fn run(
     let opened = match action {
         Action::Create => return exclusive(mount, &change, &rights, path, flags, attributes).await,
         Action::NewDraft | Action::Continue => {
-            let target = TargetState { found: &found, continues: action == Action::Continue, is_free: kind.is_none() };
+            let target = TargetState { found: &found, continues: action == Action::Continue, lookup };
             Opened::Upload(open_upload::begin(mount, &change, &rights, path, flags, attributes, target).await?)
         }
         _ if mount.edits_in_place() => Opened::InPlace(in_place(mount, &change, &rights, path, flags).await?),
@@ -87,38 +88,41 @@ enum ExistingKind {
     DanglingLink,
 }
 
-/// Returns the kind of entry at `path`, and the file that it leads to. A user without `upload` or `overwrite` in the
-/// folder gets the same refusal whether or not it exists.
-async fn existing(
-    mount: &Mount,
-    work: &Work,
-    path: &VPath,
-    flags: OpenFlags,
-) -> Result<Option<(ExistingKind, Option<FileStat>)>, FileError> {
+#[derive(Default)]
+struct Existing {
+    /// The kind of entry that has the name.
+    kind: Option<ExistingKind>,
+    /// The file that the name leads to.
+    stored: Option<FileStat>,
+    lookup: Lookup,
+}
+
+/// Returns what is at `path`. A user without `upload` or `overwrite` in the folder gets the same refusal whether or not
+/// it exists.
+async fn existing(mount: &Mount, work: &Work, path: &VPath, flags: OpenFlags) -> Result<Existing, FileError> {
     let rights = RightsGuard::for_stat(&work.guard, mount.user()?, path, &[Permission::Upload, Permission::Overwrite])?;
     let guard = rights.guard();
     // A whole upload can safely miss an existing file, since publishing authorizes the replacement.
     let is_whole = flags.create && flags.truncate && allows(&mount.user()?, &path.parent(), Permission::Upload);
     if is_whole && mount.is_known_free(path, &guard).await {
-        return Ok(None);
+        return Ok(Existing::default());
     }
-    let stat = |follow| mount.root.stat(path.as_bytes(), follow, &guard);
-    let found = match stat(false).await {
-        Ok(found) => found,
-        Err(VfsError::NotFound) => return Ok(None),
-        Err(error) => return Err(mount.failure(error)),
-    };
-    match found.kind {
-        FileKind::File => Ok(Some((ExistingKind::File, Some(found)))),
-        FileKind::Directory => Err(VfsError::IsDirectory.into()),
-        FileKind::Other => Err(VfsError::SpecialFile.into()),
-        FileKind::Symlink => match stat(true).await {
-            Ok(target) if target.kind == FileKind::Directory => Err(VfsError::IsDirectory.into()),
-            Ok(target) => Ok(Some((ExistingKind::Link, Some(target)))),
-            Err(VfsError::NotFound) => Ok(Some((ExistingKind::DanglingLink, None))),
-            Err(error) => Err(mount.failure(error)),
+
+    let lookup = mount.root.look_up(path.as_bytes(), &guard).await.map_err(|error| mount.failure(error))?;
+    let Some(found) = &lookup.stat else { return Ok(Existing { kind: None, stored: None, lookup }) };
+
+    let (kind, stored) = match found.kind {
+        FileKind::File => (ExistingKind::File, Some(found.clone())),
+        FileKind::Directory => return Err(VfsError::IsDirectory.into()),
+        FileKind::Other => return Err(VfsError::SpecialFile.into()),
+        FileKind::Symlink => match mount.root.stat(path.as_bytes(), true, &guard).await {
+            Ok(target) if target.kind == FileKind::Directory => return Err(VfsError::IsDirectory.into()),
+            Ok(target) => (ExistingKind::Link, Some(target)),
+            Err(VfsError::NotFound) => (ExistingKind::DanglingLink, None),
+            Err(error) => return Err(mount.failure(error)),
         },
-    }
+    };
+    Ok(Existing { kind: Some(kind), stored, lookup })
 }
 
 /// Authorizes writing to a name. A free name needs `upload`, and a file `overwrite`. A symlink to a file needs both, in
@@ -217,8 +221,8 @@ async fn in_place(
     let how = OpenHow { read: flags.read, write: true, append: flags.append, ..OpenHow::default() };
     let opened = change.root().open(path.as_bytes(), how, &rights.guard()).await;
     let file = opened.map_err(|error| mount.failure(error))?;
+    let target = mount.target_unless_same(&path, file.real_path());
     let (file, stat) = mount.note_inode_and_stat(change, file).await?;
-    let target = mount.link_target(change, &path).await;
     let transfer = Transfer::new(path, rights.reached()).editing(true).of_file(&stat).leading_to(target);
     Ok(InPlaceFile::open(mount.clone(), file, transfer, flags.read, Some(flags.append), handle))
 }

@@ -10,7 +10,7 @@ use super::rename::report_if_moved;
 use super::rename_guard::RenameGuard;
 use crate::files::FileError;
 use crate::files::path::VPath;
-use crate::rules::rights::RightsGuard;
+use crate::rules::rights::{RightsGuard, StorageUser, differ_by_folder, require};
 use crate::session::file::Upload;
 use crate::session::mount::{Change, Mount};
 use crate::session::{Session, Work};
@@ -48,7 +48,9 @@ async fn rename_stored(
     replaced: Option<Arc<Upload>>,
 ) -> Result<(), FileError> {
     let rights = RightsGuard::for_rename(&work.guard, mount.user()?, from.clone(), to.clone())?;
-    authorize_replace(mount, work, &rights, to).await?;
+    if mount.root.has_objects() || !may_replace_anything(&mount.user()?, to) {
+        authorize_replace(mount, work, &rights, to).await?;
+    }
     let rights = super::rename_folder::guard(mount, work, &rights, from).await?;
     let change = mount.begin_change(work).await?;
     mount.fail_overtaken_parts(work, from).await?;
@@ -95,6 +97,11 @@ pub(super) async fn replace_own(mount: &Mount, replaced: Option<Arc<Upload>>) {
         // The upload has lost its name even if its note could not be ended.
         let _ = replaced.unlink(mount).await;
     }
+}
+
+/// Returns whether [`authorize_replace`] would allow any target, so that it need not ask the storage.
+fn may_replace_anything(user: &StorageUser, to: &VPath) -> bool {
+    !differ_by_folder(user) && require(user, &to.parent(), &[Permission::Upload, Permission::Overwrite]).is_ok()
 }
 
 /// Authorizes replacing the target. A file needs `overwrite`. A symlink needs `upload`, since no content is lost.

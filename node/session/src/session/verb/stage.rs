@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use flotilla_vfs::{FileStat, SetStat, UploadStart};
+use flotilla_vfs::{FileStat, Lookup, SetStat, UploadStart};
 
 use crate::files::FileError;
 use crate::files::path::VPath;
@@ -16,8 +16,8 @@ pub(super) const NEW_FILE_MODE: u32 = 0o666;
 
 pub(crate) enum Begin<'a> {
     Empty,
-    /// The upload begins empty, and its name was just found free.
-    AtFreeName,
+    /// The upload begins empty, and this request has looked at its name.
+    After(Box<Lookup>),
     As(UploadStart<'a>),
 }
 
@@ -40,7 +40,9 @@ pub(crate) async fn stage(
         let (root, guard) = (change.root(), &rights.guard());
         let staged = match begin {
             Begin::As(start) => root.stage_as(path.as_bytes(), start, mount.session.epoch(), guard).await,
-            Begin::AtFreeName => root.stage_new(path.as_bytes(), mode, mount.session.epoch(), guard).await,
+            Begin::After(lookup) => {
+                root.stage_after(*lookup, path.as_bytes(), mode, mount.session.epoch(), guard).await
+            }
             Begin::Empty => root.stage(path.as_bytes(), mode, mount.session.epoch(), guard).await,
         };
         let staged = ReadOnly::new(staged.map_err(|error| mount.failure(error))?);
