@@ -12,7 +12,7 @@ use flotilla_model::level::{ACCOUNTS, TRUNCATIONS};
 use flotilla_model::{Permission, UserSpec};
 use flotilla_session::events::actions::{Actions, Hook, HookCall, HookError};
 use flotilla_session::*;
-use flotilla_vfs::{Durability, LocalOptions, LocalStorage, Storage};
+use flotilla_vfs::{Durability, LocalOptions, LocalStorage, NoGuard, Storage, Writers};
 use tokio::time::Instant;
 
 use crate::house::{HandClock, PASSWORD, READ, WRITE, name, put, spec};
@@ -259,4 +259,17 @@ async fn removing_an_absent_file_is_no_refusal_and_a_flood_of_refusals_is_slowed
     futures::future::join_all((0..1_200).map(|_| session.rename(b"absent", b"g"))).await;
     assert!(begun.elapsed() >= Duration::from_secs(2));
     assert_eq!(node.kinds(), vec!["rename_refused"; 1_200]);
+}
+
+#[tokio::test]
+async fn another_node_sees_the_writer_of_an_upload_in_place() {
+    let node = Node::start(TRUNCATIONS, CoreConfig { in_place: true, ..CoreConfig::default() }, spec("demo")).await;
+    let storage = LocalStorage::open("files", node.folder.path(), LocalOptions::default()).await.unwrap();
+    let root = storage.open_root("demo", 0).await.unwrap();
+
+    for attempt in ["new", "replacing"] {
+        let file = node.session().open(b"/f", WRITE, SetStat::default()).await.unwrap();
+        assert!(root.has_writer(b"f", Writers::Sessions, &NoGuard::shared()).await.unwrap(), "{attempt}");
+        file.close().await.unwrap();
+    }
 }

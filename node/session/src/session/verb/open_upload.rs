@@ -75,7 +75,7 @@ pub(super) async fn begin(
     upload.plan_review(mount, change, None, false).await;
 
     let begun = match (is_staged, replaces) {
-        (false, _) => upload.close(mount, change).await,
+        (false, _) => publish_for_writing(mount, change, &upload).await,
         (true, true) => upload.note_replacement(mount).await,
         (true, false) => Ok(()),
     };
@@ -89,6 +89,13 @@ pub(super) async fn begin(
         mount.plan_checkpoints(&upload);
     }
     Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, rights.reached()), flags, handle))
+}
+
+/// Gives an upload its name before its first write. The mark keeps others from taking the file away from its writer
+/// (protocol rule 8.8).
+async fn publish_for_writing(mount: &Mount, change: &Change<'_>, upload: &Upload) -> Result<(), FileError> {
+    upload.staged().mark_writer(&change.guard).await.map_err(|error| mount.failure(error))?;
+    upload.close(mount, change).await
 }
 
 /// Opens another handle on an upload that this session has begun. TRUNC empties the upload. Returns `None` if the
