@@ -12,12 +12,13 @@ use crate::{Durability, FileKind, GuardRef, NameUse, VfsError, VfsResult};
 use super::attributes::copy_attributes;
 use super::capture::LocalCapture;
 use super::exchange::{UndoOutcome, undo};
+use super::fs_kind::fstat_fresh;
 use super::real_path::join;
 use super::replace::Replaced;
 use super::resolve::open_path_at;
 use super::stage::Target;
 use super::staged::{Stage, StagedFile};
-use super::system::{attempt, identity, kind, lease_only, vfs_error};
+use super::system::{attempt, identity, kind, lease_only, stat_of, vfs_error};
 
 /// The maximum number of attempts to move an upload to its destination. A retry happens only if another session changes
 /// the destination between two system calls.
@@ -75,8 +76,8 @@ impl StagedFile {
         // Where no move can replace a file by mistake, a name that was free needs a look only if it is taken by now.
         let seems_free = target.was_free && (self.root.shared.capability.no_replace || self.root.shared.moves_by_link);
         for tried in 0..TRIES {
-            let found = if seems_free && tried == 0 { None } else { self.stat_target(target, guard)? };
-            let captured = match self.try_name(file, target, found.as_ref().map(kind), durability, guard)? {
+            let found = if seems_free && tried == 0 { None } else { self.open_target(target, guard)? };
+            let captured = match self.try_name(file, target, found, durability, guard)? {
                 PublishOutcome::Retry => continue,
                 PublishOutcome::Superseded | PublishOutcome::Done(None) => None,
                 PublishOutcome::Done(name) => Some(name),
@@ -134,11 +135,25 @@ impl StagedFile {
         self.staging.fs_kind.lstat(guard, &target.folder, &target.name)
     }
 
+    /// Opens what has the destination's name, with `O_PATH` and current attributes.
+    fn open_target(&self, target: &Target, guard: &GuardRef) -> VfsResult<Option<(OwnedFd, FileKind)>> {
+        let fs_kind = self.staging.fs_kind;
+        let found = open_path_at(fs_kind, target.place(), guard).and_then(|old| {
+            let stat = if fs_kind.has_fresh_lookups() { stat_of(guard, &old)? } else { fstat_fresh(guard, &old)? };
+            Ok((old, kind(&stat)))
+        });
+
+        match found {
+            Err(VfsError::NotFound) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
     fn try_name(
         &self,
         file: &OwnedFd,
         target: &Target,
-        found: Option<FileKind>,
+        found: Option<(OwnedFd, FileKind)>,
         durability: Durability,
         guard: &GuardRef,
     ) -> VfsResult<PublishOutcome> {
@@ -149,9 +164,9 @@ impl StagedFile {
                 }
                 self.take_free_name(target, guard)
             }
-            Some(old) => {
-                target.authorize_replace(old, guard)?;
-                if self.inherit_attributes(file, target, guard)? {
+            Some((old, old_kind)) => {
+                target.authorize_replace(old_kind, guard)?;
+                if self.inherit_from(old, file, guard)? {
                     self.note_change();
                 }
                 self.sync_changes(file, guard)?;
@@ -191,12 +206,19 @@ impl StagedFile {
     /// Copies owner, ACL and mode to the upload from the file that it will replace. Returns whether any of them
     /// changed. A renamed upload keeps its own.
     pub(super) fn inherit_attributes(&self, file: &OwnedFd, target: &Target, guard: &GuardRef) -> VfsResult<bool> {
+        match self.open_target(target, guard)? {
+            Some((old, _)) => self.inherit_from(old, file, guard),
+            None => Ok(false),
+        }
+    }
+
+    /// This closes `old`, because NFS would keep a name for an open file that is replaced.
+    fn inherit_from(&self, old: OwnedFd, file: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {
         if self.is_renamed() {
             return Ok(false);
         }
 
-        let old = open_path_at(self.staging.fs_kind, target.place(), guard);
-        match old.and_then(|old| copy_attributes(self.staging.fs_kind, &old, file, self.chosen(), guard)) {
+        match copy_attributes(self.staging.fs_kind, &old, file, self.chosen(), guard) {
             // On NFS, even the opened file vanishes when another node replaces it.
             Err(VfsError::NotFound) => Ok(false),
             copied => copied,
@@ -257,7 +279,7 @@ impl StagedFile {
     /// Replaces a file where `RENAME_EXCHANGE` is unavailable.
     fn rename_over(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
         let staged = (&self.staging.folder, self.name.as_bytes());
-        let outcome = match target.root.replace_file(staged, target.place(), &self.staging, guard) {
+        let outcome = match target.root.replace_file(staged, Some(self.own), target.place(), &self.staging, guard) {
             Ok(Replaced::Captured(name)) => PublishOutcome::Done(Some(name)),
             Ok(Replaced::NotCaptured) => PublishOutcome::NotCaptured,
             Ok(Replaced::Vanished) | Err(VfsError::NotFound) => return self.again_unless_fenced(guard),

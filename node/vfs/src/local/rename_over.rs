@@ -118,7 +118,7 @@ impl Rename<'_> {
     /// Returns `None` if the file at the target has vanished.
     fn replace_file(&self, held: EntryRef<'_>) -> VfsResult<Option<LocalCapture>> {
         let staging = self.target_root.staging(self.epoch, self.guard)?;
-        let name = match self.target_root.replace_file(held, self.to.place(), &staging, self.guard)? {
+        let name = match self.target_root.replace_file(held, None, self.to.place(), &staging, self.guard)? {
             Replaced::Captured(name) => Some(name),
             Replaced::NotCaptured => None,
             Replaced::Vanished => return Ok(None),

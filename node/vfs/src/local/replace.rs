@@ -10,7 +10,7 @@ use super::aside::{Aside, Goal};
 use super::place::{EntryRef, forbids_link};
 use super::root::OpenRoot;
 use super::staging::StagingFolder;
-use super::system::{attempt, inode_name, kind, lease_only, lstat_cached, vfs_error};
+use super::system::{Identity, attempt, inode_name, kind, lease_only, lstat_cached, vfs_error};
 
 /// The maximum number of files that one replacement moves out of its way. Each further one has taken the name between
 /// two system calls.
@@ -27,13 +27,14 @@ pub(super) enum Replaced {
 }
 
 impl OpenRoot {
-    /// Renames `from` over the file `to`, which lies in this root.
+    /// Renames `from` over the file `to`, which lies in this root. `source` is the file at `from`, if that is known.
     ///
     /// A file that takes the name meanwhile is replaced without freeing its quota. Recorded usage can thus be too high,
     /// but never too low.
     pub(super) fn replace_file(
         &self,
         from: EntryRef<'_>,
+        source: Option<Identity>,
         to: EntryRef<'_>,
         staging: &StagingFolder,
         guard: &GuardRef,
@@ -42,12 +43,12 @@ impl OpenRoot {
             return self.replace_in_two_steps(from, to, staging, guard);
         }
         if !self.is_open_here(to, guard)? {
-            return self.link_and_rename(from, to, staging, guard);
+            return self.link_and_rename(from, source, to, staging, guard);
         }
 
         // NFS renames an open target to `.nfsXXXX` first, and leaves it there after a failure or a crash.
         match self.link_aside(to, self.goal_of_replacement(from, to, guard)?, staging.epoch, guard) {
-            Ok(old) => old.settle(self.link_and_rename(from, to, staging, guard)),
+            Ok(old) => old.settle(self.link_and_rename(from, source, to, staging, guard)),
             Err(VfsError::NotFound) => Ok(Replaced::Vanished),
             Err(error) if forbids_link(&error) => self.replace_in_two_steps(from, to, staging, guard),
             Err(error) => Err(error),
@@ -67,6 +68,7 @@ impl OpenRoot {
     fn link_and_rename(
         &self,
         from: EntryRef<'_>,
+        source: Option<Identity>,
         to: EntryRef<'_>,
         staging: &StagingFolder,
         guard: &GuardRef,
@@ -76,7 +78,7 @@ impl OpenRoot {
             return Ok(old);
         }
 
-        let renamed = self.shared.fs_kind.rename_plainly(guard, from, to);
+        let renamed = self.shared.fs_kind.rename_file(guard, source, from, to);
         if let Err(error) = &renamed
             && let Replaced::Captured(link) = &old
         {

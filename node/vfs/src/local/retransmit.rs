@@ -9,7 +9,7 @@ use crate::{GuardRef, VfsError, VfsResult};
 
 use super::fs_kind::FsKind;
 use super::place::EntryRef;
-use super::system::{guarded, identity, lease_only};
+use super::system::{Identity, guarded, identity, lease_only};
 
 impl FsKind {
     /// Runs `call`, which must rename `from` to `to`. On a network share, a retransmitted rename can report an error
@@ -26,12 +26,40 @@ impl FsKind {
         if !self.is_remote() {
             return guarded(guard, call);
         }
-        let moved = self.lstat(guard, from.0, from.1)?;
-        let (done, guard) = (guarded(guard, call), &lease_only(guard));
-        self.unless_done(done, || {
-            let is_gone = !is_same(&moved, &self.lstat(guard, from.0, from.1)?);
-            Ok(is_gone && is_same(&moved, &self.lstat(guard, to.0, to.1)?))
-        })
+
+        let moved = self.identity_at(guard, from)?;
+        self.unless_done(guarded(guard, call), || self.has_moved(guard, moved, from, to))
+    }
+
+    /// Like [`Self::rename_plainly`]. On NFS it spares the first look if the caller knows the `file` at `from`.
+    pub fn rename_file(
+        self,
+        guard: &GuardRef,
+        file: Option<Identity>,
+        from: EntryRef<'_>,
+        to: EntryRef<'_>,
+    ) -> VfsResult<()> {
+        if file.is_none() || !self.is_nfs() {
+            return self.rename_plainly(guard, from, to);
+        }
+
+        let done = guarded(guard, || rustix::fs::renameat(from.0, from.1, to.0, to.1));
+        self.unless_done(done, || self.has_moved(guard, file, from, to))
+    }
+
+    fn has_moved(
+        self,
+        guard: &GuardRef,
+        file: Option<Identity>,
+        from: EntryRef<'_>,
+        to: EntryRef<'_>,
+    ) -> VfsResult<bool> {
+        let guard = &lease_only(guard);
+        Ok(file.is_some() && self.identity_at(guard, from)? != file && self.identity_at(guard, to)? == file)
+    }
+
+    fn identity_at(self, guard: &GuardRef, (folder, name): EntryRef<'_>) -> VfsResult<Option<Identity>> {
+        Ok(self.lstat(guard, folder, name)?.as_ref().map(identity))
     }
 
     /// Like [`Self::rename`], with a call that replaces the target.
@@ -79,4 +107,30 @@ impl FsKind {
 
 fn is_same(one: &Option<Statx>, other: &Option<Statx>) -> bool {
     matches!((one, other), (Some(one), Some(other)) if identity(one) == identity(other))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::fd::OwnedFd;
+
+    use super::*;
+    use crate::NoGuard;
+
+    #[test]
+    fn a_repeated_rename_succeeds_only_if_its_own_file_has_the_name() {
+        let nfs = FsKind::Nfs { has_fresh_lookups: true };
+        let guard = &NoGuard::shared();
+        let path = tempfile::tempdir().unwrap();
+        let folder = OwnedFd::from(std::fs::File::open(&path).unwrap());
+        for name in ["staged", "other"] {
+            std::fs::write(path.path().join(name), name).unwrap();
+        }
+
+        let staged: EntryRef<'_> = (&folder, b"staged");
+        let file = nfs.identity_at(guard, staged).unwrap();
+        nfs.rename_file(guard, file, staged, (&folder, b"target")).unwrap();
+
+        nfs.rename_file(guard, file, staged, (&folder, b"target")).unwrap();
+        assert!(matches!(nfs.rename_file(guard, file, staged, (&folder, b"other")), Err(VfsError::NotFound)));
+    }
 }
