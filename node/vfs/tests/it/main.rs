@@ -15,6 +15,7 @@ mod guards;
 mod hidden_folder;
 mod inheritance;
 mod kills;
+mod listings;
 mod made;
 mod marker;
 mod moved_away;
