@@ -8,8 +8,10 @@ SELECTIONS = [
     ("node/vfs", "credits:: --skip owner_and_acl", "4.2"),
     # NFS 4 shows no POSIX ACL to its clients.
     ("node/vfs", "credits::owner_and_acl", "3"),
+    ("node/vfs", "listings::", "4.2"),
     ("node/vfs", "names::", "4.2"),
     ("node/vfs", "publish_races::", "4.2"),
+    ("node/session", "events::", "4.2"),
     ("node/session", "quota::", "4.2"),
     ("jepsen", "sizes_are_those names_that_other appends_from_two", "4.2"),
 ]

@@ -433,7 +433,8 @@ pub trait StagedUpload: File {
     async fn is_root_replaced(&self, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(false)
     }
-    /// Declares that a handle may go on writing after the upload is published, so that [`Root::has_writer`] sees it.
+    /// Declares that a handle may go on after the upload is published, so that [`Root::has_writer`] sees it. Call it
+    /// before [`Self::publish`].
     async fn mark_writer(&self, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
@@ -459,6 +460,9 @@ pub trait StagedUpload: File {
     /// For example, publishing fails if the folder cannot be synced after the move. The file is then still there, or
     /// another session has removed it and already freed its quota.
     fn is_published(&self) -> bool;
+    /// Ends the use of a published upload, unless [`Self::mark_writer`] was called. On NFS a new file has a second link
+    /// until then. Dropping the upload does the same in the background.
+    async fn close_published(&self) {}
     /// Removes the source of a published [`UploadStart::Move`].
     async fn remove_source(&self, _guard: &GuardRef) -> VfsResult<Option<Box<dyn CapturedFile>>> {
         Ok(None)

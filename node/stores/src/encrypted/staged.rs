@@ -184,6 +184,14 @@ impl StagedUpload for Upload {
         sizes::replaced(self.inner.publish(durability, guard).await)
     }
 
+    async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
+        self.inner.mark_writer(guard).await
+    }
+
+    async fn close_published(&self) {
+        self.inner.close_published().await
+    }
+
     async fn plan_review(&self) {
         self.inner.plan_review().await
     }

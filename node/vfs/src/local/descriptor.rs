@@ -3,19 +3,22 @@
 
 use std::ops::Deref;
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::inline_io::InlineIo;
+use super::staging::SpareName;
 
 pub(super) struct Descriptor {
     /// The descriptor. It is `None` only while this struct is being dropped.
     file: Option<OwnedFd>,
+    /// A name of the file that is unlinked after the close.
+    pub spare_name: OnceLock<SpareName>,
     io: Arc<InlineIo>,
 }
 
 impl Descriptor {
     pub fn new(file: OwnedFd, io: &Arc<InlineIo>) -> Arc<Self> {
-        Arc::new(Self { file: Some(file), io: Arc::clone(io) })
+        Arc::new(Self { file: Some(file), spare_name: OnceLock::new(), io: Arc::clone(io) })
     }
 
     /// Closes the file now, unless another call still uses it. Call this only on a thread that may block.
@@ -37,7 +40,8 @@ impl Deref for Descriptor {
 impl Drop for Descriptor {
     fn drop(&mut self) {
         if let Some(file) = self.file.take() {
-            self.io.dispose(file);
+            // A tuple drops its fields in order.
+            self.io.dispose((file, self.spare_name.take()));
         }
     }
 }

@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use rustix::fs::{AtFlags, RenameFlags};
 use rustix::io::Errno;
 
-use crate::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, NoGuard, VfsError, VfsResult};
 
 use super::Shared;
 use super::system::guarded;
@@ -28,10 +28,7 @@ impl Shared {
             return Err(VfsError::Unsupported("this storage can neither refuse to replace a name nor link"));
         }
         self.fs_kind.link_from_staging(guard, from, to)?;
-        // The file is in place, so remove the old link without checking the guard. A failure loses only a later credit.
-        if let Err(errno) = rustix::fs::unlinkat(from.0, from.1, AtFlags::empty()) {
-            tracing::warn!(error = %errno, "a second link of a placed file stays in staging");
-        }
+        unlink_placed(from);
         Ok(())
     }
 
@@ -54,6 +51,13 @@ impl Shared {
             Some(_) => Err(VfsError::Exists),
             None => Ok(()),
         }
+    }
+}
+
+/// Removes the private name of a file that is in place. That needs no guard, and a failure loses only a later credit.
+pub(super) fn unlink_placed(private: EntryRef<'_>) {
+    if let Err(error) = unlink_if_present(&NoGuard::shared(), private) {
+        tracing::warn!(%error, "a second link of a placed file stays in staging");
     }
 }
 

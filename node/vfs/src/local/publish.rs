@@ -18,6 +18,7 @@ use super::replace::Replaced;
 use super::resolve::open_path_at;
 use super::stage::Target;
 use super::staged::{Stage, StagedFile};
+use super::staging::SpareName;
 use super::system::{attempt, identity, kind, lease_only, stat_of, vfs_error};
 
 /// The maximum number of attempts to move an upload to its destination. A retry happens only if another session changes
@@ -176,8 +177,7 @@ impl StagedFile {
     }
 
     fn take_free_name(&self, target: &Target, guard: &GuardRef) -> VfsResult<PublishOutcome> {
-        let staged = (&self.staging.folder, self.name.as_bytes());
-        match self.root.shared.place_new(guard, staged, target.place()) {
+        match self.place_new(target, guard) {
             Ok(()) => {
                 self.set_published(true);
                 Ok(PublishOutcome::Done(None))
@@ -191,6 +191,22 @@ impl StagedFile {
             },
             Err(error) => Err(error),
         }
+    }
+
+    /// NFS renames an open file instead of unlinking it, which costs two requests. So an upload that is about to be
+    /// closed keeps its staged name until then.
+    fn place_new(&self, target: &Target, guard: &GuardRef) -> VfsResult<()> {
+        let shared = &self.root.shared;
+        let staged = (&self.staging.folder, self.name.as_bytes());
+        let links_on_nfs = shared.fs_kind.is_nfs() && shared.moves_by_link && !shared.capability.no_replace;
+        if !links_on_nfs || self.stays_open() {
+            return shared.place_new(guard, staged, target.place());
+        }
+
+        let file = self.descriptor()?;
+        shared.fs_kind.link_from_staging(guard, staged, target.place())?;
+        file.spare_name.get_or_init(|| SpareName { staging: Arc::clone(&self.staging), name: self.name.clone() });
+        Ok(())
     }
 
     /// Returns the error for an upload whose move failed with ENOENT. It is `Fenced` if the temporary file was removed,

@@ -26,7 +26,7 @@ use super::root::OpenRoot;
 use super::set_stat::set_file;
 use super::stage::Target;
 use super::staging::StagingFolder;
-use super::system::{Identity, file_stat, guarded, vfs_error};
+use super::system::{Identity, file_stat, guarded, stat_of, vfs_error};
 use super::writers::{has_lost_its_name, mark_writer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,11 +39,13 @@ pub(super) enum Stage {
 
 struct State {
     stage: Stage,
-    /// The open file. It is `None` once the upload was discarded, or closed because the node's lease ended.
+    /// The open file. It is `None` once the upload was discarded, fenced or closed.
     descriptor: Option<Arc<Descriptor>>,
     chosen: ExplicitAttributes,
     /// Whether the client has renamed the upload. It then takes no attributes from a file that it replaces.
     is_renamed: bool,
+    /// Whether a handle may use the file after it is published.
+    stays_open: bool,
     target: Target,
 }
 
@@ -76,7 +78,7 @@ impl StagedFile {
     ) -> Self {
         let descriptor = Some(Descriptor::new(file, &root.shared.io));
         let chosen = ExplicitAttributes::default();
-        let state = State { stage: Stage::Staged, descriptor, chosen, is_renamed: false, target };
+        let state = State { stage: Stage::Staged, descriptor, chosen, is_renamed: false, stays_open: false, target };
         Self {
             root,
             staging,
@@ -104,6 +106,7 @@ impl StagedFile {
         let state = self.state.lock();
         state.descriptor.clone().ok_or(match state.stage {
             Stage::Fenced => VfsError::Fenced,
+            Stage::Published => VfsError::Invalid("the upload is closed"),
             _ => VfsError::Invalid("the upload was discarded"),
         })
     }
@@ -126,6 +129,10 @@ impl StagedFile {
 
     pub fn is_renamed(&self) -> bool {
         self.state.lock().is_renamed
+    }
+
+    pub fn stays_open(&self) -> bool {
+        self.state.lock().stays_open
     }
 
     /// Records that the file may have changed. Call it after the change.
@@ -291,14 +298,15 @@ impl File for Upload {
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
-        let (file, guard) = (self.0.descriptor()?, guard.clone());
-        self.0
-            .root
-            .shared
-            .io
-            .run(move || Ok(file_stat(&fstat_fresh(&guard, &**file)?)))
-            .await
-            .map_err(VfsError::on_open_file)
+        let file = self.0.descriptor()?;
+        let guard = guard.clone();
+
+        // The reply to the link has just brought the attributes of an upload that is about to be closed.
+        let is_just_linked = file.spare_name.get().is_some();
+        let look = move || if is_just_linked { stat_of(&guard, &**file) } else { fstat_fresh(&guard, &**file) };
+
+        let found = self.0.root.shared.io.run(look).await.map_err(VfsError::on_open_file)?;
+        Ok(file_stat(&found))
     }
 
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()> {
@@ -359,6 +367,7 @@ impl StagedUpload for Upload {
 
     async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
         let (file, guard) = (self.0.descriptor()?, guard.clone());
+        self.0.state.lock().stays_open = true;
         self.0.root.shared.io.run(move || mark_writer(&file, &guard)).await
     }
 
@@ -392,6 +401,13 @@ impl StagedUpload for Upload {
 
     fn is_published(&self) -> bool {
         self.0.stage() == Stage::Published
+    }
+
+    async fn close_published(&self) {
+        let last = self.0.state.lock().descriptor.take_if(|file| file.spare_name.get().is_some());
+        if let Some(last) = last {
+            self.0.root.shared.io.run_blocking(move || last.close()).await;
+        }
     }
 
     async fn discard(&self) -> VfsResult<()> {

@@ -20,6 +20,7 @@ use super::fs_kind::fstat_fresh;
 use super::inherit::{has_default_acl, may_give_group};
 use super::inline_io::InlineIo;
 use super::internal_dir::enter_or_make;
+use super::place::unlink_placed;
 use super::staged::StagedFile;
 use super::system::stat_of;
 
@@ -101,6 +102,18 @@ impl StagingFolder {
             // NFS returns an error for a removed folder.
             Err(_) => VfsError::Fenced,
         }
+    }
+}
+
+/// The name that a published upload still has in its staging folder. Dropping this unlinks it, which may block.
+pub(super) struct SpareName {
+    pub staging: Arc<StagingFolder>,
+    pub name: String,
+}
+
+impl Drop for SpareName {
+    fn drop(&mut self) {
+        unlink_placed((&self.staging.folder, self.name.as_bytes()));
     }
 }
 

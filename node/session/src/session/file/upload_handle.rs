@@ -126,7 +126,11 @@ impl UploadHandle {
         if let Some(digest) = self.upload.checksum().filter(|_| self.upload.staged().is_published()) {
             self.transfer.checksum.get_or_init(|| digest);
         }
-        self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await.and(reported)
+        let ended = self.transfer.end(&self.mount, written, self.upload.state.status(&outcome), outcome).await;
+
+        // The client may remove or replace the file next, and a second link would cost it the credit.
+        self.upload.staged().close_published().await;
+        ended.and(reported)
     }
 
     /// Returns whether the handle's end is reported as an upload. Of several handles, the one whose CLOSE stores new

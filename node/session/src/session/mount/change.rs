@@ -213,6 +213,10 @@ impl ReadOnly<dyn StagedUpload> {
         self.0.is_published()
     }
 
+    pub async fn close_published(&self) {
+        self.0.close_published().await
+    }
+
     pub async fn discard(&self) -> VfsResult<()> {
         self.0.discard().await
     }

@@ -1,0 +1,56 @@
+"""A node asks NFS only once for each name. Its answers must still follow each change at the server."""
+
+import random
+
+import pytest
+from actors import log_in
+from file_server import SERVICE
+
+CHANGES = [
+    "head -c {size} /dev/urandom >f",
+    "head -c {size} /dev/urandom >>f",
+    "head -c {size} /dev/urandom >new; mv new f",
+    "truncate -s {size} f",
+    "touch -d @{size} f",
+    "touch f; chmod {mode} f",
+    "rm -f f",
+]
+
+
+def described(sftp, path):
+    try:
+        found = sftp.stat(path)
+    except FileNotFoundError:
+        return "missing"
+    return f"{found.st_size} {found.st_mode:x} {found.st_mtime}"
+
+
+@pytest.mark.parametrize("kind", ["nfs4", "nfs3", "careless"])
+def test_a_stat_follows_each_change_at_the_server(bed):
+    user = bed.add_user()
+    sftp = log_in(user)
+    sftp.mkdir("in")
+
+    for _ in range(60):
+        change = random.choice(CHANGES).format(size=random.randrange(5000), mode=random.choice([600, 640, 644]))
+        stored = bed.server.run_as(SERVICE, f"cd /files/{user}/in; {change}; stat -c '%s %f %Y' f || echo missing")
+        assert described(sftp, "in/f") == stored, change
+
+        # A download gets the node a delegation.
+        if stored != "missing" and random.random() < 0.5:
+            assert len(sftp.read("in/f")) == int(stored.split()[0]), change
+
+
+@pytest.mark.parametrize("kind", ["nfs4", "nfs3"])
+def test_a_closed_upload_can_be_replaced_or_removed_at_once_under_a_full_quota(bed):
+    user = bed.add_user("--quota-size", "1000")
+    sftp = log_in(user)
+
+    for number in range(20):
+        sftp.write("f", bytes(1000))
+        if number % 2:
+            sftp.write("f", b"x" * 1000)
+        sftp.remove("f")
+
+    sftp.write("f", bytes(1000))
+    assert bed.server.run(f"stat -c %h /files/{user}/f") == "1"
