@@ -92,7 +92,11 @@ impl OpenRoot {
 
     /// Stores a record durably. Returns its folder, and the private name for its file.
     fn store_record(&self, record: &Record, epoch: u64, guard: &GuardRef) -> VfsResult<(Arc<OwnedFd>, Vec<u8>)> {
-        let staging = self.staging(epoch, guard)?;
+        // Nothing is stored in the staging folder itself, so it need not exist any more.
+        let staging = match self.known_staging(epoch)? {
+            Some(known) => known,
+            None => self.staging(epoch, guard)?,
+        };
         let name = staging.fresh_name('a').into_bytes();
 
         let known = staging.aside_folder.lock().clone();
