@@ -124,6 +124,7 @@ with systemd-analyze "systemd: exposure below 2.0" exposure
 for script in check.sh boot.sh debian/build.sh debian/postinst debian/prerm debian/postrm docker/entrypoint.sh; do
   check "shell: $script parses" bash -n "$script"
 done
+with shellcheck "shell: lints" shellcheck strip.sh ../jepsen/shares/count.sh ../jepsen/shares/count-init.sh
 with promtool "prometheus: rules" promtool check rules prometheus/flotilla.rules.yml
 with promtool "prometheus: what the rules raise" promtool test rules prometheus/flotilla.rules.test.yml
 with promtool "grafana: the lag's query" python3 grafana/check_lag.py

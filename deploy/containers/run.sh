@@ -42,7 +42,7 @@ make_base() {
   # shellcheck disable=SC2016 # mmdebstrap passes the new root as $1.
   unshare --mount mmdebstrap --quiet --variant=minbase --aptopt="$work/apt.conf" --dpkgopt=force-unsafe-io \
     --customize-hook='mkdir "$1/packages"' \
-    --customize-hook='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq -o "Dir::Cache::archives=$1/packages" -d install tini haproxy' \
+    --customize-hook='APT_CONFIG=$MMDEBSTRAP_APT_CONFIG apt-get -qq -o "Dir::Cache::archives=$1/packages" -d install tini haproxy binutils' \
     bookworm "$new" "$sources"
 
   local package

@@ -3,6 +3,8 @@ ARG BASE
 
 # Its `cargo` compiles nothing, and puts the ready program where a build would.
 FROM $BASE AS rust
+RUN apt-get update \
+    && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends binutils 2>&1
 COPY flotilla /ready/flotilla
 RUN printf '#!/bin/sh\ninstall -D /ready/flotilla target/release/flotilla\n' >/usr/local/bin/cargo \
     && chmod +x /usr/local/bin/cargo \

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds flotilla_VERSION_ARCH.deb from a release binary.
+# Builds flotilla_VERSION_ARCH.deb from a release binary, and writes its symbols to flotilla_VERSION_ARCH.debug.
 #
 #   build.sh BINARY [OUTPUT-FOLDER]      PACKING=none: skips compression, for a faster build
 set -euo pipefail
@@ -13,8 +13,7 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 doc=$root/usr/share/doc/flotilla
 
-install -D -m 755 "$binary" "$root/usr/bin/flotilla"
-strip --strip-unneeded --remove-section=.comment --remove-section=.note "$root/usr/bin/flotilla"
+"$here/../strip.sh" "$binary" "$root/usr/bin/flotilla" "$out/flotilla_${version}_$arch.debug"
 install -D -m 644 "$here/../systemd/flotilla.service" "$root/usr/lib/systemd/system/flotilla.service"
 install -D -m 644 "$here/../systemd/flotilla-import@.service" "$root/usr/lib/systemd/system/flotilla-import@.service"
 install -D -m 644 "$here/../systemd/home.conf" "$root/usr/share/doc/flotilla/examples/home.conf"
@@ -75,5 +74,4 @@ echo /etc/logrotate.d/flotilla >"$root/DEBIAN/conffiles"
 for script in postinst prerm postrm; do install -m 755 "$here/$script" "$root/DEBIAN/$script"; done
 (cd "$root" && find usr etc -type f -printf '%P\0' >/dev/null && find usr etc -type f ! -path 'etc/*' -print0 | sort -z | xargs -0 md5sum) >"$root/DEBIAN/md5sums"
 find "$root" -type d -exec chmod 755 {} +
-mkdir -p "$out"
 dpkg-deb --root-owner-group -Z"${PACKING:-xz}" --build "$root" "$out/flotilla_${version}_$arch.deb"

@@ -6,7 +6,7 @@ WORKDIR /src
 RUN apt-get update && apt-get install -y --no-install-recommends cmake && rm -rf /var/lib/apt/lists/*
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target \
-    cargo build --release --locked -p flotilla && install -D target/release/flotilla /out/flotilla
+    cargo build --release --locked -p flotilla && deploy/strip.sh target/release/flotilla /out/flotilla /out/flotilla.debug
 
 FROM debian:bookworm-slim
 # hadolint ignore=DL3008
