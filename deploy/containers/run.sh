@@ -14,7 +14,7 @@ fi
 # shellcheck source=jepsen/stores/venv.sh
 . "$here/../../jepsen/stores/venv.sh" "${2:?usage: run.sh PROGRAM TOOLS}"
 programs=$TOOLS/container-programs-1
-base=$TOOLS/container-base-1
+base=$TOOLS/container-base-2
 
 install_tools() {
   local packages=(podman runc netavark aardvark-dns catatonit iptables iproute2 mmdebstrap binutils openssh-client openssl)
