@@ -4,13 +4,13 @@ import random
 
 import pytest
 from actors import log_in
-from file_server import SERVICE
+from file_server import OFFICE, SERVICE
 
 CHANGES = [
     "head -c {size} /dev/urandom >f",
     "head -c {size} /dev/urandom >>f",
     "head -c {size} /dev/urandom >new; mv new f",
-    "truncate -s {size} f",
+    "dd if=/dev/null of=f bs=1 seek={size} status=none",
     "touch -d @{size} f",
     "touch f; chmod {mode} f",
     "rm -f f",
@@ -39,6 +39,22 @@ def test_a_stat_follows_each_change_at_the_server(bed):
         # A download gets the node a delegation.
         if stored != "missing" and random.random() < 0.5:
             assert len(sftp.read("in/f")) == int(stored.split()[0]), change
+
+
+@pytest.mark.parametrize("kind", ["nfs4", "nfs3"])
+def test_an_upload_follows_each_change_of_its_folders_acl(bed):
+    user = bed.add_user()
+    sftp = log_in(user)
+    sftp.mkdir("in")
+    sftp.write("in/first", b"order")
+
+    for name, change in [("granted", f"-m u:{OFFICE}:rw,o::-"), ("revoked", f"-x u:{OFFICE}")]:
+        bed.server.run(f"setfacl -d {change} /files/{user}/in")
+        sftp.write(f"in/{name}", b"order")
+
+        acl = bed.server.run(f"getfacl -n /files/{user}/in/{name}")
+        assert "other::---" in acl
+        assert (f"user:{OFFICE}:rw" in acl) == (name == "granted"), acl
 
 
 @pytest.mark.parametrize("kind", ["nfs4", "nfs3"])

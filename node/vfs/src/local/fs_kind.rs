@@ -4,9 +4,9 @@
 //! for as long as the server allows on FUSE. Lookups that affect the quota or an operation's outcome go through this
 //! module to get fresh data. Only listings and the identity of open files use the cache.
 //!
-//! NFS with `lookupcache=none` needs no help. Each lookup asks the server, and the reply renews the file's attributes.
-//! The kernel leaves the request out only under a delegation, which the server recalls before any change
-//! (`nfs_do_lookup_revalidate` in Linux's `fs/nfs/dir.c`).
+//! NFS 4 with `lookupcache=none` needs no help. Each lookup asks the server, and the reply renews the file's attributes.
+//! The kernel leaves the request out only under a delegation, which the server recalls before another machine's change
+//! (`nfs_do_lookup_revalidate` in Linux's `fs/nfs/dir.c`). On NFS 3 a lookup leaves an outdated ACL in the cache.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 use crate::{Durability, GuardRef, Stopped, VfsResult};
 
-use super::mount_options::lacks_lookup_cache;
+use super::mount_options::is_uncached_nfs4;
 use super::system::{attempt, guarded, lstat_cached, statx_mask, vfs_error};
 
 /// The `statfs` types of file systems whose metadata and page cache are local: ext4, XFS, Btrfs, F2FS and overlayfs.
@@ -32,7 +32,7 @@ pub(super) enum FsKind {
     /// A local disk.
     Disk,
     Nfs {
-        /// Whether the mount is known to have `lookupcache=none`. A remount cannot change that option.
+        /// Whether the mount is known to be NFS 4 with `lookupcache=none`. A remount can change neither.
         has_fresh_lookups: bool,
     },
     Smb,
@@ -45,7 +45,7 @@ impl FsKind {
     pub fn of(folder: &OwnedFd, mount: u64) -> Self {
         match rustix::fs::fstatfs(folder).map(|fs| fs.f_type as u64) {
             Ok(TMPFS) => FsKind::Memory,
-            Ok(NFS) => FsKind::Nfs { has_fresh_lookups: lacks_lookup_cache(mount) },
+            Ok(NFS) => FsKind::Nfs { has_fresh_lookups: is_uncached_nfs4(mount) },
             Ok(kind) if LOCAL.contains(&kind) => FsKind::Disk,
             Ok(kind) if SMB.contains(&kind) => FsKind::Smb,
             _ => FsKind::OtherRemote,

@@ -47,12 +47,12 @@ pub fn missing_mount_options(path: &Path) -> std::io::Result<Vec<NeededOption>> 
     Ok(check_options(kind, options))
 }
 
-/// Returns whether an NFS mount is known to have `lookupcache=none`. `mount` is the mount id from `statx`.
-pub(super) fn lacks_lookup_cache(mount: u64) -> bool {
+/// Returns whether a mount is known to be NFS 4 with `lookupcache=none`. `mount` is the mount id from `statx`.
+pub(super) fn is_uncached_nfs4(mount: u64) -> bool {
     let lines = mount_table().unwrap_or_default();
-    let Some((_, options)) = lines.lines().find_map(|line| read(line, mount)) else { return false };
+    let Some((kind, options)) = lines.lines().find_map(|line| read(line, mount)) else { return false };
 
-    options.split(',').any(|option| option == NAMES.name)
+    kind == "nfs4" && options.split(',').any(|option| option == NAMES.name)
 }
 
 /// Logs a warning for each mount option that a cluster needs and the storage's mount lacks. `mount` is the mount id
