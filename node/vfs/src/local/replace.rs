@@ -7,6 +7,7 @@ use rustix::io::Errno;
 use crate::{FileKind, GuardRef, VfsError, VfsResult};
 
 use super::aside::{Aside, Goal};
+use super::fs_kind::FsKind;
 use super::place::{EntryRef, forbids_link};
 use super::root::OpenRoot;
 use super::staging::StagingFolder;
@@ -79,16 +80,13 @@ impl OpenRoot {
         }
 
         let renamed = self.shared.fs_kind.rename_file(guard, source, from, to);
-        if let Err(error) = &renamed
-            && let Replaced::Captured(link) = &old
-        {
-            // Another program on this machine may have had the target open, so that NFS has renamed it.
-            if self.shared.fs_kind.is_remote() && !matches!(error, VfsError::Stopped(_)) {
-                let _ = self.shared.fs_kind.link(&lease_only(guard), (&staging.folder, link.as_bytes()), to);
+        match (renamed, &old) {
+            (Ok(()), _) => Ok(old),
+            (Err(error), Replaced::Captured(link)) => {
+                undo_link(self.shared.fs_kind, (&staging.folder, link.as_bytes()), to, error, guard)
             }
-            let _ = rustix::fs::unlinkat(&staging.folder, link, AtFlags::empty());
+            (Err(error), _) => Err(error),
         }
-        renamed.map(|()| old)
     }
 
     /// Renames a private name to `to`, and frees no quota for a file that it replaces.
@@ -195,5 +193,71 @@ impl OpenRoot {
             }
         }
         Err(VfsError::Io(std::io::Error::other("the name is taken as often as it is freed")))
+    }
+}
+
+/// Removes the old file's `link` in staging, after the rename over `to` has failed with `error`.
+fn undo_link(
+    fs_kind: FsKind,
+    link: EntryRef<'_>,
+    to: EntryRef<'_>,
+    error: VfsError,
+    guard: &GuardRef,
+) -> VfsResult<Replaced> {
+    let guard = &lease_only(guard);
+    let was_taken = was_taken_by_another(fs_kind, link, to, &error, guard).unwrap_or(false);
+
+    // The target may have been open on this machine, so that NFS has renamed it.
+    if !was_taken && fs_kind.is_remote() && !matches!(error, VfsError::Stopped(_)) {
+        let _ = fs_kind.link(guard, link, to);
+    }
+
+    let _ = rustix::fs::unlinkat(link.0, link.1, AtFlags::empty());
+    if was_taken { Ok(Replaced::Vanished) } else { Err(error) }
+}
+
+/// NFS reports a busy file if it could not rename an open target away (`nfs_rename` in Linux's `fs/nfs/dir.c`). If the
+/// old file has lost its name then, another machine has renamed or removed it.
+fn was_taken_by_another(
+    fs_kind: FsKind,
+    link: EntryRef<'_>,
+    to: EntryRef<'_>,
+    error: &VfsError,
+    guard: &GuardRef,
+) -> VfsResult<bool> {
+    let VfsError::Io(error) = error else { return Ok(false) };
+    if !fs_kind.is_nfs() || !matches!(Errno::from_io_error(error), Some(Errno::TXTBSY | Errno::BUSY)) {
+        return Ok(false);
+    }
+
+    Ok(fs_kind.identity_at(guard, to)? != fs_kind.identity_at(guard, link)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::fd::OwnedFd;
+
+    use super::*;
+    use crate::NoGuard;
+
+    #[test]
+    fn a_failed_replacement_restores_only_a_name_that_it_may_have_taken_itself() {
+        let nfs = FsKind::Nfs { has_fresh_lookups: true };
+        let cases =
+            [(Errno::TXTBSY, "collected", false), (Errno::TXTBSY, "target", true), (Errno::IO, ".nfs0001", true)];
+
+        for (errno, name_now, keeps_name) in cases {
+            let path = tempfile::tempdir().unwrap();
+            let folder = OwnedFd::from(std::fs::File::open(&path).unwrap());
+            std::fs::write(path.path().join(name_now), "old").unwrap();
+            std::fs::hard_link(path.path().join(name_now), path.path().join("link")).unwrap();
+
+            let outcome =
+                undo_link(nfs, (&folder, b"link"), (&folder, b"target"), vfs_error(errno), &NoGuard::shared());
+
+            assert_eq!(path.path().join("target").exists(), keeps_name, "{name_now}");
+            assert_eq!(outcome.is_err(), keeps_name, "{name_now}");
+            assert!(!path.path().join("link").exists());
+        }
     }
 }

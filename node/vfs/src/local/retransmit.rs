@@ -58,7 +58,7 @@ impl FsKind {
         Ok(file.is_some() && self.identity_at(guard, from)? != file && self.identity_at(guard, to)? == file)
     }
 
-    fn identity_at(self, guard: &GuardRef, (folder, name): EntryRef<'_>) -> VfsResult<Option<Identity>> {
+    pub fn identity_at(self, guard: &GuardRef, (folder, name): EntryRef<'_>) -> VfsResult<Option<Identity>> {
         Ok(self.lstat(guard, folder, name)?.as_ref().map(identity))
     }
 
