@@ -392,6 +392,8 @@ pub trait File: Send + Sync + 'static {
     async fn has_other_writer(&self) -> bool {
         false
     }
+    /// Declares that nothing more is written through this handle, so that other programs can lock the whole file.
+    async fn unmark_writer(&self) {}
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat>;
     async fn set_stat(&self, wanted: SetStat, guard: &GuardRef) -> VfsResult<()>;
     async fn sync(&self, guard: &GuardRef) -> VfsResult<()>;

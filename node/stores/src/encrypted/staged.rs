@@ -121,6 +121,10 @@ impl File for Upload {
         Ok(())
     }
 
+    async fn unmark_writer(&self) {
+        self.inner.unmark_writer().await
+    }
+
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         if self.is_version_in_folder
             && let Writer { is_changed: false, base: Some(base), .. } = &self.state.lock().await.writer

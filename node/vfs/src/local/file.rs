@@ -19,7 +19,7 @@ use super::fs_kind::{FsKind, fstat_fresh};
 use super::place::EntryRef;
 use super::set_stat::set_file;
 use super::system::{file_stat, guarded, vfs_error};
-use super::writers::{has_lost_its_name, has_other_mark};
+use super::writers::{has_lost_its_name, has_other_mark, unmark_writer};
 
 /// The read-ahead to request from the kernel when a sequential reader misses the page cache.
 const READ_AHEAD: u64 = 4 * 1024 * 1024;
@@ -128,6 +128,11 @@ impl File for LocalFile {
     async fn has_other_writer(&self) -> bool {
         let file = self.descriptor.clone();
         self.shared.io.run(move || has_other_mark(&file)).await
+    }
+
+    async fn unmark_writer(&self) {
+        let file = self.descriptor.clone();
+        self.shared.io.run(move || unmark_writer(&file)).await
     }
 
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {

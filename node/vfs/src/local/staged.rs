@@ -27,7 +27,7 @@ use super::set_stat::set_file;
 use super::stage::Target;
 use super::staging::StagingFolder;
 use super::system::{Identity, file_stat, guarded, stat_of, vfs_error};
-use super::writers::{has_lost_its_name, mark_writer};
+use super::writers::{has_lost_its_name, mark_writer, unmark_writer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
@@ -297,6 +297,14 @@ impl File for Upload {
         self.0.root.shared.io.run(move || has_lost_its_name(staged.staging.fs_kind, &file, &guard)).await
     }
 
+    async fn unmark_writer(&self) {
+        if self.0.stays_open()
+            && let Ok(file) = self.0.descriptor()
+        {
+            self.0.root.shared.io.run(move || unmark_writer(&file)).await;
+        }
+    }
+
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         let file = self.0.descriptor()?;
         let guard = guard.clone();
@@ -390,6 +398,9 @@ impl StagedUpload for Upload {
     }
 
     async fn begin_review(&self, guard: &GuardRef) -> VfsResult<Vec<u8>> {
+        // The hook may lock the file, and no handle writes to it afterwards.
+        self.unmark_writer().await;
+
         let (staged, guard) = self.0.owned_args(guard);
         self.0.root.shared.io.run_blocking(move || staged.begin_review(&guard)).await
     }

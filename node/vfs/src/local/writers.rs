@@ -56,6 +56,11 @@ pub(super) fn mark_writer(file: &OwnedFd, guard: &GuardRef) -> VfsResult<()> {
     Ok(())
 }
 
+/// Ends the mark before `file` is closed. After a failure it ends with the close.
+pub(super) fn unmark_writer(file: &OwnedFd) {
+    let _ = set_lock(file, libc::F_UNLCK, FIRST_MARK, VERSION_LOCK - FIRST_MARK);
+}
+
 /// Marks a file that was just opened for writing, and returns whether it still has its name. If it has not, whoever
 /// took it away may have missed the mark.
 pub(super) fn mark_writer_at(resolved: &ResolvedPath, file: &OwnedFd, guard: &GuardRef) -> VfsResult<bool> {

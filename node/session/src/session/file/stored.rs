@@ -162,6 +162,12 @@ impl StoredFile {
         let Some(inode_handle) = self.inode_handle.lock().take() else { return };
         let is_removed = release_inode(mount, &self.file, inode_handle, self.has_changed()).await;
         self.is_removed.store(is_removed, Ordering::Release);
+
+        // A synchronous hook runs before the file is closed. If it locks the file, it would wait for the mark.
+        let is_hooked = mount.config().actions.as_ref().is_some_and(|actions| actions.sync.contains("upload"));
+        if is_hooked && self.is_writable() {
+            self.file.unmark_writer().await;
+        }
     }
 
     /// Returns whether this node removed the file before [`Self::release`].

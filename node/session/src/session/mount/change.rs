@@ -160,6 +160,10 @@ impl<T: File + ?Sized> ReadOnly<T> {
         self.0.has_other_writer().await
     }
 
+    pub async fn unmark_writer(&self) {
+        self.0.unmark_writer().await
+    }
+
     pub async fn sync(&self, guard: &GuardRef) -> VfsResult<()> {
         self.0.sync(guard).await
     }
