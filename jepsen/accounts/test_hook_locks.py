@@ -55,7 +55,8 @@ def test_the_hook_can_lock_each_kind_of_upload(hooked):
 
     file = sftp.open("shared-by-two", "w", 0)
     file.write(b"order")
-    sftp.finish(sftp.open("shared-by-two"))
+    reader = sftp.open("shared-by-two")
     sftp.finish(file)
+    assert reader.read() == b"order"
 
     assert outcomes == [True] * 6

@@ -435,8 +435,9 @@ pub trait StagedUpload: File {
     async fn is_root_replaced(&self, _guard: &GuardRef) -> VfsResult<bool> {
         Ok(false)
     }
-    /// Declares that a handle may go on after the upload is published, so that [`Root::has_writer`] sees it. Call it
-    /// before [`Self::publish`].
+    /// Declares that a handle may go on after the upload is published. Call it before [`Self::publish`].
+    fn keep_open(&self) {}
+    /// Like [`Self::keep_open`], for a handle that may go on writing. [`Root::has_writer`] then sees it.
     async fn mark_writer(&self, _guard: &GuardRef) -> VfsResult<()> {
         Ok(())
     }
@@ -462,7 +463,7 @@ pub trait StagedUpload: File {
     /// For example, publishing fails if the folder cannot be synced after the move. The file is then still there, or
     /// another session has removed it and already freed its quota.
     fn is_published(&self) -> bool;
-    /// Ends the use of a published upload, unless [`Self::mark_writer`] was called. On NFS a new file has a second link
+    /// Ends the use of a published upload, unless it is kept open. On NFS a new file has a second link
     /// until then. Dropping the upload does the same in the background.
     async fn close_published(&self) {}
     /// Removes the source of a published [`UploadStart::Move`].

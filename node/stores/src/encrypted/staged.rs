@@ -121,10 +121,6 @@ impl File for Upload {
         Ok(())
     }
 
-    async fn unmark_writer(&self) {
-        self.inner.unmark_writer().await
-    }
-
     async fn stat(&self, guard: &GuardRef) -> VfsResult<FileStat> {
         if self.is_version_in_folder
             && let Writer { is_changed: false, base: Some(base), .. } = &self.state.lock().await.writer
@@ -188,8 +184,8 @@ impl StagedUpload for Upload {
         sizes::replaced(self.inner.publish(durability, guard).await)
     }
 
-    async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
-        self.inner.mark_writer(guard).await
+    fn keep_open(&self) {
+        self.inner.keep_open()
     }
 
     async fn close_published(&self) {

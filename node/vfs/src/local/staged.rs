@@ -373,9 +373,13 @@ impl StagedUpload for Upload {
         self.0.root.shared.io.run(look).await
     }
 
+    fn keep_open(&self) {
+        self.0.state.lock().stays_open = true;
+    }
+
     async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
         let (file, guard) = (self.0.descriptor()?, guard.clone());
-        self.0.state.lock().stays_open = true;
+        self.keep_open();
         self.0.root.shared.io.run(move || mark_writer(&file, &guard)).await
     }
 

@@ -443,7 +443,7 @@ impl Upload {
     /// Adds a handle to an upload that was found by its path, and truncates the upload if `truncation` is set.
     ///
     /// Returns `false` if the upload was published or discarded meanwhile, so that the path no longer leads to it.
-    pub async fn join(&self, mount: &Mount, truncation: Option<&Change<'_>>) -> Result<bool, FileError> {
+    pub async fn join(&self, mount: &Mount, writes: bool, truncation: Option<&Change<'_>>) -> Result<bool, FileError> {
         let phase = self.phase.write().await;
         if !matches!(*phase, Phase::Staged) {
             return Ok(false);
@@ -454,8 +454,13 @@ impl Upload {
         if self.lacks_old_bytes() {
             return Err(NO_EDITS);
         }
-        // One of the handles will outlive the first CLOSE, and may then write in place.
-        self.staged.mark_writer(&mount.session.lease_guard()).await.map_err(|error| mount.failure(error))?;
+
+        // One of the handles will outlive the first CLOSE. A second writer may then write in place.
+        self.staged.keep_open();
+        if writes {
+            self.staged.mark_writer(&mount.session.lease_guard()).await.map_err(|error| mount.failure(error))?;
+        }
+
         self.handles.fetch_add(1, Ordering::AcqRel);
         Ok(true)
     }

@@ -191,6 +191,10 @@ impl ReadOnly<dyn StagedUpload> {
         self.0.is_root_replaced(guard).await
     }
 
+    pub fn keep_open(&self) {
+        self.0.keep_open()
+    }
+
     pub async fn mark_writer(&self, guard: &GuardRef) -> VfsResult<()> {
         self.0.mark_writer(guard).await
     }

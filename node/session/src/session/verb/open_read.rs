@@ -20,7 +20,7 @@ pub(super) async fn run(mount: &Mount, work: &Work, path: VPath) -> Result<Arc<d
     let handle = mount.session.take_handle()?;
     while let Some(upload) = mount.find_upload(work, &path).await? {
         mount.authorize_resolved(work, &path.parent(), &[Permission::Download]).await?;
-        if upload.join(mount, None).await? {
+        if upload.join(mount, false, None).await? {
             let flags = OpenFlags { read: true, ..OpenFlags::default() };
             return Ok(UploadHandle::open(mount.clone(), upload, Transfer::new(path, None), flags, handle));
         }

@@ -113,7 +113,7 @@ pub(super) async fn join(
     }
     let folder = mount.authorize_own(change, path, &upload, &needed).await?;
     let handle = mount.session.take_handle()?;
-    if !upload.join(mount, flags.truncate.then_some(change)).await? {
+    if !upload.join(mount, flags.write, flags.truncate.then_some(change)).await? {
         return Ok(None);
     }
     let transfer = Transfer::new(path.clone(), folder);
