@@ -49,7 +49,14 @@ impl OpenRoot {
 
         // NFS renames an open target to `.nfsXXXX` first, and leaves it there after a failure or a crash.
         match self.link_aside(to, self.goal_of_replacement(from, to, guard)?, staging.epoch, guard) {
-            Ok(old) => old.settle(self.link_and_rename(from, source, to, staging, guard)),
+            Ok(old) => match self.link_and_rename(from, source, to, staging, guard) {
+                // A cut comes before the rename. If the old file has lost its name, somebody else has taken it.
+                Err(cut @ VfsError::Stopped(_)) => {
+                    old.finish();
+                    Err(cut)
+                }
+                replaced => old.settle(replaced),
+            },
             Err(VfsError::NotFound) => Ok(Replaced::Vanished),
             Err(error) if forbids_link(&error) => self.replace_in_two_steps(from, to, staging, guard),
             Err(error) => Err(error),

@@ -142,3 +142,28 @@ async fn publishing_a_new_file_makes_no_needless_call() {
     staged.publish(Durability::None, &as_guard(&guard)).await.unwrap();
     assert_eq!(guard.asked(), 1);
 }
+
+#[tokio::test]
+async fn a_cut_replacement_of_an_open_file_does_not_bring_back_what_was_collected() {
+    for at in 0.. {
+        let fixture = Fixture::new().await;
+        put(&*fixture.root, "f", OLD).await.unwrap();
+        let _download = open(&*fixture.root, "f", READ).await.unwrap();
+        let staged = stage(&*fixture.root, "f", NEW).await.unwrap();
+
+        let [from, to] = ["f", "collected"].map(|name| fixture.inside(name));
+        let collector = Interrupt::meanwhile(at, move || drop(std::fs::rename(from, to)));
+        let cut = Cut::new(at, true, collector);
+        let _ = staged.publish(Durability::Close, &as_guard(&cut)).await;
+        if !cut.has_cut() {
+            break;
+        }
+
+        let mut old_copies = 0;
+        for name in list(&*fixture.root, "").await.unwrap() {
+            old_copies += usize::from(get(&*fixture.root, &name).await.unwrap() == OLD);
+        }
+        let allowed = if staged.is_published() { 0..=1 } else { 1..=1 };
+        assert!(allowed.contains(&old_copies), "broken promise P5: {old_copies} copies after call {at}");
+    }
+}
