@@ -1,6 +1,6 @@
 //! Detects a wrong or missing encryption passphrase by reading a few files of a root folder (protocol rule 14.4).
 
-use crate::{FileKind, NoGuard, OpenHow, Root, VfsError, VfsResult};
+use crate::{DirEntry, FileKind, GuardRef, NoGuard, OpenHow, Root, VfsError, VfsResult};
 
 /// The first bytes of an encrypted file.
 pub const ENCRYPTED_MAGIC: &[u8] = b"FLOTENC1";
@@ -30,7 +30,7 @@ async fn some_files(root: &dyn Root) -> VfsResult<Vec<Vec<u8>>> {
     let (guard, mut folders, mut files) = (&NoGuard::shared(), vec![Vec::new()], Vec::new());
     for _ in 0..MAX_FOLDERS {
         let Some(folder) = folders.pop().filter(|_| files.is_empty()) else { break };
-        let entries = match async { root.open_dir(&folder, guard).await?.next(MAX_ENTRIES, guard).await }.await {
+        let entries = match first_entries(root, &folder, guard).await {
             Err(error @ (VfsError::Io(_) | VfsError::StorageRefused(_))) => return Err(error),
             listed => listed.unwrap_or_default(),
         };
@@ -44,6 +44,20 @@ async fn some_files(root: &dyn Root) -> VfsResult<Vec<Vec<u8>>> {
         }
     }
     Ok(files)
+}
+
+async fn first_entries(root: &dyn Root, folder: &[u8], guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
+    let mut listing = root.open_dir(folder, guard).await?;
+    let mut entries = Vec::new();
+
+    while entries.len() < MAX_ENTRIES {
+        let batch = listing.next(MAX_ENTRIES - entries.len(), guard).await?;
+        if batch.is_empty() {
+            break;
+        }
+        entries.extend(batch);
+    }
+    Ok(entries)
 }
 
 async fn read_start(root: &dyn Root, path: &[u8]) -> VfsResult<()> {

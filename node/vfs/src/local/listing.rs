@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use rustix::fs::{Mode, OFlags, RawDir};
+use rustix::fs::{Mode, OFlags, RawDir, Statx};
 use rustix::io::Errno;
 
 use crate::{Dir, DirEntry, GuardRef, NameUse, VfsError, VfsResult};
 
 use super::Shared;
 use super::descriptor::Descriptor;
-use super::fs_kind::FsKind;
+use super::fs_kind::{FsKind, fstat_fresh};
 use super::internal_dir::is_internal;
 use super::resolve::check_path;
 use super::root::OpenRoot;
@@ -26,10 +26,12 @@ const NAME_BUFFER_BYTES: usize = 8 << 10;
 /// The number of lookups that one listing runs at once on a share, where each may cost a round trip.
 const THREADS_ON_SHARE: usize = 8;
 
+const GIVEN_UP: VfsError = VfsError::Invalid("an earlier read of this folder was given up");
+
 /// An open listing.
 pub(super) struct Listing {
     shared: Arc<Shared>,
-    /// The directory reader. It is `None` during a batch, and after one that failed or was cancelled.
+    /// The directory reader. It is `None` while a job has taken it to read names.
     open: Option<DirReader>,
     /// Whether a batch has been read. Later batches are then probably cached.
     begun: bool,
@@ -90,6 +92,19 @@ impl DirReader {
         Ok(())
     }
 
+    /// Joins the first waiting names with what was `found`. Leaves out entries that are hidden, or were removed.
+    fn take_entries(&mut self, found: Vec<Option<Statx>>) -> Vec<DirEntry> {
+        let mut entries = Vec::with_capacity(found.len());
+        for (name, stat) in self.names.drain(..found.len()).zip(found) {
+            if let Some(stat) = stat
+                && self.hidden != Some(identity(&stat))
+            {
+                entries.push(DirEntry { name, stat: file_stat(&stat) });
+            }
+        }
+        entries
+    }
+
     fn hides(&self, name: &[u8]) -> bool {
         matches!(name, b"." | b"..") || (self.hidden.is_some() && is_internal(name)) || is_temporary(self.fs_kind, name)
     }
@@ -105,25 +120,37 @@ impl Listing {
         if self.begun { self.shared.io.run(work).await } else { self.shared.io.run_blocking(work).await }
     }
 
-    /// Looks up at most `max` of the waiting names. Leaves out entries that are hidden, or were removed meanwhile.
-    async fn look_up(&self, open: &mut DirReader, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
-        let names = Vec::from_iter(open.names.iter().take(max).cloned());
-        let threads = if open.fs_kind.is_remote() { names.len().min(THREADS_ON_SHARE) } else { 1 };
-        let batch = Batch::new(&open.folder, names, guard);
+    /// Returns the next `max` names. They keep waiting until their lookups have succeeded.
+    async fn waiting_names(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<Vec<u8>>> {
+        let mut open = self.open.take().ok_or(GIVEN_UP)?;
+        let mut read = Ok(());
+        if open.names.len() < max && !open.is_at_end {
+            let guard = guard.clone();
+            (read, open) = self.run(move || (open.read_names(max, &guard), open)).await;
+        }
+
+        let names = open.names.iter().take(max).cloned().collect();
+        self.open = Some(open);
+        read.map(|()| names)
+    }
+
+    /// Returns what has the first of these names. A slow storage may leave the others out.
+    async fn look_up(&self, names: Vec<Vec<u8>>, guard: &GuardRef) -> VfsResult<Vec<Option<Statx>>> {
+        let folder = Arc::clone(&self.open.as_ref().ok_or(GIVEN_UP)?.folder);
+        let is_on_share = self.shared.fs_kind.is_remote();
+        let threads = if is_on_share { names.len().min(THREADS_ON_SHARE) } else { 1 };
+        let batch = Batch::new(&folder, names, guard);
 
         let helpers = (1..threads).map(|_| self.shared.io.run_unless_busy(batch.worker()));
         futures::join!(self.run(batch.worker()), join_all(helpers));
-
         let found = batch.take_results()?;
-        let mut entries = Vec::with_capacity(found.len());
-        for (name, stat) in open.names.drain(..found.len()).zip(found) {
-            if let Some(stat) = stat
-                && open.hidden != Some(identity(&stat))
-            {
-                entries.push(DirEntry { name, stat: file_stat(&stat) });
-            }
+
+        // A share that has lost the folder reports each name as missing. The listing must not look complete then.
+        if is_on_share && found.iter().any(Option::is_none) {
+            let guard = guard.clone();
+            self.run(move || fstat_fresh(&guard, &**folder)).await?;
         }
-        Ok(entries)
+        Ok(found)
     }
 }
 
@@ -131,23 +158,19 @@ impl Listing {
 impl Dir for Listing {
     async fn next(&mut self, max: usize, guard: &GuardRef) -> VfsResult<Vec<DirEntry>> {
         guard.check()?;
-        let mut open = self.open.take().ok_or(VfsError::Invalid("an earlier read of this folder was given up"))?;
         let mut entries = Vec::new();
 
         // All names of a batch may have gone, and an empty result would end the listing.
-        while entries.is_empty() && max > 0 {
-            if open.names.len() < max && !open.is_at_end {
-                let guard = guard.clone();
-                open = self.run(move || open.read_names(max, &guard).map(|()| open)).await?;
-            }
-            if open.names.is_empty() {
+        while entries.is_empty() {
+            let names = self.waiting_names(max, guard).await?;
+            if names.is_empty() {
                 break;
             }
 
-            entries = self.look_up(&mut open, max, guard).await?;
+            let found = self.look_up(names, guard).await?;
+            entries = self.open.as_mut().ok_or(GIVEN_UP)?.take_entries(found);
         }
 
-        self.open = Some(open);
         self.begun = true;
         Ok(entries)
     }

@@ -79,8 +79,6 @@ async fn a_listing_that_goes_on_after_a_failure_skips_no_name() {
         let mut folder = fixture.root.open_dir(b"", &free()).await.unwrap();
         assert!(rest_of(&mut *folder, 100, &as_guard(&StopAfter::new(allowed))).await.is_err());
 
-        if let Ok(listed) = rest_of(&mut *folder, 100, &free()).await {
-            assert_eq!(listed, stored);
-        }
+        assert_eq!(rest_of(&mut *folder, 100, &free()).await.unwrap(), stored);
     }
 }
