@@ -70,3 +70,16 @@ def test_a_closed_upload_can_be_replaced_or_removed_at_once_under_a_full_quota(b
 
     sftp.write("f", bytes(1000))
     assert bed.server.run(f"stat -c %h /files/{user}/f") == "1"
+
+
+@pytest.mark.parametrize("kind", ["nfs4", "nfs3"])
+def test_a_staging_folder_that_a_job_has_removed_comes_back(bed):
+    sftp = log_in(bed.add_user())
+    for name in ["first", "second"]:
+        sftp.write(name, b"order")
+    sftp.rename("first", "renamed")
+
+    bed.server.run("find /files/.flotilla -mindepth 1 -type d -empty -delete")
+    sftp.posix_rename("renamed", "second")
+
+    assert sftp.listdir() == ["second"]

@@ -10,9 +10,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use rustix::fs::Statx;
-use rustix::io::Errno;
 
-use crate::{GuardRef, VfsError, VfsResult};
+use crate::{GuardRef, NoGuard, VfsError, VfsResult};
 
 use super::Shared;
 use super::fs_kind::FsKind;
@@ -86,9 +85,9 @@ impl StagingFolder {
     }
 
     fn is_removed(&self) -> bool {
-        match rustix::fs::fstat(&self.folder) {
-            Ok(stat) => stat.st_nlink == 0,
-            Err(errno) => matches!(errno, Errno::STALE | Errno::NOENT),
+        match fstat_fresh(&NoGuard::shared(), &self.folder) {
+            Ok(stat) => stat.stx_nlink == 0,
+            Err(error) => matches!(error, VfsError::NotFound),
         }
     }
 
