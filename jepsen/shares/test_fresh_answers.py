@@ -5,6 +5,7 @@ import random
 import pytest
 from actors import log_in
 from file_server import OFFICE, SERVICE
+from paramiko.sftp import CMD_OPENDIR, CMD_READDIR
 
 CHANGES = [
     "head -c {size} /dev/urandom >f",
@@ -83,3 +84,20 @@ def test_a_staging_folder_that_a_job_has_removed_comes_back(bed):
     sftp.posix_rename("renamed", "second")
 
     assert sftp.listdir() == ["second"]
+
+
+@pytest.mark.parametrize("kind", ["nfs4"])
+def test_a_listing_whose_folder_is_lost_does_not_look_complete(bed):
+    user = bed.add_user()
+    sftp = log_in(user)
+    sftp.mkdir("out")
+
+    # For its first reply the node reads all these names, but looks up only 200.
+    bed.server.run_as(SERVICE, f"cd /files/{user}/out; for n in $(seq 215); do : >{'x' * 240}$n; done")
+    handle = sftp._request(CMD_OPENDIR, "out")[1].get_binary()
+    sftp._request(CMD_READDIR, handle)
+
+    bed.server.run(f"rm -r /files/{user}/out")
+    with pytest.raises(FileNotFoundError):
+        for _ in range(5):
+            sftp._request(CMD_READDIR, handle)
