@@ -95,5 +95,7 @@ def joins_versions(event: Event, mirror: Mirror) -> bool:
 
     if upload.promised_size is not None and upload.promised_size != len(upload.beginning):
         return True
-    is_guarded = upload.promised_size is not None or any(one.guards_name for one in upload.earlier)
+
+    is_still_guarded = upload.was_guarded and any(one.guards_name for one in upload.earlier)
+    is_guarded = upload.promised_size is not None or is_still_guarded
     return (is_guarded or upload.follows_noted_cut) and upload.replaces and not upload.continues

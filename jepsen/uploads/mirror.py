@@ -210,7 +210,8 @@ class Mirror:
             if one.replaces and one.state == "cut" and (one.is_whole or one.continues):
                 options.append((one, b""))
 
-        if not options or not any(one.guards_name for one in earlier) or upload.is_overlay:
+        upload.was_guarded = any(one.guards_name for one in earlier)
+        if not options or not upload.was_guarded or upload.is_overlay:
             options.append((None, b""))
         upload.continues, upload.beginning = options[self.choose(len(options))]
 
@@ -359,6 +360,10 @@ class Mirror:
             if self.unfinished(step.session, name):
                 answer = Answer()
             self.forget_cuts(step.session, name)
+        if step.verb == "rmdir":
+            # A part goes with its folder.
+            for upload in self.below(name):
+                upload.is_overtaken |= upload.state == "cut"
         if step.verb in RENAMES:
             self.follow_rename(name, step.target)
         return answer

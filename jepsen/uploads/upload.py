@@ -47,6 +47,8 @@ class Upload:
     is_superseded: bool = False
     # Whether the cluster was known to remember a cut upload of its user at the OPEN.
     follows_noted_cut: bool = False
+    # Whether an earlier upload guarded the name at the OPEN. A living overlay does not (protocol rule 11.11).
+    was_guarded: bool = False
     # The length of an unfinished upload that the session was given before the OPEN.
     promised_size: int | None = None
     # The offset of the first write, the end of the last, and whether each began where the one before had ended.
