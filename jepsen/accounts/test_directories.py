@@ -234,13 +234,13 @@ def test_empty_answers_check_both_steps_of_a_login(nodes, name, other_key):
     assert openssh(partner) and not openssh(partner, key=other_key)
 
 
-def test_the_changelogs_search_finds_logins_by_a_key_that_is_not_stored(nodes, name, other_key):
+def test_the_manuals_search_finds_logins_by_a_key_that_is_not_stored(nodes, name, other_key):
     nodes.answer("auth", name, whole(name, public_keys=[nodes.public_key]))
     assert attempt(nodes, name) == ACCEPTED
     nodes.sftp(name, "ls")
     assert openssh(SimpleNamespace(cluster=nodes, name=name), "BindAddress=127.0.0.78", key=other_key)
-    changelog = (Path(__file__).parents[2] / "CHANGELOG.md").read_text()
-    search = re.search("flotilla events export --kind session_opened .*", changelog)[0]
+    page = (Path(__file__).parents[2] / "docs/upgrade.md").read_text()
+    search = re.search("flotilla events export --kind session_opened .*", page)[0]
     found = [json.loads(line)["details"] for line in run("bash", "-c", f". {nodes.folder}/env; {search}").splitlines()]
     assert [one["remote_address"].split(":")[0] for one in found if one["username"] == name] == ["127.0.0.78"]
 
