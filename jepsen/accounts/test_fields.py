@@ -34,6 +34,66 @@ FIELDS = {
         s3config.skip_tls_verify s3config.upload_concurrency s3config.download_concurrency s3config.download_part_size
         s3config.upload_part_max_time s3config.download_part_max_time""",
 }
+# The test that shows the effect of each field that the page says works.
+TESTS = {
+    "Users": {
+        "username": "test_credentials_and_filters_decide_a_login",
+        "password": "test_credentials_and_filters_decide_a_login",
+        "public_keys": "test_credentials_and_filters_decide_a_login",
+        "status": "a_user_disabled_while_the_open_is_on_its_way_gets_no_session",
+        "expiration_date": "a_session_ends_when_its_user_expires",
+        "uid": "what_a_session_makes_belongs_to_its_users_uid_and_gid",
+        "gid": "what_a_session_makes_belongs_to_its_users_uid_and_gid",
+        "groups": "test_a_member_gets_home_rights_and_quota_from_its_group",
+        "role": "test_an_admin_with_a_role_sees_only_the_groups_and_folders_of_its_users",
+        "virtual_folders": "test_a_back_office_collects_from_partners_with_quotas",
+    },
+    "Settings": {
+        "home_dir": "test_a_member_gets_home_rights_and_quota_from_its_group",
+        "permissions": "test_a_member_gets_home_rights_and_quota_from_its_group",
+        "max_sessions": "the_session_limit_holds_and_the_refusal_names_who_is_in_the_way",
+        "quota_size": "exactly_the_quota_fits_and_the_next_byte_does_not",
+        "quota_files": "of_twenty_four_files_on_three_nodes_exactly_ten_fit_a_quota_of_ten_files",
+        "upload_bandwidth": "bytes_over_time_keep_to_the_users_bandwidth",
+        "download_bandwidth": "bytes_over_time_keep_to_the_users_bandwidth",
+        "upload_data_transfer": "test_a_transfer_beyond_the_quota_fails_in_each_client_and_replaces_nothing",
+        "download_data_transfer": "test_a_transfer_beyond_the_quota_fails_in_each_client_and_replaces_nothing",
+        "total_data_transfer": "test_a_transfer_beyond_the_quota_fails_in_each_client_and_replaces_nothing",
+    },
+    "Filters": {
+        "allowed_ip": "a_denied_address_inside_an_allowed_block_is_denied",
+        "denied_ip": "a_denied_address_inside_an_allowed_block_is_denied",
+        "denied_login_methods": "test_credentials_and_filters_decide_a_login",
+        "denied_protocols": "test_credentials_and_filters_decide_a_login",
+        "two_factor_protocols": "test_credentials_and_filters_decide_a_login",
+        "ftp_security": "test_credentials_and_filters_decide_a_login",
+        "max_upload_file_size": "close_after_a_failed_write_fails_and_nothing_is_stored",
+        "file_patterns": "test_no_verb_passes_a_pattern",
+        "access_time": "test_sessions_end_with_their_users_time",
+        "start_directory": "test_every_front_end_begins_in_the_start_folder",
+        "external_auth_cache_time": "test_a_cached_answer_covers_only_the_accepted_password",
+        "web_client": "test_the_rule_and_its_denials_decide_what_a_user_may_do",
+    },
+    "Groups": {
+        "name": "test_a_group_of_an_earlier_version_is_dormant_until_it_is_activated",
+        "virtual_folders": "test_a_group_of_an_earlier_version_is_dormant_until_it_is_activated",
+        "user_settings.expires_in": "only_the_primary_group_sets_the_home_and_the_limits_that_the_user_lacks",
+    },
+    "Folders": {
+        "name": "test_a_placeholder_gives_each_user_its_own_part",
+        "mapped_path": "test_a_placeholder_gives_each_user_its_own_part",
+    },
+    "Mounts": {
+        "name": "test_a_subpath_shows_one_part_of_a_folder",
+        "virtual_path": "test_a_subpath_shows_one_part_of_a_folder",
+        "subpath": "test_a_subpath_shows_one_part_of_a_folder",
+        "quota_size": "test_the_quota_of_a_mount_goes_to_its_folder_unless_others_share_another",
+        "quota_files": "test_the_quota_of_a_mount_goes_to_its_folder_unless_others_share_another",
+    },
+    "Filesystems": {
+        "s3config": "test_the_stores_of_groups_and_folders_survive_other_changes_and_stay_secret",
+    },
+}
 # The records that have a section's fields, and the path to those fields.
 PLACES = {
     "Users": {"users": ""},
@@ -134,16 +194,19 @@ def test_the_server_treats_each_field_as_the_table_says(cluster, sample, s3, sec
         assert contains(ok(answer).json(), shown_as.get(field, sent)) == (verdict != "ignored"), (field, answer.text)
 
 
-def test_a_field_that_works_names_a_test_that_exists_and_a_refused_one_a_reason():
+def test_a_field_that_works_has_a_test_that_exists_and_a_refused_one_a_reason():
     defined = set()
     for folder, inner, files in os.walk(REPOSITORY):
         inner[:] = [name for name in inner if name not in {"target", "node_modules"} and not name.startswith(".")]
         for name in files:
             if name.endswith((".rs", ".py")):
                 defined.update(re.findall(r"(?:fn|def) (\w+)\(", Path(folder, name).read_text()))
-    table = [row for section in FIELDS for row in rows(section)]
-    assert {note.split("`")[1] for _, verdict, note in table if verdict == "works"} - defined == set()
-    assert all(note for _, verdict, note in table if verdict != "stored")
+
+    for section in FIELDS:
+        table = rows(section)
+        assert {field for field, verdict, _ in table if verdict == "works"} == set(TESTS[section])
+        assert set(TESTS[section].values()) - defined == set()
+        assert all(note for _, verdict, note in table if verdict in {"ignored", "refused"})
 
 
 @pytest.mark.parametrize(
