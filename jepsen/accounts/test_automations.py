@@ -312,9 +312,8 @@ def test_a_reload_takes_a_new_receiver_and_its_node_runs_the_calls(user):
 
 
 def test_the_recipes_of_the_manual_work(cluster):
-    text = MANUAL.read_text().split("## Recipes")[1].split("\n## ")[0]
+    text = MANUAL.read_text().split("## Deadlines")[1].split("## Copies and moves")[0]
     ok(cluster.rest("POST", "groups", {"name": "partners"}))
-    ok(cluster.rest("POST", "folders", {"name": "inbox", "mapped_path": str(cluster.files.folder / "inbox")}))
     fields = {
         "username": "acme",
         "email": "edi@example.com",
@@ -326,10 +325,14 @@ def test_the_recipes_of_the_manual_work(cluster):
         shlex.split(line)[1:] for line in re.findall(r"^    (flotilla .*)", text.replace("\\\n", ""), re.MULTILINE)
     ]
     for words in early:
+        cluster.cli(*words, "--dry-run", "--from", "30d")
         cluster.cli(*words)
-    client.mkdir("in")
-    client.write("in/a.csv", b"order")
-    assert "folder:inbox/acme/a.csv" in cluster.mail.await_mail("office@example.com").get_content()
+    ok(cluster.rest("POST", "folders", {"name": "inbox", "mapped_path": str(cluster.files.folder / "inbox")}))
+    orders = re.search(r"^\$ flotilla (automation add .*)", MANUAL.read_text(), re.MULTILINE)[1]
+    cluster.cli(*shlex.split(orders.replace("demo", "acme")), "--mail", "office@example.com")
+    client.write("order.csv", b"order")
+    assert "folder:inbox/acme/order.csv" in cluster.mail.await_mail("office@example.com").get_content()
+    client.remove("sent/order.csv")
     assert json.loads(cluster.cli("automation", "show", "prices"))["status"]["next_due_at"] > 0
     client.write("large", b"12345678")
     client.leave()

@@ -28,14 +28,11 @@ def plan(client, name, size, tag="t"):
 
 def test_the_manuals_steps_lead_to_a_first_upload(cluster, tmp_path):
     manual = (Path(__file__).parents[2] / "docs/portal.md").read_text()
-    script = "".join(re.findall(r"```sh\n(.*?) *```", manual, re.DOTALL)).replace(
-        "https://files.example.com", cluster.url()
-    )
-    (tmp_path / "partner1.password").write_text("a password of the partner\n")
-    (tmp_path / "report.csv").write_bytes(DATA)
+    commands = re.findall(r"^(?:\$ |    (?=flotilla ))(.*)", manual, re.MULTILINE)
+    script = "\n".join(commands).replace("http://127.0.0.1:8083", cluster.url())
     settings = {"FLOTILLA_ENDPOINT": cluster.admins[0], "FLOTILLA_TOKEN": cluster.token, "NO_PROXY": "*"}
     settings |= {"PATH": f"{Path(PROGRAM).parent}:{os.environ['PATH']}", "CURL_CA_BUNDLE": str(cluster.certificate)}
-    assert sha256(DATA) in run("sh", "-ec", script, cwd=tmp_path, env=settings)
+    assert sha256(b"item,count\n") in run("sh", "-ec", script, cwd=tmp_path, env=settings)
 
 
 def test_curl_moves_files_through_all_nodes_and_the_history_has_them(user, tmp_path):
