@@ -55,8 +55,8 @@ fn main() -> Result<()> {
 
 /// Returns the `src` folder of the published crate. Cargo downloads the crate if need be, and verifies its checksum.
 fn published_source() -> Result<PathBuf> {
-    let arguments = "metadata --format-version 1 --locked --filter-platform x86_64-unknown-none";
-    let output = Command::new(env::var("CARGO")?).args(arguments.split(' ')).output()?;
+    let arguments = "metadata --format-version 1 --locked --features flotilla-russh/published --filter-platform";
+    let output = Command::new(env::var("CARGO")?).args(arguments.split(' ')).arg(env::var("TARGET")?).output()?;
     if !output.status.success() {
         let said = String::from_utf8_lossy(&output.stderr);
         return Err(

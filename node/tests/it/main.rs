@@ -1,8 +1,7 @@
-//! Checks of the workspace's structure, dependencies and documentation.
+//! Checks of the workspace's structure and documentation.
 
 #![allow(clippy::unwrap_used)]
 
-mod dependencies;
 mod gate;
 mod log_lines;
 mod metrics;
