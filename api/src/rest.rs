@@ -121,7 +121,7 @@ fn route_table() -> Routes {
             Get,
             "/logins/refused",
             ListRefusedLogins,
-            "Logins over SFTP or FTP that were refused, on all nodes",
+            "Logins of users that were refused, on all nodes",
             logins::refused,
         )
         .route(Get, "/logins/clients", ListSessions, "Each user's latest SSH clients", ssh_clients::list)

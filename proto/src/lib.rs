@@ -15,8 +15,6 @@ pub mod admin {
 
 /// `google.protobuf.FieldMask`, for callers of `UpdateUser`.
 pub use prost_types::FieldMask;
-/// `google.protobuf.Timestamp`, which displays as RFC 3339.
-pub use prost_types::Timestamp;
 
 /// The serialized `FileDescriptorSet` of all services, for reflection and for tests that go through every call.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("gen/flotilla.admin.v1.bin");

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use flotilla_auth::text::check_length;
-use flotilla_proto::Timestamp;
+// Its parser defines the dates that the API accepts. Other modules call this one, or use chrono.
+use prost_types::Timestamp;
 
 /// The smallest number accepted as milliseconds. A smaller one is probably seconds, or a date without hyphens.
 const MIN_TIMESTAMP_MS: u64 = 100_000_000_000;
@@ -112,9 +113,12 @@ fn with_seconds(time: &str) -> String {
 
 /// Formats a timestamp in UTC, to the second.
 pub fn display(ms: u64) -> String {
-    let seconds = i64::try_from(ms / 1_000).unwrap_or(i64::MAX);
-    let text = Timestamp { seconds, nanos: 0 }.to_string();
-    text.replacen('T', " ", 1).replacen('Z', " UTC", 1)
+    rfc3339(ms).replacen('T', " ", 1).replacen('Z', " UTC", 1)
+}
+
+/// Formats a timestamp as RFC 3339, to the second.
+pub fn rfc3339(ms: u64) -> String {
+    Timestamp { seconds: (ms / 1_000).cast_signed(), nanos: 0 }.to_string()
 }
 
 #[cfg(test)]

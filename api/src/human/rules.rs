@@ -6,7 +6,6 @@ use flotilla_auth::name;
 use flotilla_auth::text::check_length;
 use flotilla_model::{AccessTime, FilePatterns, Mount, Retention};
 
-const DAYS: [&str; 7] = ["sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"];
 const LAST_MINUTE: u16 = 24 * 60 - 1;
 
 /// Parses `FOLDER[/SUBPATH]=/PATH[:ro]`.
@@ -85,13 +84,13 @@ pub fn display_access_times(periods: &[AccessTime]) -> Vec<String> {
     let follows = |one: &AccessTime, next: &AccessTime| {
         *next == AccessTime { day_of_week: (one.day_of_week % 7 + 1) % 7, ..*one }
     };
-    let day = |period: &AccessTime| &DAYS[usize::from(period.day_of_week % 7)][..3];
+    let day = AccessTime::short_day;
     let line = |run: &[AccessTime]| {
         let last = run[1..].last().map(|last| format!("-{}", day(last))).unwrap_or_default();
         let (from, to) = (AccessTime::clock(run[0].from_minute), AccessTime::clock(run[0].to_minute));
         format!("{}{last}={from}-{to}", day(&run[0]))
     };
-    periods.chunk_by(follows).flat_map(|run| run.chunks(DAYS.len())).map(line).collect()
+    periods.chunk_by(follows).flat_map(|run| run.chunks(AccessTime::DAYS.len())).map(line).collect()
 }
 
 /// Parses `mon-fri=06:00` into one minute for each day. A time alone stands for every day.
@@ -123,7 +122,9 @@ pub(crate) fn parse_end(text: &str) -> Option<u16> {
 fn parse_days(text: &str) -> Option<Vec<u8>> {
     let number = |day: &str| {
         let day = day.trim().to_ascii_lowercase();
-        (0..7u8).find(|number| day.len() >= 3 && DAYS[usize::from(*number)].starts_with(&day))
+        (0..7u8).find(|number| {
+            day.len() >= 3 && AccessTime::DAYS[usize::from(*number)].to_ascii_lowercase().starts_with(&day)
+        })
     };
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     let (first, last) = (number(first)?, number(last)?);

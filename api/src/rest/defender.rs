@@ -34,7 +34,7 @@ async fn hosts(service: &Service, caller: &Caller, stale: bool) -> Result<Vec<De
         bans.iter().map(|(_, held)| held).filter(|held| held.door == SFTP_DOOR && seen.insert(held.source.clone()));
     Ok(Vec::from_iter(bans.map(|held| {
         let ip = held.source.trim_end_matches("/64").to_owned();
-        DefenderHost { id: hex::encode(&ip), ip, ban_time: super::tokens::rfc3339(held.until) }
+        DefenderHost { id: hex::encode(&ip), ip, ban_time: crate::human::date::rfc3339(held.until) }
     })))
 }
 

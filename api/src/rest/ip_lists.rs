@@ -28,7 +28,7 @@ pub(crate) struct IpListEntry {
     r#type: i64,
     /// 1 is safe, and 2 is blocked.
     mode: i64,
-    /// The sum of 1 for SSH and 2 for FTP. 0 means both.
+    /// The sum of 1 for SSH, 2 for FTP and 8 for the portal. 0 means all.
     protocols: i64,
     /// Milliseconds since 1970.
     created_at: u64,
@@ -65,7 +65,7 @@ pub(crate) struct IpListEntryInput {
     r#type: Option<i64>,
     /// 1 is safe, and 2 is blocked.
     mode: i64,
-    /// The sum of 1 for SSH and 2 for FTP. 0 means both. WebDAV (4) and HTTP (8) are dropped, and refused alone.
+    /// The sum of 1 for SSH, 2 for FTP and 8 for the portal. 0 means all. WebDAV (4) is dropped, and refused alone.
     protocols: i64,
     /// Ignored.
     created_at: Value,

@@ -17,6 +17,7 @@ use super::json::known;
 use super::reply::{JsonResponse, Message, done};
 use super::{ChangeHeaders, ErrorResponse, ReadOptions, RequestIdHeader};
 use crate::error::{ApiError, Code};
+use crate::human::date::rfc3339;
 use crate::service::api_keys::{ApiKeyInput, ApiKeyView, key_id};
 use crate::service::tokens::new_secret;
 use crate::service::{AppliedChange, Caller, Service};
@@ -71,11 +72,6 @@ pub(super) async fn logout(
 ) -> Result<JsonResponse<Message>, ErrorResponse> {
     let changed = service.log_out(&caller, id_header.request_id).await?;
     Ok(done(&changed, "Your token has been invalidated"))
-}
-
-/// Formats a time as RFC 3339, truncated to seconds.
-pub(super) fn rfc3339(ms: u64) -> String {
-    prost_types::Timestamp { seconds: (ms / 1_000) as i64, nanos: 0 }.to_string()
 }
 
 const OUTPUT_ONLY: [&str; 6] = ["id", "key", "created_at", "updated_at", "last_use_at", "revision"];

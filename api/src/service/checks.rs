@@ -152,7 +152,7 @@ pub(crate) fn future_expiry(expires_at: u64) -> Result<(), ApiError> {
     if expires_at == 0 || expires_at > wall_ms() {
         return Ok(());
     }
-    let at = prost_types::Timestamp { seconds: (expires_at / 1_000) as i64, nanos: 0 };
+    let at = crate::human::date::rfc3339(expires_at);
     Err(ApiError::field("expires_at", format_args!("{at} is in the past: use milliseconds since 1970, or 0 for never")))
 }
 

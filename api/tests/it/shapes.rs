@@ -133,7 +133,7 @@ async fn the_cluster_has_the_shape_of_the_design() {
     let index = answer.header("flotilla-log-index").parse::<u64>().expect("a number");
     let mut shown = answer.json();
     let hash = shown.as_object_mut().expect("an object").remove("state_hash").expect("a hash");
-    assert_eq!(hash.as_str().map(str::len), Some(64), "beside the design's fields: {hash}");
+    assert_eq!(hash.as_str().map(str::len), Some(64), "a SHA-256 in hex: {hash}");
     for field in ["admin_address", "sftp_address", "version"] {
         shown["nodes"][0].as_object_mut().expect("an object").remove(field).expect(field);
     }

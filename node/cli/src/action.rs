@@ -1,7 +1,7 @@
 //! The `flotilla action` commands, which list, resend and dismiss hook calls.
 
 use clap::{Args, Subcommand};
-use flotilla_proto::Timestamp;
+use flotilla_api::human::date;
 use flotilla_proto::admin::v1;
 use serde_json::{Value, json};
 
@@ -68,7 +68,6 @@ async fn list(client: &Client, given_up: bool, limit: u32) -> Result<Output, Cli
 
 fn row(action: v1::Action) -> Value {
     let mut row = json!(action);
-    let seconds = (action.timestamp / 1_000) as i64;
-    row["time"] = (action.timestamp > 0).then(|| Timestamp { seconds, nanos: 0 }.to_string()).into();
+    row["time"] = (action.timestamp > 0).then(|| date::rfc3339(action.timestamp)).into();
     row
 }

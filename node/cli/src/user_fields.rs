@@ -39,7 +39,7 @@ pub struct UserFields {
     /// Directory that checks the user's logins. "" removes it.
     #[arg(long, value_name = "DIRECTORY")]
     checked_by: Option<String>,
-    /// Email address, for reference only. No mail is sent.
+    /// Email address. An automation with `--mail user` sends to it.
     #[arg(long)]
     email: Option<String>,
     /// Free-text description.

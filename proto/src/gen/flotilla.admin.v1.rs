@@ -13047,7 +13047,7 @@ pub struct RefusedLogin {
     /// A human-readable explanation.
     #[prost(string, tag = "9")]
     pub reason: ::prost::alloc::string::String,
-    /// SFTP or FTP.
+    /// Such as FTP.
     #[prost(string, tag = "10")]
     pub protocol: ::prost::alloc::string::String,
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use chrono::NaiveDateTime;
 use flotilla_auth::name;
 use flotilla_model::level::DIRECTORY_LINKS;
 use flotilla_model::{State, User, Username};
@@ -71,11 +72,10 @@ fn is_newer(state: &State, entry: &Entry, user: &User) -> bool {
 
 /// Parses a time such as `20260131235959Z`.
 fn unix_ms(text: &str) -> Option<u64> {
-    let [month, day, hour, minute, second] =
-        [4, 6, 8, 10, 12].map(|at: usize| text.get(at..at + 2)?.parse::<u8>().ok());
-    let year = text.strip_suffix('Z')?.get(..4)?.parse().ok()?;
-    let time = prost_types::Timestamp::date_time(year, month?, day?, hour?, minute?, second?).ok()?;
-    Some(u64::try_from(time.seconds).ok()? * 1_000)
+    let digits = text.strip_suffix('Z')?.get(..14)?;
+    let time = NaiveDateTime::parse_from_str(digits, "%Y%m%d%H%M%S").ok()?;
+
+    u64::try_from(time.and_utc().timestamp_millis()).ok()
 }
 
 fn another_entry(username: &Username) -> String {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use flotilla_archive::text::csv_rows;
-use flotilla_proto::Timestamp;
 use serde::Serialize;
 
 use super::search::unknown;
 use super::{EventView, ExportScope, MissingEvents};
 use crate::error::ApiError;
+use crate::human::date;
 
 /// The kinds of the lines that are no events, as [`Marker`] serializes them.
 pub(super) const MISSING: &str = "events_missing";
@@ -90,7 +90,7 @@ fn event_cells(event: EventView) -> BTreeMap<&'static str, String> {
     cells.extend((!details.is_empty()).then(|| ("details", json(&details))));
     cells.extend([
         ("number", event.number.to_string()),
-        ("time", Timestamp { seconds: (event.timestamp / 1_000).cast_signed(), nanos: 0 }.to_string()),
+        ("time", date::rfc3339(event.timestamp)),
         ("kind", event.kind),
         ("object_type", event.object_type.to_owned()),
         ("object_name", event.object_name),

@@ -45,7 +45,7 @@ pub(super) fn to_json(event: &v1::Event) -> Value {
         Vec::from_iter(event.changes.iter().map(|change| change_text(&change.field, &change.before, &change.after)));
     json!({
         "number": event.number,
-        "time": time(event.timestamp),
+        "time": date::rfc3339(event.timestamp),
         "timestamp": event.timestamp,
         "kind": event.kind,
         "object": format!("{} {}", event.object_type, event.object_name),
@@ -102,8 +102,4 @@ fn change_text(field: &str, before: &str, after: &str) -> String {
 
 fn clock(event: &v1::Event) -> String {
     date::display(event.timestamp).trim_end_matches(" UTC").to_owned()
-}
-
-fn time(ms: u64) -> String {
-    flotilla_proto::Timestamp { seconds: (ms / 1_000) as i64, nanos: 0 }.to_string()
 }

@@ -20,7 +20,9 @@ const TERMS: &str = "Terms that a user must all meet. Quote them, because the sh
 
   acme                part of the name or e-mail; also name:acme and email:acme
   acme*               beginning of the name
-  SHA256:AGAw         beginning of a key's fingerprint
+  SHA256:AGAw         beginning of a key's fingerprint; also key:AGAw
+  description:berlin  part of the description
+  group:suppliers     member of a group
   role:partners       role
   disabled            state; also enabled, expired and moving
   quota>90            percent of the quota; also quota:none

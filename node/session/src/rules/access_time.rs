@@ -38,8 +38,7 @@ impl LocalTime {
 
 impl fmt::Display for LocalTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const DAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
-        write!(f, "{} at {}", DAYS[usize::from(self.day_of_week)], AccessTime::clock(self.minute))
+        write!(f, "{} at {}", AccessTime::DAYS[usize::from(self.day_of_week)], AccessTime::clock(self.minute))
     }
 }
 

@@ -181,8 +181,10 @@ impl AutomationSpec {
     fn trigger_fields(&self) -> Vec<(&'static str, String)> {
         match &self.trigger {
             Trigger::Missing(deadline) => {
-                let day = |due: &AccessTime| &"sunmontuewedthufrisat"[usize::from(due.day_of_week % 7) * 3..][..3];
-                let due = deadline.due.iter().map(|due| format!("{}={}", day(due), AccessTime::clock(due.from_minute)));
+                let due = deadline
+                    .due
+                    .iter()
+                    .map(|due| format!("{}={}", due.short_day(), AccessTime::clock(due.from_minute)));
                 vec![
                     ("due", Vec::from_iter(due).shown()),
                     ("zone", deadline.zone.shown()),

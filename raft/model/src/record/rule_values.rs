@@ -26,6 +26,14 @@ pub struct AccessTime {
 }
 
 impl AccessTime {
+    /// The names of the days, by `day_of_week`.
+    pub const DAYS: [&str; 7] = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
+
+    /// Returns the day's short name, such as `mon`.
+    pub fn short_day(&self) -> String {
+        Self::DAYS[usize::from(self.day_of_week % 7)][..3].to_ascii_lowercase()
+    }
+
     /// Formats minutes since midnight as `HH:MM`.
     pub fn clock(minute: u16) -> String {
         format!("{:02}:{:02}", minute / 60, minute % 60)

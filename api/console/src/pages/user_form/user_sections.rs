@@ -104,7 +104,7 @@ impl SettingsForm<'_> {
     fn about(&self) -> Markup {
         html! { div.columns {
             @if self.cx.caller.role().is_none() { (self.role()) }
-            (self.field("email", "No mail is sent.").text())
+            (self.field("email", "Automations can send mail to it.").text())
             (self.field("description", "").textarea(2))
             (self.field("additional_info", "").textarea(2))
         } }
