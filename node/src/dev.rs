@@ -1,6 +1,7 @@
 //! `flotilla dev`: a cluster on loopback as child processes of this binary, with a demo user, an admin and a token.
 
 mod admin;
+mod client;
 mod ftps;
 mod portal;
 mod ports;
@@ -14,7 +15,6 @@ use anyhow::{Context, Result, bail, ensure};
 use flotilla_api::FIRST_TOKEN;
 use flotilla_api::join_token::JoinToken;
 use flotilla_auth::secret::random_text;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -25,6 +25,7 @@ use crate::config::{
 };
 use crate::init::{InitialCredentials, create_cluster, join_folder};
 use crate::secrets::write_secret;
+use client::AdminClient;
 use ports::Ports;
 
 /// The name of the file that holds a join token for each node after the first. It is removed once all nodes have
@@ -97,10 +98,12 @@ pub async fn run(mut arguments: DevArgs) -> Result<()> {
     write_shell_settings(&arguments, &binary, &dir)?;
     describe(&arguments, &binary, &dir);
     for (number, child) in (1..).zip(&children) {
+        let pid = child.id().context("it was running just now")?;
+        std::fs::write(dir.join(format!("node{number}/pid")), format!("{pid}\n"))?;
+
         let ports = arguments.ports(number);
         println!(
-            "node {number} pid {} sftp 127.0.0.1:{} admin http://127.0.0.1:{} restart: {} serve --config {}",
-            child.id().context("it was running just now")?,
+            "node {number} pid {pid} sftp 127.0.0.1:{} admin http://127.0.0.1:{} restart: {} serve --config {}",
             ports.sftp,
             ports.admin,
             binary.display(),
@@ -311,8 +314,8 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
     let end = tokio::time::Instant::now() + START_TIMEOUT;
     let mut every = tokio::time::interval(Duration::from_millis(50));
     for (number, child) in (1..).zip(children) {
-        let port = arguments.ports(number).admin;
-        while !is_ready(port).await {
+        let node = AdminClient::new(arguments.ports(number).admin, dir)?;
+        while !is_ready(&node).await {
             every.tick().await;
             let folder = dir.join(format!("node{number}"));
             if let Some(status) = child.try_wait()? {
@@ -327,49 +330,25 @@ async fn wait_ready(arguments: &DevArgs, children: &mut [Child], dir: &Path) -> 
         }
     }
     // Wait for all voters, so that the cluster tolerates as many failures as its size implies.
-    let token = std::fs::read_to_string(dir.join("admin.token"))?;
+    let first = AdminClient::new(arguments.ports(1).admin, dir)?;
     let wanted = usize::from(arguments.nodes - (1 - arguments.nodes % 2)).min(flotilla_cluster::voters::MAX_VOTERS);
-    while voters(arguments.ports(1).admin, token.trim()).await < wanted {
+    while voters(&first).await < wanted {
         every.tick().await;
         ensure!(tokio::time::Instant::now() < end, "fewer than {wanted} nodes have a vote after {START_TIMEOUT:?}");
     }
     Ok(())
 }
 
-/// Whether `/readyz` answers 200.
-async fn is_ready(port: u16) -> bool {
-    get(port, "/readyz", "").await.is_ok_and(|answer| status(&answer) == "200")
-}
-
-/// Returns the status code of a raw HTTP response.
-fn status(answer: &str) -> &str {
-    answer.get(9..12).unwrap_or_default()
+async fn is_ready(node: &AdminClient) -> bool {
+    node.get("/readyz").await.is_ok_and(|(status, _)| status.is_success())
 }
 
 /// Returns the number of voters that a node reports.
-async fn voters(port: u16, token: &str) -> usize {
-    let header = format!("Authorization: Bearer {token}\r\n");
-    let answer = get(port, "/api/v2/cluster", &header).await.unwrap_or_default();
-    ["\"leader\"", "\"voter\""].iter().map(|role| answer.matches(&format!("\"role\":{role}")).count()).sum()
-}
+async fn voters(node: &AdminClient) -> usize {
+    let Ok((_, cluster)) = node.get("/api/v2/cluster").await else { return 0 };
 
-/// Sends an HTTP GET and returns the raw response.
-async fn get(port: u16, path: &str, header: &str) -> Result<String> {
-    send(port, &format!("GET {path}"), header, "").await
-}
-
-/// Sends an HTTP request and returns the raw response. `call` is the method and the path.
-async fn send(port: u16, call: &str, header: &str, body: &str) -> Result<String> {
-    let ask = async {
-        let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", port)).await?;
-        let head = format!("{call} HTTP/1.1\r\nHost: localhost\r\n{header}Connection: close\r\n");
-        let request = format!("{head}Content-Length: {}\r\n\r\n{body}", body.len());
-        stream.write_all(request.as_bytes()).await?;
-        let mut answer = String::new();
-        stream.take(1 << 20).read_to_string(&mut answer).await?;
-        anyhow::Ok(answer)
-    };
-    tokio::time::timeout(Duration::from_secs(2), ask).await?
+    let members = cluster["nodes"].as_array().into_iter().flatten();
+    members.filter(|member| member["role"] == "leader" || member["role"] == "voter").count()
 }
 
 fn describe(arguments: &DevArgs, binary: &Path, dir: &Path) {

@@ -3,30 +3,40 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use flotilla_auth::secret::random_text;
+use http::{Method, StatusCode};
 use serde_json::json;
 
-use super::{START_TIMEOUT, get, send, status};
+use super::START_TIMEOUT;
+use super::client::AdminClient;
 use crate::secrets::write_secret;
 
 const PASSWORD_FILE: &str = "admin.password";
 
 /// Creates the admin `admin` through the node at `port`. An existing admin of that name is left as it is.
 pub(super) async fn ensure_exists(port: u16, dir: &Path) -> Result<()> {
-    let header = format!("Authorization: Bearer {}\r\n", std::fs::read_to_string(dir.join("admin.token"))?.trim());
+    let node = AdminClient::new(port, dir)?;
     let end = tokio::time::Instant::now() + START_TIMEOUT;
+
     loop {
-        let mut answer = get(port, "/api/v2/admins/admin", &header).await.unwrap_or_default();
-        if status(&answer) == "404" {
-            answer = send(port, "POST /api/v2/admins", &header, &record(dir)?).await.unwrap_or_default();
+        let created = create_if_missing(&node, dir).await;
+        if created.is_ok() || tokio::time::Instant::now() >= end {
+            return created.context("the console's admin cannot be created");
         }
-        if status(&answer).starts_with('2') {
-            return Ok(());
-        }
-        ensure!(tokio::time::Instant::now() < end, "the console's admin cannot be created: {answer}");
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
+}
+
+async fn create_if_missing(node: &AdminClient, dir: &Path) -> Result<()> {
+    let mut response = node.get("/api/v2/admins/admin").await?;
+    if response.0 == StatusCode::NOT_FOUND {
+        response = node.send(Method::POST, "/api/v2/admins", record(dir)?).await?;
+    }
+
+    let (status, body) = response;
+    ensure!(status.is_success(), "{status}: {body}");
+    Ok(())
 }
 
 /// Returns the admin as JSON, and writes its password file if there is none.
