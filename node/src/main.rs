@@ -82,7 +82,12 @@ enum Command {
     /// Prints the OpenAPI document of the REST interface; a node serves it at /api/v2/openapi.json.
     Openapi,
     /// Writes man pages into a folder.
-    Man { folder: std::path::PathBuf },
+    Man {
+        folder: std::path::PathBuf,
+        /// Writes all commands as one Markdown page instead.
+        #[arg(long)]
+        markdown: bool,
+    },
     #[command(flatten)]
     Admin(flotilla_cli::AdminCommand),
 }
@@ -132,7 +137,8 @@ fn main() -> ExitCode {
             let _ = std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes());
             ExitCode::SUCCESS
         }
-        Command::Man { folder } => {
+        Command::Man { folder, markdown: true } => outcome(manual::reference::write(Arguments::command(), &folder)),
+        Command::Man { folder, markdown: false } => {
             outcome(manual::pages(Arguments::command(), &folder).map(|pages| eprintln!("{pages} pages")))
         }
         Command::Admin(command) => match runtime() {

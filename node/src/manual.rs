@@ -1,5 +1,7 @@
 //! The overview screen, and the shell completions and man pages generated from the command definitions.
 
+pub mod reference;
+
 use std::io::IsTerminal;
 use std::path::Path;
 
