@@ -36,14 +36,20 @@ def test_ten_thousand_uploads_make_two_mails(user, tmp_path):
 def test_a_job_starts_after_its_wait_and_after_its_runners_death(user):
     orders = Automation(user, "--call erp --after 2s")
     for count in [1, 2]:
-        client, due = user.client(), time.monotonic() + 2
+        client = user.client()
+        due = time.monotonic() + 2
         client.write(str(count), b"x")
         user.await_logout()
         if count == 2:
             due = time.monotonic()
             user.cluster.restart(orders.status()["runners"][0] - 1, until=lambda: None)
+
         soon(lambda: len(orders.calls()) == count)  # noqa: B023
-        print(f"\ncall {count} came {time.monotonic() - due:.1f} s after its wait or the kill")
+        delay = time.monotonic() - due
+        print(f"\ncall {count} came {delay:.1f} s after its wait or the kill")
+
+        # The wait began after the clock was read, so a slow machine cannot fail this.
+        assert delay >= 0, "the call came before the end of its wait"
     user.cluster.await_ready()
 
 

@@ -3,6 +3,7 @@
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 use flotilla_vfs::{Durability, LocalOptions, Usage, UsageInUse, VfsError};
+use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 
 use crate::assert_fails;
 use crate::fixtures::*;
@@ -64,12 +65,13 @@ async fn a_tree_deeper_than_the_open_levels_is_counted_to_its_end() {
 
 #[tokio::test]
 async fn a_root_that_does_not_exist_counts_nothing_and_a_closed_folder_fails() {
+    // No folder is closed to root, so this thread gives up its capabilities. The scan's threads inherit that.
+    let none = CapabilitySet::empty();
+    set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none }).unwrap();
+
     let fixture = Fixture::new().await;
     assert_eq!(fixture.storage.scan("nowhere", 99, &free()).await.unwrap(), Usage::default());
-    // No folder is closed to root. The gate runs this test without root too.
-    if rustix::process::geteuid().is_root() {
-        return;
-    }
+
     std::fs::create_dir(fixture.inside("closed")).unwrap();
     std::fs::set_permissions(fixture.inside("closed"), std::fs::Permissions::from_mode(0o0)).unwrap();
     assert_fails!(fixture.storage.scan("home", ACCOUNT, &free()).await, VfsError::Denied);
