@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# upgrade.sh OLD_BIN NEW_BIN: upgrades three nodes on loopback one by one, with uploads before, between and after.
-# Needs jq and curl. OLD_BIN must be below feature level 9, like 6aaa48e.
+# upgrade.sh OLD_BIN NEW_BIN: upgrades three nodes on loopback one by one, while OpenSSH and curl upload through all.
+# Needs jq and curl.
 set -Eeuo pipefail
 old=$(realpath "$1") new=$(realpath "$2") base=${BASE_PORT:-9400} pids=()
 cd "$(mktemp -d /tmp/flotilla-upgrade-XXXX)"
@@ -12,17 +12,46 @@ cli() { "$1" --endpoint "$(url "$2")" --token-file token "${@:3}"; }
 rest() { curl -fsS -H "Authorization: Bearer $(cat token)" "$(url 1)/api/v2/$1" "${@:2}"; }
 holds() { "${@:2}" | jq -e "$1"; }
 serve() { "$1" serve --config "$PWD/$2/flotilla.toml" >>"$2/log" 2>&1 & pids[$2]=$!; soon curl -fsS "$(url "$2")/readyz"; }
+sftp_options=(-q -F /dev/null -i key -oIdentitiesOnly=yes -oStrictHostKeyChecking=no -oUserKnownHostsFile=/dev/null -b -)
 upload() {
   for n in 1 2 3; do
     soon curl -fsS "$(url $n)/readyz"
     printf '%s\n' /"$1-$n"-{1..10} | tee -a uploaded | sed 's/^/@put key.pub /' |
-      sftp -q -F /dev/null -i key -oIdentitiesOnly=yes -oStrictHostKeyChecking=no -oUserKnownHostsFile=/dev/null -b - -P $((base + n)) partner@127.0.0.1
+      sftp "${sftp_options[@]}" -P $((base + n)) partner@127.0.0.1
   done
   # An old node may lose the events that still wait when it stops.
   soon holds "map(select(.kind == \"upload\")) | length >= $(wc -l <uploaded)" cli "$old" 1 events --user partner -o json
 }
 
-mkdir files 1 2 3; ssh-keygen -q -t ed25519 -N '' -f key
+# traffic CLIENT: uploads new files through the nodes in turn, until the file `stop` exists. It lists the acknowledged ones.
+traffic() {
+  local number=0 name port
+  until [ -e stop ]; do
+    name=$1-$((++number))
+    port=$((base + 1 + number % 3))
+    head -c $((RANDOM * 8)) /dev/urandom >"sent/$name"
+
+    if "put_by_$1" "sent/$name" $port 2>>refused; then
+      echo "/$name" >>"acknowledged-$1"
+    fi
+  done
+}
+put_by_curl() { curl -sS --insecure --key key --pubkey key.pub -T "$1" "sftp://busy@127.0.0.1:$2/"; }
+put_by_openssh() { sftp "${sftp_options[@]}" -P "$2" busy@127.0.0.1 <<<"@put $1"; }
+
+await_traffic() { # Waits for ten more uploads of each client.
+  for list in acknowledged-{curl,openssh}; do
+    soon awk -v wanted=$(($(wc -l <"$list") + 10)) 'END { exit NR < wanted }' "$list"
+  done
+}
+
+# Programs without the command `ban` are below feature level 9. They store groups, but do not apply them.
+is_early=true
+if "$old" ban --help >/dev/null 2>&1; then
+  is_early=false
+fi
+
+mkdir files sent 1 2 3; ssh-keygen -q -t ed25519 -N '' -f key
 for node in 1 2 3; do
   own=(--config "$PWD/$node/flotilla.toml" --data "$PWD/$node/data" --name "m$node" --storage "files=$PWD/files"
     --sftp 127.0.0.1:$((base + node)) --admin 127.0.0.1:$((base + 10 + node)) --peer 127.0.0.1:$((base + 20 + node)))
@@ -31,36 +60,64 @@ for node in 1 2 3; do
   FLOTILLA_RAFT__SNAPSHOT_ENTRIES=20 serve "$old" $node
 done
 soon holds '[.nodes[] | select(.role == "leader" or .role == "voter")] | length == 3' rest cluster
-# The old program stores this group and ignores it. The partner's uploads show that the new one does so too.
-rest loaddata --json @- <<JSON
+cli "$old" 1 user add busy --key-file key.pub --no-password --quota-size 10GiB --max-sessions 8
+$is_early || cli "$old" 1 user add partner --key-file key.pub --no-password
+# An early program stores this group and ignores it. The partner's uploads show that the new one does so too.
+! $is_early || rest loaddata --json @- <<JSON
 {"version": 16, "folders": [{"name": "shared", "mapped_path": "$PWD/files/shared"}],
  "groups": [{"name": "readers", "user_settings": {"home_dir": "$PWD/files/readers/%username%", "permissions": {"/": ["list"]}},
              "virtual_folders": [{"name": "shared", "virtual_path": "/shared", "quota_size": 1000}]}],
  "users": [{"username": "partner", "status": 1, "public_keys": ["$(cat key.pub)"], "permissions": {"/": ["*"]},
             "groups": [{"name": "readers", "type": 1}]}]}
 JSON
+
+touch acknowledged-{curl,openssh}
+clients=()
+for client in curl openssh; do
+  traffic $client &
+  clients+=($!)
+done
+
 for node in 2 3 1; do
   upload before$node
-  holds 'all(.details.key == null)' cli "$old" 2 events --user partner -o json
+  ! $is_early || holds 'all(.details.key == null)' cli "$old" 2 events --user partner -o json
   kill "${pids[node]}"; wait "${pids[node]}"
+  await_traffic
   serve "$new" $node
   # What the old nodes can serve is still taken, and the rest is refused.
   soon cli "$new" $node user update partner --description "node $node is new"
   cli "$new" $node group add "label$node"
-  if ((node != 1)) && cli "$new" $node user update partner --file-patterns '/=!*'; then false; fi
+  if $is_early && ((node != 1)) && cli "$new" $node user update partner --file-patterns '/=!*'; then false; fi
 done
+soon holds '.feature_level == ([.nodes[].feature_level] | max)' cli "$new" 1 cluster status -o json
+await_traffic
+touch stop
+wait "${clients[@]}"
+
 upload after
 [ "$(find files/partner -type f | wc -l)" = "$(wc -l <uploaded)" ]
+
+sort acknowledged-* >acknowledged
+while read -r name; do
+  cmp "sent$name" "files/busy$name"
+done <acknowledged
+soon holds ".used_size >= $(cat files/busy/* | wc -c)" cli "$new" 1 quota show busy -o json
+if ! $is_early; then
+  cli "$new" 1 events --user busy --kind upload --status ok -o json | jq -r '.[].object_name' | grep -xFf acknowledged | sort | diff - acknowledged
+fi
 
 # Only feature level 9 names a login's key.
 holds '.[0].details.key' cli "$new" 1 events --kind session_opened --newest-first -o json
 last=$(rest 'events?limit=1' | jq .last)
 head=$last:$(rest "events?since=$((last - 1))" | jq -r '.events[0].hash')
 for node in 1 2 3; do
-  cli "$new" $node events --kind upload --status ok -o json | jq -r '.[].object_name' | sort | diff - <(sort uploaded)
+  cli "$new" $node events --user partner --kind upload --status ok -o json | jq -r '.[].object_name' | sort | diff - <(sort uploaded)
   soon holds ".first == 1 and .last >= $last" "$new" events verify $node/data --head "$head" -o json
 done
-cli "$new" 1 group activate readers
-holds '.effective | .permissions["/"] == ["list"] and .virtual_folders[0].quota_size == 1000' rest users/partner
-if grep -E 'panicked at|archive is damaged' ?/log; then exit 1; fi
+if $is_early; then
+  cli "$new" 1 group activate readers
+  holds '.effective | .permissions["/"] == ["list"] and .virtual_folders[0].quota_size == 1000' rest users/partner
+fi
+if grep -E 'panicked at|archive is damaged' ./?/log; then exit 1; fi
+echo "$(wc -l <acknowledged) uploads were acknowledged during the upgrade, and all are whole"
 echo "$(wc -l <uploaded) uploads have one event each; three archives agree through $head; see $PWD"

@@ -41,6 +41,16 @@ async fn the_data_folders_of_the_second_release_open() -> anyhow::Result<()> {
     opens_whole(unpacked("level-7.tar.gz")).await
 }
 
+#[tokio::test]
+async fn the_data_folders_of_version_0_2_0_open() -> anyhow::Result<()> {
+    opens_whole(unpacked("level-13.tar.gz")).await
+}
+
+#[tokio::test]
+async fn the_data_folders_of_version_0_3_0_open() -> anyhow::Result<()> {
+    opens_whole(unpacked("level-14.tar.gz")).await
+}
+
 async fn opens_whole(dir: TempDir) -> anyhow::Result<()> {
     for (node, store) in [(1, StoreChoice::Sled), (2, StoreChoice::Redb), (3, StoreChoice::Redb)] {
         let path = dir.path().join(node.to_string());
