@@ -2,15 +2,18 @@
 SHELL := /bin/bash
 CARGO ?= cargo
 
-.PHONY: help dev build verify fix test test-slow shake test-needs test-programs suite-programs bench-programs deploy-check test-deploy test-containers test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
+.PHONY: help dev build verify lint-scripts licences fix book audit dist test test-slow shake test-needs test-programs suite-programs bench-programs deploy-check test-deploy test-containers test-boot test-console screenshot test-stores test-ftp test-uploads test-accounts test-clients test-shares bench-stores bench jepsen jepsen-smoke soak test-long mutants sim sim-program sim-gate sim-replay sim-mutants ssh-audit suites join-million import-million clean-dev
 
+MAIN_TARGETS = dev test verify fix book audit dist
 help:            ## this text
-	@grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | sed -E 's/: *.*## /\t/'
+	@{ for target in $(MAIN_TARGETS); do grep "^$$target:.*##" $(MAKEFILE_LIST); done; echo; \
+	  grep -E '^[a-z-]+: *.*##' $(MAKEFILE_LIST) | grep -v $(MAIN_TARGETS:%=-e ^%:); } | sed -E 's/: *.*## /\t/' | expand -t 18
 
 # Uses a debug build, because a release build takes twice as long. With `--workspace --examples`, the libraries get the
 # features that the tests need, so `make test` reuses them.
+DEV_BUILD = $(CARGO) build --locked --workspace --examples --bin flotilla
 dev:             ## build, then run three nodes on loopback with a demo user (ends with Ctrl-C)
-	$(CARGO) build --locked --workspace --examples --bin flotilla
+	$(DEV_BUILD)
 	@$$($(CARGO) metadata --format-version 1 --no-deps | sed -E 's/.*"target_directory":"([^"]*)".*/\1/')/debug/flotilla dev --portal $(ARGS)
 
 # The build information that a release binary reports at /version. Using the commit's date keeps builds reproducible.
@@ -20,12 +23,30 @@ build bench jepsen soak join-million: export FLOTILLA_BUILD_DATE = $(shell git l
 build:           ## the release binary
 	$(CARGO) build --release --locked -p flotilla
 
-# `make test` also checks licences, bans and sources against the same `deny.toml`.
-verify:          ## check formatting, lints and, with cargo-deny, licences; changes no files
+book:            ## the manual as HTML, with the reference of commands, in target/book
+	$(DEV_BUILD)
+	deploy/release/book.sh $(TARGET)/debug/flotilla target/book
+	@echo "open target/book/index.html"
+
+dist: build      ## a release in target/dist: the package, a tar file, the book and checksums
+	rm -rf target/dist
+	deploy/release/build.sh $(TARGET)/release/flotilla target/dist
+
+# Only `--all-features` shows the published russh: see node/russh/Cargo.toml.
+DENY = .ci/tool cargo-deny 0.19.0 --locked --all-features --log-level error check
+audit:           ## check the libraries for security advisories, licences, bans and sources (needs the network)
+	$(DENY) $(ARGS)
+
+licences:
+	$(DENY) licenses bans sources
+
+lint-scripts:    ## the part of `verify` for Python and shell files
+	.ci/lint-scripts $(TARGET)/tmp/python-lint
+
+verify: lint-scripts licences ## check formatting, lints, types and licences; changes no files
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets --locked --quiet -- -D warnings
 	$(CARGO) clippy --workspace --features flotilla-raft/simulation --test sim --locked --quiet -- -D warnings
-	@if command -v cargo-deny >/dev/null; then $(CARGO) deny --log-level error check licenses bans sources; fi
 
 fix:             ## apply automatic formatting and lint fixes
 	$(CARGO) fmt --all
@@ -90,8 +111,7 @@ deploy-check:    ## check everything under deploy/ with the installed tools (see
 	deploy/check.sh
 
 test-deploy: test-needs test-programs ## the checks of deploy/ that need no release binary, with their linters
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint deploy/containers
-	.ci/lint-python $(TARGET)/tmp/python-lint deploy/containers/steps.py deploy/docker/sandbox.py deploy/grafana/check_lag.py
+	.ci/test-lint-scripts $(TARGET)/tmp/python-lint
 	PROGRAM=$(TARGET)/debug/flotilla deploy/check.sh gate
 
 test-containers: test-programs ## the image and the Compose file under Podman, without a registry (root on Debian)
@@ -116,34 +136,28 @@ BROWSER_TESTS = api/console/browser
 test-console: test-programs ## the web console in Chromium, after its script's lints and types (needs Node 20; some 5 minutes)
 	$(BROWSER_TESTS)/install.sh
 	npm --prefix $(BROWSER_TESTS) run --silent verify
-	.ci/lint-python $(TARGET)/tmp/python-lint jepsen/scripts/time-console.py deploy/docker/*.py deploy/helm/*.py
 	@rm -rf target/test-reports/console
 	FLOTILLA=$(TARGET)/debug/flotilla .ci/twice console sh -c 'npm --prefix $(BROWSER_TESTS) test --silent >&2'
 
-screenshot: test-programs ## write docs/console.png from a real cluster, after MINUTES=15 of traffic
+screenshot: test-programs ## write docs/console.png after MINUTES=15 of traffic, and docs/portal.png
 	$(BROWSER_TESTS)/install.sh
 	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/screenshot.js $(MINUTES)
+	FLOTILLA=$(TARGET)/debug/flotilla node $(BROWSER_TESTS)/portal-screenshot.js
 
 test-stores: test-needs test-programs ## nodes on SeaweedFS, Swift and Tahoe-LAFS, with faults (needs micromamba, or weed and rclone; KEYSTONE=1 adds Keystone)
 	jepsen/stores/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
-test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib, after these tests' format and lints (a minute)
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/ftp jepsen/stores/test_ftp.py jepsen/stores/test_portal.py
+test-ftp: test-needs test-programs ## FTP and FTPS with curl, lftp and ftplib (a minute)
 	.ci/lint-java $(TARGET)/tmp/python-lint jepsen/ftp/CommonsNet.java
 	jepsen/ftp/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
-UPLOAD_TESTS = jepsen/uploads/conftest.py $(wildcard jepsen/uploads/test_*.py)
 test-uploads: test-needs test-programs ## seeded sequences of uploads, cuts and kills, compared with OpenSSH and vsftpd (under two minutes)
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint $(UPLOAD_TESTS)
-	.ci/lint-python $(TARGET)/tmp/python-lint $(filter-out $(UPLOAD_TESTS),$(wildcard jepsen/uploads/*.py))
 	jepsen/uploads/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 
 test-accounts: test-needs test-programs ## groups, folders, directories, second factors, rules, bans and their import, with real clients and servers
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/accounts
 	jepsen/accounts/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp --numprocesses 2 --dist loadfile $(ARGS)
 
 test-clients: test-needs test-programs ## SSH clients at their defaults on an untidy machine, against a cluster and against sshd (root; 3 minutes)
-	TYPES=no .ci/lint-python $(TARGET)/tmp/python-lint jepsen/clients jepsen/shares
 	jepsen/shares/run.sh checker $(TARGET)/tmp
 	jepsen/clients/run.sh $(TARGET)/debug/flotilla $(TARGET)/tmp $(ARGS)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the package on three small Debian machines with systemd as PID 1 and a balancer, set up as in docs/install.md.
+# Tests the package on three small Debian machines with systemd as PID 1 and a balancer, as the manual sets them up.
 # It then cuts storage and power, and the cluster must recover unaided.
 #
 # Needs root, systemd-nspawn, mmdebstrap, iproute2, haproxy, openssh-client, e2fsprogs, curl and openssl. Changes only its

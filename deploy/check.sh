@@ -124,7 +124,6 @@ with systemd-analyze "systemd: exposure below 2.0" exposure
 for script in check.sh boot.sh debian/build.sh debian/postinst debian/prerm debian/postrm docker/entrypoint.sh; do
   check "shell: $script parses" bash -n "$script"
 done
-with shellcheck "shell: lints" shellcheck strip.sh ../jepsen/shares/count.sh ../jepsen/shares/count-init.sh
 with promtool "prometheus: rules" promtool check rules prometheus/flotilla.rules.yml
 with promtool "prometheus: what the rules raise" promtool test rules prometheus/flotilla.rules.test.yml
 with promtool "grafana: the lag's query" python3 grafana/check_lag.py
@@ -143,6 +142,8 @@ if command -v kubernetes-validate >/dev/null; then
   if [ -n "$program" ]; then with helm "helm: each pod's configuration" python3 helm/check_pods.py "$program" "$scratch"/*.yaml
   else skip "helm: each pod's configuration" "give PROGRAM=path of a binary"; fi
 else skip "helm: chart" "kubernetes-validate is not installed (deploy/check.sh install)"; fi
+if [ -n "$program" ]; then check "release: the package, the tar file and the book" env PACKING=none release/build.sh "$program" "$scratch/dist"
+else skip "release" "give PROGRAM=path of a binary"; fi
 [ "$mode" = gate ] || procedures
 if [ -n "${FLOTILLA:-}" ]; then with lintian "debian: package" package
 else skip "debian: package" "give FLOTILLA=path of a release binary"; fi

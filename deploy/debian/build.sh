@@ -3,6 +3,7 @@
 #
 #   build.sh BINARY [OUTPUT-FOLDER]      PACKING=none: skips compression, for a faster build
 set -euo pipefail
+umask 022
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$here/../..
 binary=${1:?usage: build.sh BINARY [OUTPUT-FOLDER]}
@@ -16,29 +17,12 @@ doc=$root/usr/share/doc/flotilla
 "$here/../strip.sh" "$binary" "$root/usr/bin/flotilla" "$out/flotilla_${version}_$arch.debug"
 install -D -m 644 "$here/../systemd/flotilla.service" "$root/usr/lib/systemd/system/flotilla.service"
 install -D -m 644 "$here/../systemd/flotilla-import@.service" "$root/usr/lib/systemd/system/flotilla-import@.service"
-install -D -m 644 "$here/../systemd/home.conf" "$root/usr/share/doc/flotilla/examples/home.conf"
 install -D -m 644 "$here/../logrotate/flotilla" "$root/etc/logrotate.d/flotilla"
-install -D -m 644 "$here/flotilla.toml" "$doc/examples/flotilla.toml"
-install -D -m 644 "$here/../haproxy/haproxy.cfg" "$doc/examples/haproxy.cfg"
-install -D -m 644 "$here/../haproxy/ftp.cfg" "$doc/examples/ftp.cfg"
-install -D -m 644 "$here/../haproxy/portal.cfg" "$doc/examples/portal.cfg"
-install -D -m 644 "$here/../nginx/portal.conf" "$doc/examples/nginx-portal.conf"
-install -D -m 644 "$here/../systemd/ftp-ports.conf" "$doc/examples/ftp-ports.conf"
-install -D -m 644 "$here/../prometheus/flotilla.rules.yml" "$doc/examples/flotilla.rules.yml"
-install -D -m 644 "$here/../grafana/flotilla.json" "$doc/examples/grafana-flotilla.json"
 install -D -m 644 "$here/copyright" "$doc/copyright"
-# Rewrite source paths in the docs to their installed paths, and mark files that are not in the package.
-for page in "$top"/docs/*.md; do
-  sed -E -e 's#`docs/([a-z-]+\.md)`#`/usr/share/doc/flotilla/\1`#g' \
-    -e 's#`deploy/haproxy/(haproxy\.cfg)?`#`/usr/share/doc/flotilla/examples/haproxy.cfg`#g' \
-    -e 's#`deploy/prometheus/(flotilla\.rules\.yml)?`#`/usr/share/doc/flotilla/examples/flotilla.rules.yml`#g' \
-    -e 's#`deploy/grafana/(flotilla\.json)?`#`/usr/share/doc/flotilla/examples/grafana-flotilla.json`#g' \
-    -e 's#`deploy/systemd/(flotilla\.service)?`#`/usr/lib/systemd/system/flotilla.service`#g' \
-    -e 's#(`(api|deploy|docs|jepsen|node|proto|raft|sql-import)/[^`]*`)#\1 (source tree)#g' "$page" >"$doc/$(basename "$page")"
-done
-chmod 644 "$doc"/*.md
+python3 "$here/../release/pages.py" "$binary" "$doc"
+python3 "$here/../release/notices.py" >"$doc/THIRD-PARTY.txt"
 date=$(date -R -d "@${SOURCE_DATE_EPOCH:-$(git -C "$top" log -1 --format=%ct 2>/dev/null || date +%s)}")
-printf 'flotilla (%s) stable; urgency=medium\n\n  * See /usr/share/doc/flotilla for what is new.\n\n -- The Flotilla authors <flotilla@flotilla.invalid>  %s\n' \
+printf 'flotilla (%s) stable; urgency=medium\n\n  * See /usr/share/doc/flotilla/CHANGELOG.md for what is new.\n\n -- The Flotilla authors <flotilla@flotilla.invalid>  %s\n' \
   "$version" "$date" | gzip -9n >"$doc/changelog.gz"
 # Files that the program generates.
 if "$binary" man --help >/dev/null 2>&1; then
