@@ -1,4 +1,4 @@
-"""Nodes under the shipped unit and configuration, set up as docs/install.md says."""
+"""Nodes under the shipped unit and configuration, set up as docs/install-cluster.md says."""
 
 import json
 import os

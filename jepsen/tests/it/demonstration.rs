@@ -185,11 +185,7 @@ async fn the_readmes_first_command_makes_three_nodes_and_what_it_prints_works() 
         String::from_utf8_lossy(&shell.stdout).into_owned()
     };
     assert!(in_folder(dev.printed("admin:")).await.contains("demo"));
-    // Run the README's next commands verbatim.
-    let next: Vec<&str> = readme.lines().skip_while(|line| !line.contains(". dev-data/env")).collect();
-    let next = next.split(|line| !line.starts_with("    ")).next().unwrap().join("\n");
-    in_folder(&next).await;
-    assert!(in_folder(". dev-data/env; flotilla user show demo -o json").await.contains("\"max_sessions\": 1"));
+    assert!(in_folder(". dev-data/env; flotilla user list").await.contains("demo"));
 
     let started =
         dev.lines.iter().filter_map(|line| line.strip_prefix("node ")?.split_once(" pid ")).collect::<Vec<_>>();

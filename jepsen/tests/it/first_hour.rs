@@ -18,7 +18,7 @@ async fn one_node_moves_to_a_share_and_grows_to_three_with_its_user_and_file() {
     assert!(matches!(session.upload("/order", 1_000, 1_000).await, Upload::Stored));
     session.leave().await;
 
-    // These are the steps of docs/install.md: stop, copy the files to the share, and change the peer address.
+    // The steps of docs/install-cluster.md: stop, copy the files to the share, and change the peer address.
     fleet.signal(1, rustix::process::Signal::TERM).unwrap();
     fleet.ended(1).await.unwrap();
     let local = fleet.folder().join("local");

@@ -21,25 +21,52 @@ fn code(page: &str, language: &str) -> String {
     text.split("```").skip(1).step_by(2).filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
+/// Replaces the default ports of `flotilla dev` by those of `lab`.
+fn with_ports_of(lab: &Lab, text: &str) -> String {
+    const PORTS: [u16; 12] = [2022, 2023, 2024, 8080, 8180, 8280, 8082, 8182, 8282, 8083, 8183, 8283];
+
+    let mut replaced = String::new();
+    for piece in text.split_inclusive(|letter: char| !letter.is_ascii_digit()) {
+        let digits = piece.trim_end_matches(|letter: char| !letter.is_ascii_digit());
+        let is_port = [":", "-P ", "-p ", "port "].iter().any(|before| replaced.ends_with(before));
+
+        match digits.parse::<u16>() {
+            Ok(port) if is_port && PORTS.contains(&port) => {
+                replaced += &piece.replace(digits, &(port + lab.port_offset()).to_string());
+            }
+            _ => replaced += piece,
+        }
+    }
+    replaced
+}
+
+/// Joins runs of spaces, because a table's columns are as wide as its ports and paths.
+fn without_padding(text: &str) -> String {
+    let words = Vec::from_iter(text.trim().split(' ').filter(|word| !word.is_empty()));
+    words.join(" ")
+}
+
 /// Runs a script in a folder that is set up as if a user had just run `make dev`. Returns its stdout and stderr
 /// combined.
 async fn shell(lab: &Lab, script: &str) -> String {
     let folder = tempfile::tempdir().unwrap();
     symlink(lab.folder(), folder.path().join("dev-data")).unwrap();
     symlink(in_repository("proto"), folder.path().join("proto")).unwrap();
-    let script = format!("exec 2>&1; . dev-data/env\n{script}")
-        .replace("-P 2022", &format!("-P {}", lab.sftp_port(1)))
-        .replace("-p 2022", &format!("-p {}", lab.sftp_port(1)))
-        .replace(":2022", &format!(":{}", lab.sftp_port(1)))
-        .replace(":8080", &format!(":{}", lab.admin_port(1)));
+    let script = with_ports_of(lab, &format!("exec 2>&1; . dev-data/env\n{script}"));
     run("the example", Command::new("bash").args(["-c", &script]).current_dir(&folder)).await.unwrap().replace('\r', "")
 }
 
 /// Returns whether `text` matches `pattern`, in which `…` stands for any text.
 fn matches(pattern: &str, text: &str) -> bool {
     let Some((start, rest)) = pattern.split_once('…') else { return pattern == text };
-    let Some(text) = text.strip_prefix(start) else { return false };
-    (0..=text.len()).filter_map(|at| text.get(at..)).any(|tail| matches(rest, tail))
+    let (middle, end) = rest.rsplit_once('…').unwrap_or(("", rest));
+    let Some(mut text) = text.strip_prefix(start) else { return false };
+
+    for part in middle.split('…') {
+        let Some((_, after)) = text.split_once(part) else { return false };
+        text = after;
+    }
+    text.ends_with(end)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -82,6 +109,50 @@ async fn the_probe_prints_what_the_manual_shows() {
     check_transcript("docs/install.md", 4).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_readme_shows_a_limit_that_holds_when_a_node_dies() {
+    check_transcript_on_three_nodes("README.md", 6).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_quick_start_prints_what_the_manual_shows() {
+    check_transcript_on_three_nodes("docs/quick-start.md", 12).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_the_portal_print_what_the_manual_shows() {
+    check_transcript_on_three_nodes("docs/portal.md", 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_automations_print_what_the_manual_shows() {
+    check_transcript_on_three_nodes("docs/automations.md", 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_tenants_print_what_the_manual_shows() {
+    check_transcript_on_three_nodes("docs/tenants.md", 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_for_an_import_print_what_the_manual_shows() {
+    if lacks_python() {
+        return;
+    }
+
+    check_transcript_on_three_nodes("docs/import.md", 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_login_is_explained_as_the_manual_shows() {
+    check_transcript_on_three_nodes("docs/troubleshooting.md", 2).await;
+}
+
+async fn check_transcript_on_three_nodes(page: &str, least_steps: usize) {
+    let lab = Lab::start_with(3, &["--portal"]).await.unwrap();
+    check_transcript_on(&lab, page, least_steps).await;
+}
+
 async fn check_transcript(page: &str, least_steps: usize) {
     let lab = Lab::start(1).await.unwrap();
     check_transcript_on(&lab, page, least_steps).await;
@@ -96,7 +167,8 @@ async fn check_transcript_on(lab: &Lab, page: &str, least_steps: usize) {
     let output = shell(lab, &commands.join("\nprintf '\\0'\n")).await;
     assert_eq!(output.split('\0').count(), steps.len(), "{output}");
     for ((command, expected), printed) in steps.into_iter().zip(output.split('\0')) {
-        assert!(matches(expected.trim(), printed.trim()), "$ {command}\n{printed}\nThe manual shows:\n{expected}");
+        let pattern = without_padding(&with_ports_of(lab, expected));
+        assert!(matches(&pattern, &without_padding(printed)), "$ {command}\n{printed}\nThe manual shows:\n{expected}");
     }
 }
 

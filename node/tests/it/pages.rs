@@ -92,3 +92,25 @@ fn the_manual_shows_the_configuration_of_the_package() {
     let (_introduction, settings) = packaged.split_once("\n\n").unwrap();
     assert!(read("docs/configuration.md").contains(settings));
 }
+
+#[test]
+fn the_book_lists_every_page() {
+    let summary = read("docs/SUMMARY.md");
+    let listed = BTreeSet::from_iter(summary.lines().flat_map(links));
+
+    for file in files(&root().join("docs")) {
+        let name = file.file_name().unwrap().to_str().unwrap();
+        if name.ends_with(".md") && name != "SUMMARY.md" {
+            assert!(listed.contains(name), "docs/SUMMARY.md lacks {name}");
+        }
+    }
+}
+
+#[test]
+fn the_readme_the_changelog_and_the_chart_name_this_version() {
+    let version = env!("CARGO_PKG_VERSION");
+
+    assert!(read("README.md").contains(&format!("This is version {version}.")));
+    assert!(read("CHANGELOG.md").contains(&format!("\n## {version}")));
+    assert!(read("deploy/helm/flotilla/Chart.yaml").contains(&format!("appVersion: \"{version}\"")));
+}
