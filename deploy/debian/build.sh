@@ -19,6 +19,7 @@ install -D -m 644 "$here/../systemd/flotilla.service" "$root/usr/lib/systemd/sys
 install -D -m 644 "$here/../systemd/flotilla-import@.service" "$root/usr/lib/systemd/system/flotilla-import@.service"
 install -D -m 644 "$here/../logrotate/flotilla" "$root/etc/logrotate.d/flotilla"
 install -D -m 644 "$here/copyright" "$doc/copyright"
+install -D -m 644 -t "$doc/proto/proto/flotilla/admin/v1" "$top"/proto/proto/flotilla/admin/v1/*.proto
 python3 "$here/../release/pages.py" "$binary" "$doc"
 python3 "$here/../release/notices.py" >"$doc/THIRD-PARTY.txt"
 date=$(date -R -d "@${SOURCE_DATE_EPOCH:-$(git -C "$top" log -1 --format=%ct 2>/dev/null || date +%s)}")
@@ -45,7 +46,7 @@ Version: $version
 Architecture: $arch
 Maintainer: The Flotilla authors <flotilla@flotilla.invalid>
 Installed-Size: $(du -sk --exclude=DEBIAN "$root" | cut -f1)
-Recommends: ca-certificates
+Recommends: ca-certificates, tzdata
 Depends: adduser, libc6 (>= ${libc#GLIBC_}), libgcc-s1 (>= 4.2)
 Section: net
 Priority: optional

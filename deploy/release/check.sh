@@ -7,7 +7,7 @@ trap 'rm -r "$work"' EXIT
 trap 'echo "the release fails this check: $BASH_COMMAND" >&2' ERR
 cd "$1"
 
-sha256sum --check --quiet SHA256SUMS
+sha256sum flotilla* | diff - SHA256SUMS
 version=$(dpkg-deb --field ./*.deb Version)
 dpkg-deb --extract ./*.deb "$work"
 for archive in ./*.tar.gz; do
@@ -25,11 +25,16 @@ for prefix in "$work/usr" "$work"/*-linux; do
   doc=$prefix/share/doc/flotilla
   [ "$("$prefix/bin/flotilla" --version | cut -d ' ' -f 2)" = "$version" ]
   grep -q "^## $version" "$doc/CHANGELOG.md"
-  grep -q '^# Security' "$doc/SECURITY.md"
+  grep -qF "This is version $version." "$doc/index.md"
+  grep -qF "newest release, $version," "$doc/SECURITY.md"
+  [ -s "$prefix/lib/systemd/system/flotilla.service" ]
   grep -q '^russh .*: Apache-2.0' "$doc/THIRD-PARTY.txt"
   grep -q 'Mozilla Public License' "$doc/THIRD-PARTY.txt"
   grep -q -e --copy-to "$doc/commands.md"
   follow_links "$doc"/*.md
 done
 
-follow_links "$work"/*-book/*.html
+follow_links "$work/flotilla-$version-book"/*.html
+grep -q Apache "$work"/*-linux/share/doc/flotilla/LICENSE
+grep -q THIRD-PARTY "$work/usr/share/doc/flotilla/copyright"
+[[ $(readelf --sections ./*.debug 2>/dev/null) == *.symtab* ]]

@@ -46,6 +46,8 @@ def with_copied_links(page: Path, copied: set[Path]) -> str:
             return text
         if target in copied:
             return f"[{text}]({copy_name(target)}{anchor})"
+        if target.suffix == ".md":
+            sys.exit(f"{page} links to {path}, which docs/SUMMARY.md lacks")
         return f"{text} (`{target.relative_to(REPOSITORY)}`)"
 
     return LINK.sub(replace, page.read_text(encoding="utf-8"))

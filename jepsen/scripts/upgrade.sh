@@ -3,6 +3,7 @@
 # Needs jq and curl.
 set -Eeuo pipefail
 old=$(realpath "$1") new=$(realpath "$2") base=${BASE_PORT:-9400} pids=()
+if cmp -s "$old" "$new"; then echo "both programs are the same" >&2; exit 2; fi
 cd "$(mktemp -d /tmp/flotilla-upgrade-XXXX)"
 trap 'echo "failed: $BASH_COMMAND; see $PWD" >&2' ERR
 trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
@@ -25,14 +26,17 @@ upload() {
 
 # traffic CLIENT: uploads new files through the nodes in turn, until the file `stop` exists. It lists the acknowledged ones.
 traffic() {
-  local number=0 name port
+  local number=0 name port restarting
   until [ -e stop ]; do
     name=$1-$((++number))
     port=$((base + 1 + number % 3))
     head -c $((RANDOM * 8)) /dev/urandom >"sent/$name"
 
+    restarting=$(cat restarting)
     if "put_by_$1" "sent/$name" $port 2>>refused; then
       echo "/$name" >>"acknowledged-$1"
+    elif [[ $restarting$(cat restarting) != *$port* ]]; then
+      echo "$name failed at a node that was not restarting" >>outages
     fi
   done
 }
@@ -71,7 +75,7 @@ $is_early || cli "$old" 1 user add partner --key-file key.pub --no-password
             "groups": [{"name": "readers", "type": 1}]}]}
 JSON
 
-touch acknowledged-{curl,openssh}
+touch restarting outages acknowledged-{curl,openssh}
 clients=()
 for client in curl openssh; do
   traffic $client &
@@ -81,9 +85,11 @@ done
 for node in 2 3 1; do
   upload before$node
   ! $is_early || holds 'all(.details.key == null)' cli "$old" 2 events --user partner -o json
+  echo $((base + node)) >restarting
   kill "${pids[node]}"; wait "${pids[node]}"
   await_traffic
   serve "$new" $node
+  : >restarting
   # What the old nodes can serve is still taken, and the rest is refused.
   soon cli "$new" $node user update partner --description "node $node is new"
   cli "$new" $node group add "label$node"
@@ -97,11 +103,12 @@ wait "${clients[@]}"
 upload after
 [ "$(find files/partner -type f | wc -l)" = "$(wc -l <uploaded)" ]
 
+diff /dev/null outages
 sort acknowledged-* >acknowledged
 while read -r name; do
   cmp "sent$name" "files/busy$name"
-done <acknowledged
-soon holds ".used_size >= $(cat files/busy/* | wc -c)" cli "$new" 1 quota show busy -o json
+done < <(cat acknowledged; find files/busy -type f -printf '/%P\n')
+soon holds ".used_size == $(cat files/busy/* | wc -c)" cli "$new" 1 quota show busy -o json
 if ! $is_early; then
   cli "$new" 1 events --user busy --kind upload --status ok -o json | jq -r '.[].object_name' | grep -xFf acknowledged | sort | diff - acknowledged
 fi

@@ -80,7 +80,8 @@ pub fn how_to_start(file: &Path) -> String {
 }
 
 fn is_read_by_unit(file: &Path) -> bool {
-    let has_unit = ["/lib", "/etc"].iter().any(|top| Path::new(top).join("systemd/system/flotilla.service").exists());
+    let tops = ["/lib", "/etc", "/usr/local/lib"];
+    let has_unit = tops.iter().any(|top| Path::new(top).join("systemd/system/flotilla.service").exists());
     has_unit && file == Path::new(DEFAULT_CONFIG_PATH)
 }
 

@@ -97,7 +97,8 @@ fn trigger(given: &v1::Automation, own_zone: &str) -> Result<Trigger, ApiError> 
             };
             let zone = if given.zone.is_empty() { own_zone } else { &given.zone };
             let unknown = || {
-                ApiError::field("zone", format_args!("{zone:?} is not known here: give a name such as Europe/Berlin"))
+                let remedy = "give a name such as Europe/Berlin, or install tzdata and restart the node";
+                ApiError::field("zone", format_args!("{zone:?} is not known here: {remedy}"))
             };
             Trigger::Missing(Deadline {
                 due: due.collect::<Result<Vec<_>, _>>()?.concat(),
