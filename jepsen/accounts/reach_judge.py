@@ -43,6 +43,9 @@ class User(Party):
         view = max((view for view in self.views if path.is_relative_to(view.path)), key=lambda view: view.path)
         return view.place / path.relative_to(view.path)
 
+    def is_at(self, place):
+        return any(overlap(view.place, place) for view in self.views)
+
     def parts_in(self, view):
         """Returns what the permissions give of the files in a view. A rename can take a file to another view."""
         can_take = view.allows("rename") and any(other.allows("rename", "download") for other in self.views)
@@ -95,7 +98,7 @@ def names(warning, user, place):
     """Returns whether a warning about a place names the user. A path may stand for a user who is not there now."""
     if mentions(warning, user.name) or re.search(r"and \d+ more", warning):
         return True
-    if any(overlap(view.place, place) for view in user.views):
+    if user.is_at(place):
         return False
 
     paths = map(PurePosixPath, re.findall(r"files[/:]([^\s,;]+)", warning))
@@ -116,6 +119,8 @@ class Judge:
         self.folders = {}
         # Maps a reader, a holder and a place to the parts that the reader may get of the holder's files there.
         self.grants = {}
+        # Each tenant, holder and home whose leftover files the operator has given to a user of that tenant.
+        self.given_homes = set()
 
     def overlaps(self):
         for reader in self.users:
@@ -129,6 +134,10 @@ class Judge:
 
     def can_give(self, tenant, holder, place):
         """Returns whether the holder's files at a place are the tenant's, or were given to one of its users."""
+        # docs/tenants.md lets a tenant take its former home back, with the files.
+        if (tenant, holder, place) in self.given_homes and not holder.is_at(place):
+            return True
+
         for (reader, giver, above), parts in self.grants.items():
             if reader.tenant is tenant and giver is holder and place.is_relative_to(above) and "content" in parts:
                 return True
@@ -159,6 +168,8 @@ class Judge:
             is_back_office = tenant and holder in changed and not reader.tenant
             if is_warned or has_new_permissions or is_back_office:
                 self.grant(reader, holder, view)
+            if is_warned and not tenant and not view.folder and not holder.is_at(view.place):
+                self.given_homes.add((reader.tenant, holder, view.place))
 
     def note_arrival(self, file, user, folder):
         """Records an upload or a rename into a folder of the user's view, and what the automations may then do."""
