@@ -108,7 +108,8 @@ procedures() {
 }
 package() {
   FLOTILLA=${FLOTILLA:?} debian/build.sh "$FLOTILLA" "$scratch" >/dev/null || return 1
-  lintian --fail-on error,warning --suppress-tags bad-distribution-in-changes-file "$scratch"/*.deb
+  # The scripts call systemctl themselves, to reach every instance of the import's unit by a pattern.
+  lintian --fail-on error,warning --suppress-tags bad-distribution-in-changes-file,maintainer-script-calls-systemctl "$scratch"/*.deb
 }
 
 [ "$mode" = install ] && { install_tools; exit; }
