@@ -28,7 +28,6 @@ pub async fn login(
     holds_slot: bool,
     limit: Duration,
 ) -> Result<Portal, ConnectFailure> {
-    let mut has_token = false;
     let steps = async {
         let password = STANDARD.encode(format!("{user}:{}", crate::lab::password_of(user)));
         let mut https = Https::connect(endpoint.clone(), format!("Basic {password}")).await?;
@@ -36,8 +35,6 @@ pub async fn login(
         if token.status != 200 {
             return Ok(Err(token));
         }
-        has_token = true;
-
         let token: serde_json::Value = serde_json::from_slice(&token.body)?;
         https.credential = format!("Bearer {}", token["access_token"].as_str().unwrap_or_default());
         let mut upload = None;
@@ -55,8 +52,7 @@ pub async fn login(
     };
     let login = within(limit, steps).await.map_err(|error| ConnectFailure::Unavailable(error.to_string()))?;
     login.map_err(|refusal| match refusal.status {
-        // A token proves that the password was accepted. Its login can end at once, as when a clock is set back.
-        401 if !has_token => ConnectFailure::Denied,
+        401 => ConnectFailure::Denied,
         _ => ConnectFailure::disconnected(refusal.error()),
     })
 }

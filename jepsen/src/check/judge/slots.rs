@@ -17,6 +17,8 @@ const LOST_GRACE: u64 = 20_000_000_000;
 /// How long a dropped session may still count against the user's limit once all nodes have recovered, in nanoseconds.
 /// It is shorter than [`LOST_GRACE`], because no dead node's lease has to expire first.
 const RECOVERED_GRACE: u64 = 8_000_000_000;
+/// How long an event may take to reach a client that follows the history, in nanoseconds.
+const EVENT_GRACE: u64 = 1_000_000_000;
 
 /// One user's session limits, sessions and refused logins in a history.
 #[derive(Default)]
@@ -24,6 +26,22 @@ struct User {
     limits: Vec<Limit>,
     sessions: Vec<Session>,
     refusals: Vec<Refusal>,
+}
+
+/// Returns whether the cluster's clock was set back during a login to the portal. That ends all such logins.
+fn is_ended_by_clock(login: &Operation, records: &[Record]) -> bool {
+    let mut first_seen = BTreeMap::new();
+    for record in records.iter().filter(|record| record.f == "W6.events") {
+        // An event is a list that begins with its number, its hash and its kind.
+        for event in record.value["events"].as_array().into_iter().flatten() {
+            if event[2] == "clock_set_back:" {
+                first_seen.entry(event[0].as_u64()).or_insert(record.time);
+            }
+        }
+    }
+
+    let during_login = login.invoked..=login.answered.saturating_add(EVENT_GRACE);
+    text(login, "protocol") == "https" && first_seen.values().any(|time| during_login.contains(time))
 }
 
 pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
@@ -52,7 +70,7 @@ pub(super) fn check(records: &[Record], operations: &[Operation]) -> Findings {
                 answered: acquire.answered,
                 at_rest: rest.is_some_and(|rest| rest < acquire.invoked),
             });
-        } else if acquire.answer["denied"] == true {
+        } else if acquire.answer["denied"] == true && !is_ended_by_clock(acquire, records) {
             let what = format!("{}: the right password was denied", text(acquire, "user"));
             findings.violated("S-denied", acquire.answered, what);
         } else {
