@@ -164,9 +164,7 @@ async fn check_transcript_on(lab: &Lab, page: &str, least_steps: usize) {
         transcript.split("\n$ ").skip(1).map(|step| step.split_once('\n').unwrap_or((step, ""))).collect();
     assert!(steps.len() >= least_steps, "{steps:?}");
     let commands: Vec<_> = steps.iter().map(|(command, _)| *command).collect();
-    // A transcript may end with a refusal, so only its output counts.
-    let script = commands.join("\nprintf '\\0'\n") + "\ntrue";
-    let output = shell(lab, &script).await;
+    let output = shell(lab, &commands.join("\nprintf '\\0'\n")).await;
     assert_eq!(output.split('\0').count(), steps.len(), "{output}");
     for ((command, expected), printed) in steps.into_iter().zip(output.split('\0')) {
         let pattern = without_padding(&with_ports_of(lab, expected));
