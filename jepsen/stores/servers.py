@@ -86,6 +86,12 @@ class Seaweed(Processes, Bucket):
             "-addext", "subjectAltName=DNS:s3.test,DNS:*.s3.test", cwd=self.folder)
         self.run()
         self.open_bucket()
+        self.keep_empty_folders()
+
+    def keep_empty_folders(self):
+        """Turns off the folder cleaner, which can delete a new object or upload (SeaweedFS issues 10270 and 10779)."""
+        bucket = f"http://127.0.0.1:{self.ports['filer.port']}/buckets/bucket"
+        ok(requests.put(bucket + "?tagging", headers={"Seaweed-X-Amz-Allow-Empty-Folders": "true"}))
 
     def run(self):
         flags = """-dir=. -ip=127.0.0.1 -ip.bind=127.0.0.1 -master.telemetry=false -master.volumeSizeLimitMB=1024 -volume.max=100 -filer
