@@ -46,6 +46,34 @@ def test_an_error_behind_status_200_is_no_success_and_a_file_that_looks_like_one
     assert user.clients[0].read("f") == text
 
 
+@pytest.mark.parametrize("dropped", ["probe", "upload", "copy"])
+def test_an_upload_that_the_store_drops_is_a_storage_failure_and_a_retry_succeeds(s3, user_on, dropped):
+    user = user_on(s3)
+    s3.put(user.place, "f", b"old")
+    s3.put(user.place, "source", bytes(9 * MIB))
+    sftp = user.client()
+
+    def abort_first(request):
+        key, upload = re.search(r"/bucket/(.*)\?.*uploadId=(\w+)", request.path).groups()
+        s3.s3.abort_multipart_upload(Bucket="bucket", Key=key, UploadId=upload)
+        return request.forward()
+
+    def replace():
+        if dropped == "copy":
+            sftp.posix_rename("source", "f")
+        else:
+            sftp.write("f", b"newer")
+
+    part = r"PUT \S*/probe-\S*uploadId" if dropped == "probe" else r"PUT \S*/f\?\S*uploadId"
+    # SeaweedFS accepts a copied part after an abort.
+    user.proxy.once(part, answer(404, "NoSuchUpload") if dropped == "copy" else abort_first)
+    pytest.raises(OSError, replace).match("storage is not usable")
+    assert sftp.read("f") == b"old"
+
+    replace()
+    user.assert_holds({"f": 9 * MIB} if dropped == "copy" else {"f": 5, "source": 9 * MIB})
+
+
 def test_keys_that_are_confined_to_their_prefix_do_all(s3, user_on):
     def confined(request):
         said = user.place in request.path and request.forward()

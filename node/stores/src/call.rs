@@ -220,7 +220,8 @@ impl StoreResponse {
         Err(match self.status {
             200..300 => return Ok(self),
             401 | 403 => VfsError::Denied,
-            404 => VfsError::NotFound,
+            // A store that has dropped a multipart upload misses no file, and a client's retry can succeed.
+            404 if self.code != "NoSuchUpload" => VfsError::NotFound,
             400 if self.code.is_empty() && String::from_utf8_lossy(&self.body).contains("HTTPS") => {
                 VfsError::StorageRefused("this port speaks TLS: begin the endpoint with https://".into())
             }

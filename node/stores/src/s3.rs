@@ -170,7 +170,10 @@ impl Store for S3 {
             self.copies_parts.store(false, Ordering::Relaxed);
             return Err(VfsError::Unsupported("copying within the store"));
         }
-        xml::e_tag(response.unless(&[404, 416])?.ok_or(CHANGED)?)
+        if matches!(response.status, 404 | 416) && response.code != "NoSuchUpload" {
+            return Err(CHANGED);
+        }
+        xml::e_tag(response.ok()?)
     }
 
     async fn commit(&self, draft: &Draft, tags: &[String], old: Option<&Object>, guard: &GuardRef) -> VfsResult<bool> {
