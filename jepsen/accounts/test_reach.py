@@ -7,9 +7,11 @@ The judge (`reach_judge.py`) looks for those in all that each party can get (`re
 import contextlib
 import os
 import time
+from pathlib import PurePosixPath
 from random import Random
 
 import pytest
+from reach_judge import Judge, Party, User, View
 from reach_known import KNOWN_LEAKS
 from reach_steps import THEMES, draw
 from reach_world import Node, World
@@ -76,6 +78,25 @@ def test_known_leaks_stay_closed(new_world, story):
         world.play(KNOWN_LEAKS[story])
 
     assert not world.faults, world.transcript()
+
+
+@pytest.mark.parametrize("warning", ["the home has files of ann", ""])
+def test_the_judge_gives_a_former_home_back_only_after_a_warning_and_only_to_its_tenant(warning):
+    red = Party("red")
+    home = View(PurePosixPath("/"), PurePosixPath("ann"), None, frozenset("*"), has_retention=False)
+    former = User("ann", places={home.place: None})
+    heir = User("bob", tenant=red, views=(home,))
+    judge = Judge()
+    judge.users = [former, heir]
+    judge.note_change(None, heir, [heir], [warning])
+
+    heir.views = ()
+    judge.note_change(red, heir, [heir], [""])
+    assert judge.can_give(red, former, home.place) == bool(warning)
+    assert not judge.can_give(Party("blue"), former, home.place)
+
+    former.views = (home,)
+    assert not judge.can_give(red, former, home.place)
 
 
 def test_each_source_shows_a_party_its_own_files(new_world):

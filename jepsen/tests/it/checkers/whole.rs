@@ -214,6 +214,24 @@ fn a_close_with_ok_after_a_failed_write_and_a_denied_right_password_are_found() 
 }
 
 #[test]
+fn only_a_clock_that_is_set_back_during_a_portal_login_excuses_its_denial() {
+    let with = |protocol: &str, before: &[(u64, &str)], during: &[(u64, &str)]| {
+        let history = history();
+        history.follower("early", before);
+        let login = history.recorder.invoke(1, "W2.acquire", json!({"user": "u", "node": 1, "protocol": protocol}));
+        history.follower("late", during);
+        login.fail(json!({"denied": true}));
+        rules(&history.of("W2"))
+    };
+    let set_back = [(1, "clock_set_back:")];
+
+    assert!(with("https", &[], &set_back).is_empty());
+    assert_eq!(with("sftp", &[], &set_back), ["S-denied"]);
+    assert_eq!(with("https", &[], &[(1, A)]), ["S-denied"]);
+    assert_eq!(with("https", &set_back, &set_back), ["S-denied"], "a late follower repeats an old event");
+}
+
+#[test]
 fn a_node_that_ends_over_damaged_files_must_say_so() {
     let with = |refused: bool, said: &str, code: Option<i32>| {
         let history = history();
