@@ -179,6 +179,7 @@ class Mirror:
 
         if upload.has("excl") and self.may():
             upload.held = [replace(step, flags=step.flags.replace(",excl", "").replace(",trunc", ""))]
+            self.imply_folder(event, name)
             return self.reference.send(event.step)
 
         # TRUNC needs no CREAT where a part stands for the file.
@@ -345,8 +346,7 @@ class Mirror:
                 draft.state = "failed"
             return self.trial(covered or draft or inner, step)
 
-        if self.case.storage == "s3" and "/" in (step.target or name) and "d" in event.stored:
-            self.reference.send(Step("A", "mkdir", name="d"))
+        self.imply_folder(event, step.target or name)
 
         answer = self.trial(draft or covered or inner, step)
         if covered:
@@ -354,6 +354,11 @@ class Mirror:
         if draft:
             self.change_draft(draft, step)
             return answer
+
+        # With encryption, another size makes a new version, which the other hard links do not get.
+        is_version = step.verb == "truncate" and self.case.has_versions
+        if is_version and self.reference.has_other_links(name) and not self.may():
+            self.reference.detach(name)
 
         self.reference.send(step)
         if step.verb == "remove":
@@ -367,6 +372,10 @@ class Mirror:
         if step.verb in RENAMES:
             self.follow_rename(name, step.target)
         return answer
+
+    def imply_folder(self, event: Event, name: str) -> None:
+        if self.case.storage == "s3" and "/" in name and "d" in event.stored:
+            self.reference.send(Step("A", "mkdir", name="d"))
 
     def change_draft(self, draft: Upload, step: Step) -> None:
         if step.verb == "truncate":
