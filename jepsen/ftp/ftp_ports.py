@@ -1,12 +1,8 @@
-"""Reserves ports across processes, with the lock files of `jepsen/src/launch/ports.rs`."""
+"""Reserves ports across processes, with the locks of `jepsen/src/launch/ports.rs`."""
 
 import contextlib
-import fcntl
 import socket
-import tempfile
-from pathlib import Path
 
-LOCKS = Path(tempfile.gettempdir()) / "flotilla-lab-ports"
 # These lie below all ports of `flotilla dev`, and below the kernel's ephemeral range.
 BLOCKS = range(1100, 2000)
 OFFSETS = range(20_000, 9_000, -1_000)
@@ -33,10 +29,9 @@ class Ports(contextlib.ExitStack):
 
     def reserve(self, locks, ports):
         """Takes all of the locks if the ports are free, or none."""
-        LOCKS.mkdir(exist_ok=True)
         with contextlib.suppress(OSError), contextlib.ExitStack() as held:
             for name in locks:
-                fcntl.flock(held.enter_context(open(LOCKS / str(name), "a")), fcntl.LOCK_EX | fcntl.LOCK_NB)
+                held.enter_context(socket.socket(socket.AF_UNIX)).bind(f"\0flotilla-lab-ports/{name}")
             for port in ports:
                 socket.create_server(("127.0.0.1", port)).close()
             self.enter_context(held.pop_all())

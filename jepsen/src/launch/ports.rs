@@ -1,9 +1,10 @@
 //! Gives each test cluster its own ports. They are below 32768, where the kernel's ephemeral range begins.
 
-use std::fs::{File, OpenOptions};
+use std::io::ErrorKind;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 
 use anyhow::{Context, Result, bail};
-use rustix::fs::{FlockOperation, flock};
 
 use crate::net::Plane;
 
@@ -15,24 +16,30 @@ const SLOTS: u16 = 5;
 /// A port offset that is reserved across processes until it is dropped.
 pub struct Ports {
     pub offset: u16,
-    _lock: File,
+    _lock: UnixListener,
 }
 
 impl Ports {
     pub fn claim() -> Result<Ports> {
-        let folder = std::env::temp_dir().join("flotilla-lab-ports");
-        std::fs::create_dir_all(&folder)?;
         for number in 0..BLOCKS * SLOTS {
             let (block, slot) = (number % BLOCKS, number / BLOCKS);
             let offset = 10_000 + 1_000 * block + 10 * slot;
-            let path = folder.join(offset.to_string());
-            let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
-            let file = file.with_context(|| path.display().to_string())?;
-            if flock(&file, FlockOperation::NonBlockingLockExclusive).is_ok() && all_free(offset) {
-                return Ok(Ports { offset, _lock: file });
+            if let Some(lock) = lock(offset)?
+                && all_free(offset)
+            {
+                return Ok(Ports { offset, _lock: lock });
             }
         }
         bail!("every offset of ports is taken: {} labs run", BLOCKS * SLOTS)
+    }
+}
+
+/// Locks an offset, unless it is locked. An abstract socket works across users, and leaves no file behind.
+fn lock(offset: u16) -> Result<Option<UnixListener>> {
+    let name = SocketAddr::from_abstract_name(format!("flotilla-lab-ports/{offset}"))?;
+    match UnixListener::bind_addr(&name) {
+        Err(error) if error.kind() == ErrorKind::AddrInUse => Ok(None),
+        bound => bound.map(Some).context("locking a port offset"),
     }
 }
 
