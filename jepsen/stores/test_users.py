@@ -98,7 +98,8 @@ def test_a_login_says_what_is_wrong_with_its_store(s3, swift, swift_as_s3, clust
     assert_login_says(User(cluster, s3, {"access_secret": plain("wrong")}), "its secret is wrong")
     assert_login_says(User(cluster, s3, {"bucket": "missing"}), "bucket does not exist")
     assert_login_says(User(cluster, swift, {"password": plain("wrong")}), "password is wrong")
-    cluster.restart(0, "faketime", "--exclude-monotonic", "-f", "+1h")
+    # The program `faketime` fails if a killed process with the same id has left its semaphore behind.
+    cluster.restart(0, "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME=+1h", "DONT_FAKE_MONOTONIC=1")
     assert_login_says(User(cluster, swift_as_s3), "clock")
 
 
