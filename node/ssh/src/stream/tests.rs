@@ -102,8 +102,9 @@ async fn after_a_shutdown_the_stream_is_dead_at_once_and_only_a_goodbye_waits_fo
     let (_connection, stream, mut sock, mut client) = pair(TIMEOUT, 1000).await;
     stream.note_disconnect();
     sock.write_all(b"goodbye").await.expect("it is open");
-    sock.shutdown().await.expect("it does not fail");
+    // The wait counts from the shutdown.
     let start = Instant::now();
+    sock.shutdown().await.expect("it does not fail");
     assert_eq!(timeout(TIMEOUT, sock.read(&mut [0; 8])).await.expect("bounded").expect("an end"), 0);
     assert!(start.elapsed() >= read::DISCONNECT_LINGER);
     let mut got = Vec::new();
